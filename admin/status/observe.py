@@ -147,8 +147,8 @@ def _check_instance(agent: Daemon, node: Node) -> Check:
         # Clients have their own accounts, so this says nothing about them.
         return Check(True, None, redact(error.detail))
     except HealthCheckError as error:
-        overload = agent.describe_overload(agent.host.clock.time()) if error.timed_out else ""
-        detail = f"{overload}: {error.detail}" if overload else error.detail
+        cause = agent.explain_timeout(agent.host.clock.time())[0] if error.timed_out else ""
+        detail = f"{cause}: {error.detail}" if cause else error.detail
         return Check(True, isinstance(error, SqlError), redact(detail))
     except Diverged as error:
         return Check(bool(process), bool(process), redact(error.reason), diverged=True)

@@ -119,6 +119,9 @@ class RabbitMQ(Clustered):
     def prepare(self) -> None:
         self.host.files.make_dir("/run/rabbitmq", 0o755, self.params.text("user"))
 
+    def written_directories(self) -> list[str]:
+        return [self.broker.env().directory, self.params.text("home"), *super().written_directories()]
+
     def launch(self) -> None:
         from quorate.agents.rabbitmq.election import StartAction
         from quorate.agents.rabbitmq.start import Start
@@ -190,7 +193,12 @@ class RabbitMQ(Clustered):
         from quorate.agents.rabbitmq.amqp_check import ReadinessCheck
 
         self._readiness = self._readiness or ReadinessCheck(self.broker, self.may_change, self.gauges)
-        self._readiness.run(deadline)
+        try:
+            self._readiness.run(deadline)
+        except HealthCheckError as error:
+            from quorate.agents.rabbitmq.monitor import explain_refusal
+
+            raise explain_refusal(self.broker, error, ask=False) from None
 
     def end_readiness_checks(self) -> None:
         if self._readiness is not None:
@@ -200,7 +208,12 @@ class RabbitMQ(Clustered):
         from quorate.agents.rabbitmq import cluster_status
         from quorate.lib.ocf.readiness import Unverified
 
-        self._check_health(self.check_deadline())
+        try:
+            self._check_health(self.check_deadline())
+        except HealthCheckError as error:
+            from quorate.agents.rabbitmq.monitor import explain_refusal
+
+            raise explain_refusal(self.broker, error, ask=True) from None
         unverified = None
         try:
             super().inspect()
@@ -321,18 +334,22 @@ class RabbitMQ(Clustered):
                 from quorate.agents.rabbitmq.queue_check import repair_mirrors_after_pause
 
                 paused_for = self._store.track_disconnection()
+                self.state.closed.remove()
                 self._store.mark_connected(RUN)
                 self.log.info(f"monitor: broker resumed after being paused for {paused_for:.0f} s")
                 repair_mirrors_after_pause(self.broker, self.may_change)
         return rc
 
     def _handle_failure(self, error: OcfError) -> OcfError:
-        """Record a failed monitor and return the error to report, which is OCF_DEGRADED during a tolerated pause."""
-        from quorate.agents.rabbitmq.monitor import tolerated_pause
+        """Record a failed monitor and return the error to report, which is OCF_DEGRADED in a drain or short pause."""
+        from quorate.agents.rabbitmq.monitor import Drained, judge_failure
 
-        pause = tolerated_pause(self.broker, self._store.track_disconnection)
-        if pause:
+        error = judge_failure(self.broker, self._store, error)
+        if error.rc == DEGRADED:
             self._clear_failed()
+            if isinstance(error, Drained):
+                # It is still a member, so its database stays current.
+                return error
         elif self.context.recurring:
             # Publish before touching the data directory: a hung disk may be the cause of the failure.
             try:
@@ -342,7 +359,7 @@ class RabbitMQ(Clustered):
         # An isolated broker may write again much later, when its peers return, and would then appear to be newest.
         # The drawback is that a broker that resumes and dies before the next monitor appears older than it is.
         self.broker.record_last_write()
-        return pause or error
+        return error
 
     def _clear_failed(self) -> None:
         try:
@@ -355,7 +372,7 @@ class RabbitMQ(Clustered):
         from quorate.agents.rabbitmq.deep_monitor import DeepMonitor
 
         self.broker.try_synchronise_membership()
-        checks = self.describe_overload, self.check_readiness, self.may_change, self.skipped_changes
+        checks = self.explain_timeout, self.check_readiness, self.may_change, self.skipped_changes
         try:
             DeepMonitor(self.broker, *checks).run()
         finally:

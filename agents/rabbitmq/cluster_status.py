@@ -72,13 +72,16 @@ def majority_without(me: str, status: Status, peer_status: Status) -> list[str]:
     return sorted(running) if me not in running and 2 * len(running) > len(members) and alive <= {*running} else []
 
 
-def maintenance_problems(status: Status) -> list[str]:
-    """Describe the brokers that an operator has drained. They serve no clients until they are revived."""
+def drained_brokers(status: Status) -> list[str]:
+    """Return the brokers that an operator has drained. They serve no clients until they are revived."""
     states = status.get("maintenance_status")
     normal = ("not under maintenance", "regular", "unknown")
-    drained = (
-        [name for name, state in sorted(states.items()) if state not in normal] if isinstance(states, dict) else []
-    )
+    return [name for name, state in sorted(states.items()) if state not in normal] if isinstance(states, dict) else []
+
+
+def maintenance_problems(status: Status) -> list[str]:
+    """Describe the drained brokers."""
+    drained = drained_brokers(status)
     return [f"{', '.join(drained)} is in RabbitMQ maintenance mode"] if drained else []
 
 

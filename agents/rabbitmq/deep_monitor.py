@@ -6,7 +6,7 @@ rejects ``cluster_status``, is unresponsive twice in a row without being overloa
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq import cluster_status, definitions, orphaned_consumers, partitions, policies
+from quorate.agents.rabbitmq import cluster_status, definitions, orphaned_consumers, partitions, policies, stores
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_USAGE, TOOL_TIMED_OUT, ControlError
 from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, QueueCheck, run_check
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
@@ -29,20 +29,20 @@ if TYPE_CHECKING:
 class DeepMonitor:
     """One deep monitor. Its checks return lists of problems, worded for the exit reason.
 
-    *describe_overload* and *check_readiness* are the methods of :class:`Daemon`.
+    *explain_timeout* and *check_readiness* are the methods of :class:`Daemon`.
     *skipped_changes* returns whether *may_change* has refused a repair during this action.
     """
 
     def __init__(
         self,
         broker: Broker,
-        describe_overload: Callable[[float], str],
+        explain_timeout: Callable[[float], tuple[str, bool]],
         check_readiness: Callable[[Deadline], None],
         may_change: MayChange,
         skipped_changes: Callable[[], bool],
     ) -> None:
         self._broker = broker
-        self._describe_overload = describe_overload
+        self._explain_timeout = explain_timeout
         self._check_readiness = check_readiness
         self._may_change = may_change
         self._skipped_changes = skipped_changes
@@ -62,6 +62,8 @@ class DeepMonitor:
         if self._cache.links_changed:
             orphaned_consumers.schedule_scan(self._broker)
         status, problems = self._check_service()
+        if self._depth < 20:
+            problems = self._check_vhosts() + problems
         if self._params.number("tls_port"):
             problems += self._check_tls()
         if self._depth >= 20:
@@ -143,10 +145,10 @@ class DeepMonitor:
             previous, _, timestamp = marker.read().partition(" since ")
             since = float(timestamp or since)
             if previous == failure:
-                overload = self._describe_overload(since)
-                if not overload:
+                cause, tolerated = self._explain_timeout(since)
+                detail = f"{cause}: {detail}" if cause else detail
+                if not tolerated:
                     raise OcfError(ERR_GENERIC, f"{detail} (second consecutive failure)")
-                detail = f"{overload}: {detail}"
         marker.write(f"{failure} since {since:.3f}")
         return detail
 
@@ -154,6 +156,17 @@ class DeepMonitor:
         marker = self._broker.state.unresponsive
         if marker.exists() and marker.read().split()[1:2] == [check]:
             marker.remove()
+
+    def _check_vhosts(self) -> list[str]:
+        """Restart crashed virtual hosts. The command is saved if the test message has covered the only one."""
+        try:
+            count = len(self._host.files.listdir(f"{self._broker.env().directory}/msg_stores/vhosts"))
+        except OSError:
+            return []
+        tested = 1 if self._params.text("credentials_file") else 0
+        if count <= tested or self._deadline.remaining() < 2 * MIN_COMMAND_TIME:
+            return []
+        return stores.restart_down_vhosts(self._broker, self._may_change)
 
     def _check_tls(self) -> list[str]:
         from quorate.agents.rabbitmq.amqp_check import tls_handshake

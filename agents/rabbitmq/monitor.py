@@ -1,29 +1,99 @@
-"""Recognise a broker that partition handling has paused. A restart could lose its messages."""
+"""Tell apart the reasons for which a running broker accepts no clients: a pause, a drain and ``stop_app``.
+
+Its ports look the same in all three cases. A restart could lose a paused broker's messages, and would undo a drain.
+"""
 
 from __future__ import annotations
 
+from quorate.agents.rabbitmq.cluster_status import drained_brokers
+from quorate.agents.rabbitmq.ctl import EX_USAGE, ControlError
 from quorate.agents.rabbitmq.state import FORM, PAUSED, statuses_of
 from quorate.lib.rc import DEGRADED, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
+    from quorate.agents.common.state import StateStore
     from quorate.agents.rabbitmq.broker import Broker
+    from quorate.lib.probes.tcp import HealthCheckError
+
+DRAINING, STOPPED = "draining", "stopped"
+REASONS = {
+    DRAINING: "Broker is drained for maintenance. To end that, run: rabbitmq-upgrade revive",
+    STOPPED: "Broker application is stopped, as by rabbitmqctl stop_app. To start it, run: rabbitmqctl start_app",
+}
+# Every kind of partition handling stops and restarts the application from the process rabbit_outside_app_process. See
+# https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_node_monitor.erl.
+_WHY_CLOSED = (
+    "case {whereis(rabbit_outside_app_process), rabbit_boot_state:get()} of {undefined, stopped} -> stopped; "
+    "{undefined, ready} -> rabbit_maintenance:status_local_read(node()); _ -> paused end."
+)
+# The fraction of the action's remaining time for asking the broker.
+QUERY_SHARE = 0.4
 
 
-def tolerated_pause(broker: Broker, track_pause: Callable[[], float]) -> OcfError | None:
-    """Return OCF_DEGRADED if the broker is paused and ``pause_timeout`` has not expired.
+class Drained(OcfError):
+    """An operator has run ``rabbitmq-upgrade drain``. The broker is left alone for as long as that lasts."""
 
-    It may resume at any moment, and a restart would then lose messages that only it has. *track_pause* starts the
-    pause timer if necessary and returns its value in seconds.
+    def __init__(self) -> None:
+        super().__init__(DEGRADED, REASONS[DRAINING])
+
+
+def judge_failure(broker: Broker, store: StateStore, error: OcfError) -> OcfError:
+    """Return what a monitor that has failed with *error* reports, and record why the broker accepts no clients.
+
+    A paused or stopped broker is OCF_DEGRADED until ``pause_timeout`` expires. It may resume at any moment, and a
+    restart would then lose messages that only it has. The pause timer is in *store*.
     """
     if not broker.is_paused():
-        return None
-    timeout, paused_for = broker.params.seconds("pause_timeout"), track_pause()
-    if paused_for >= 2 * timeout or (paused_for >= timeout and not _majority_is_returning(broker)):
-        return None
-    return OcfError(DEGRADED, f"Broker paused by partition handling for {paused_for:.0f} s")
+        return error
+    timeout, paused_for = broker.params.seconds("pause_timeout"), store.track_disconnection()
+    state = _ask_why_closed(broker) or _recorded_state(broker)
+    try:
+        broker.state.closed.write(state)
+    except OSError as write_error:
+        broker.log.warning(f"monitor: cannot record why the broker accepts no clients: {write_error}")
+    if state == DRAINING:
+        # A pause that follows gets its full time.
+        store.clear_disconnection()
+        store.track_disconnection()
+        return Drained()
+    expired = paused_for >= 2 * timeout or (paused_for >= timeout and not _majority_is_returning(broker))
+    # The broker may have resumed while it was being asked.
+    if expired and broker.is_paused():
+        return (
+            OcfError(error.rc, f"Broker application was stopped for {paused_for:.0f} s") if state == STOPPED else error
+        )
+    return OcfError(DEGRADED, REASONS.get(state, f"Broker paused by partition handling for {paused_for:.0f} s"))
+
+
+def explain_refusal(broker: Broker, error: HealthCheckError, *, ask: bool) -> HealthCheckError:
+    """Name a drain or a stopped application in the *error* of a check, and return it.
+
+    Unless *ask* is set, this runs no command and relies on what the last monitor has recorded.
+    """
+    if error.refused and (ask or broker.state.closed.exists()) and broker.is_paused():
+        state = (ask and _ask_why_closed(broker)) or _recorded_state(broker)
+        error.detail = REASONS.get(state, error.detail)
+    return error
+
+
+def _ask_why_closed(broker: Broker) -> str:
+    """Return DRAINING, STOPPED or another word, or "" if the broker does not answer. STOPPED needs ``inject_code``."""
+    try:
+        control = broker.control(broker.deadline().share(QUERY_SHARE))
+        if broker.params.flag("inject_code"):
+            return control.text("eval", _WHY_CLOSED).strip()
+        return DRAINING if broker.name() in drained_brokers(control.mapping("cluster_status")) else PAUSED
+    except OcfError as error:
+        # cluster_status is refused with this status unless the application runs, as it does in a drained broker.
+        return PAUSED if isinstance(error, ControlError) and error.status == EX_USAGE else ""
+
+
+def _recorded_state(broker: Broker) -> str:
+    try:
+        return broker.state.closed.read()
+    except OSError:
+        return ""
 
 
 def _majority_is_returning(broker: Broker) -> bool:

@@ -536,7 +536,7 @@ class Start:
         except ControlError:
             # An unanswered question is no reason to stop a broker that serves.
             return
-        if down := down or ("Virtual host" if stores.is_vhost_down(broker) else ""):
+        if down := down or ("Virtual host" if stores.down_vhosts(broker) else ""):
             raise broker.needs_rebuild(f"{down} down: {self._startup.logged_error()}", certain=False)
 
     def _explain(self, error: OcfError) -> OcfError:

@@ -135,6 +135,12 @@ UNRESPONSIVE = StateFile(
     lifetime="Until that check passes, or the stop.",
     if_lost="The restart needs one more failed check.",
 )
+CLOSED = StateFile(
+    "{run}/{id}.closed",
+    purpose="Why the broker last said that it accepts no clients: `draining`, `stopped` or another word.",
+    lifetime="Until it accepts clients again, or the stop.",
+    if_lost="The next monitor asks the broker again.",
+)
 LINKS_CHANGED = StateFile(
     "{run}/{id}.links-changed",
     purpose="When a change in the connections between the brokers was last detected.",
@@ -260,6 +266,7 @@ class NodeState:
         self.failed = marker(FAILURE_PUBLISHED)
         self.minority = marker(MINORITY)
         self.unresponsive = marker(UNRESPONSIVE)
+        self.closed = marker(CLOSED)
         self.links_changed = marker(LINKS_CHANGED)
         self.status_cache = marker(STATUS_CACHE)
 
@@ -314,5 +321,5 @@ class NodeState:
 
     def clear_monitor_markers(self) -> None:
         """Discard the failures that monitors recorded for the previous broker process."""
-        for marker in (self.unresponsive, self.minority, self.failed):
+        for marker in (self.unresponsive, self.minority, self.failed, self.closed):
             marker.remove()

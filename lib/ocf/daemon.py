@@ -149,6 +149,11 @@ class Daemon(Agent):
         path = self.command().log
         return self.host.files.tail(path, lines, self.startup.log_offset) if path else []
 
+    def written_directories(self) -> list[str]:
+        """Return the directories of the service's data, log and run-time files. Empty strings are ignored."""
+        files = (self.command().log, *(self.params.get(name, "") for name in ("log", "socket", "pid_file")))
+        return [self.params.get("datadir", ""), *(path.rpartition("/")[0] for path in files)]
+
     def check_health(self, deadline: Deadline) -> None:
         """Send one request to the service. Raises HealthCheckError."""
         raise NotImplementedError
@@ -173,8 +178,9 @@ class Daemon(Agent):
         if error.timed_out and full_timeout and self.context.action != "start":
             from quorate.lib.system.overload import record_timeout
 
-            if overload := self.describe_overload(record_timeout(self.host, self._marker(TIMEOUTS))):
-                return OcfError(DEGRADED, f"{overload}: {error.detail}")
+            cause, tolerated = self.explain_timeout(record_timeout(self.host, self._marker(TIMEOUTS)))
+            if cause:
+                return OcfError(DEGRADED if tolerated else ERR_GENERIC, f"{cause}: {error.detail}")
         return OcfError(ERR_GENERIC, error.detail)
 
     def fail_start_early(self, error: HealthCheckError) -> None:
@@ -395,14 +401,33 @@ class Daemon(Agent):
         failed = self._marker(START_FAILED)
         try:
             self._start()
-        except (OcfError, OSError):
+        except (OcfError, OSError) as error:
             # A manual call has no node, and nothing retries it.
             if self.context.node:
                 self._back_off(failed)
+            # A service that cannot write its log cannot say so itself.
+            if obstacle := self._find_write_obstacle():
+                rc = error.rc if isinstance(error, OcfError) else ERR_GENERIC
+                raise OcfError(rc, f"{obstacle}: {error}") from None
             raise
         if self.host.files.exists(failed):
             self.host.files.remove(failed)
             self._remove_delay()
+
+    def _find_write_obstacle(self) -> str:
+        """Describe the first file system that the service writes to and that is full or read-only, or return ""."""
+        try:
+            directories = self.written_directories()
+        except (OcfError, OSError):
+            # The start may have failed because the configuration cannot be read.
+            directories = []
+        for directory in filter(None, (*directories, RUN_DIR, LOG_DIR)):
+            try:
+                if obstacle := self.host.files.write_obstacle(directory):
+                    return f"The file system of {directory} {obstacle}"
+            except OSError:
+                continue
+        return ""
 
     def _back_off(self, marker: str) -> None:
         """Record a failed start in *marker*. If it is not the first in a row, delay the next one."""
@@ -539,11 +564,12 @@ class Daemon(Agent):
     def _marker(self, kind: StateFile) -> str:
         return kind.path(self.context.instance)
 
-    def describe_overload(self, unresponsive_since: float) -> str:
-        """Return a message if load explains why the service has not answered since that Unix time, and otherwise ""."""
-        from quorate.lib.system.overload import describe_overload
+    def explain_timeout(self, unresponsive_since: float) -> tuple[str, bool]:
+        """Return why the service has not answered since that Unix time (or ""), and whether that is only overload."""
+        from quorate.lib.system.overload import explain_timeout
 
-        return describe_overload(self.host, self.processes.members(), unresponsive_since)
+        members = self.processes.members()
+        return explain_timeout(self.host, members, unresponsive_since, has_backends=self.errors_may_come_from_backend)
 
     def _check_health(self, deadline: Deadline) -> None:
         """Run the health check. Raises HealthCheckError, also if the response came from another account's socket."""

@@ -21,6 +21,8 @@ MAX_FILE_SIZE = 4 * 1024 * 1024
 MAX_LARGE_FILE_SIZE = 256 * 1024 * 1024
 MAX_ENTRIES = 500_000
 MAX_DEPTH = 16
+# Free bytes below which a file system counts as full. Some refuse writes before their last block is used.
+FULL_BELOW = 256 * 1024
 
 
 class RealFiles:
@@ -156,6 +158,16 @@ class RealFiles:
         with resolve(f"{path}/") as found:
             usage = os.statvfs(found.fd)
         return usage.f_bavail * usage.f_frsize
+
+    def write_obstacle(self, path: str) -> str:
+        with resolve(f"{path}/") as found:
+            usage = os.statvfs(found.fd)
+        if usage.f_flag & os.ST_RDONLY:
+            return "is read-only"
+        # A file system without such a limit reports a total of 0.
+        if usage.f_blocks and usage.f_bavail * usage.f_frsize < FULL_BELOW:
+            return "is full"
+        return "has no free inodes" if usage.f_files and not usage.f_favail else ""
 
     def link(self, path: str) -> str:
         try:

@@ -90,6 +90,9 @@ if TYPE_CHECKING:
         def free(self, path: str) -> int:
             """Return the bytes available to unprivileged users on the file system of *path*."""
 
+        def write_obstacle(self, path: str) -> str:
+            """Return "is read-only", "is full" or "has no free inodes" for the file system of *path*, or else ""."""
+
         def newest(self, directory: str, ignore: tuple[str, ...] = ()) -> float:
             """Return the latest modification time (Unix time) of any file below *directory*, or 0 if it has none.
 

@@ -6,6 +6,7 @@ Anything that a test has not set up fails as on a real host: no such file, conne
 from __future__ import annotations
 
 import errno
+import re
 from collections.abc import Callable, Mapping, Sequence
 
 from quorate.lib.rc import ERR_GENERIC, OcfError
@@ -93,6 +94,7 @@ class FakeFiles:
         # Modification times. Only tests set them; write() does not.
         self.times: dict[str, float] = {}
         self.free_bytes = 10**9
+        self.obstacles: dict[str, str] = {}
         self.links: dict[str, str] = {}
         self.users = {"root", "keystone", "nova", "rabbitmq", "mysql", "www-data"}
 
@@ -101,8 +103,8 @@ class FakeFiles:
         self.modes[path] = mode
 
     def read(self, path: str) -> bytes:
-        if path.startswith("/proc/") and path not in self.content and "/net/" not in path:
-            _, _, pid, name = path.split("/")
+        if path not in self.content and (match := re.fullmatch(r"/proc/(\d+)/(\w+)", path)):
+            pid, name = match.groups()
             process = self._processes.get(int(pid))
             if process is None or process.gone:
                 raise FileNotFoundError(errno.ENOENT, "No such file or directory", path)
@@ -180,6 +182,9 @@ class FakeFiles:
 
     def free(self, path: str) -> int:
         return self.free_bytes
+
+    def write_obstacle(self, path: str) -> str:
+        return self.obstacles.get(path, "")
 
     def newest(self, directory: str, ignore: tuple[str, ...] = ()) -> float:
         below = [path for path in self.times if path.startswith(f"{directory}/")]

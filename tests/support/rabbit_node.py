@@ -53,6 +53,10 @@ class RabbitNode:
         self.raft: list[dict[str, object]] = []
         self.certificates = Result(0, '{"result":"ok"}', "")
         self.users = {"guest"}
+        # The answer to the question why the broker accepts no clients.
+        self.closed = Result(0, "paused\n", "")
+        self.down_vhosts: list[str] = []
+        self.vhost_restart = Result(0, "", "")
         self.refuses_definitions = False
         # The number of queues that are stuck in mirror synchronisation.
         self.stuck = 0
@@ -152,6 +156,8 @@ class RabbitNode:
 
     def ctl_eval(self, args: list[str], vhost: str) -> Result:
         """Recognise each of the agent's Erlang scripts and simulate its effect."""
+        if "rabbit_boot_state" in args[0]:
+            return self.closed
         if "ra_server_sup_sup" in args[0]:
             return Result(0, f"{self.raft_system_down}\n".lower(), "")
         if "sys:get_state" in args[0]:
@@ -170,6 +176,16 @@ class RabbitNode:
         freed = self.stuck if self.can_unblock else 0
         self.stuck -= freed
         return Result(0, f"{freed}\n", "")
+
+    def ctl_check_virtual_hosts(self, args: list[str], vhost: str) -> Result:
+        if not self.down_vhosts:
+            return Result(0, '{"result":"ok"}', "")
+        return Result(69, "", "Error:\n" + json.dumps({"down_vhosts": self.down_vhosts, "result": "error"}))
+
+    def ctl_restart_vhost(self, args: list[str], vhost: str) -> Result:
+        if self.vhost_restart.rc == 0:
+            self.down_vhosts.remove(args[0].removeprefix("--vhost="))
+        return self.vhost_restart
 
     def ctl_list_channels(self, args: list[str], vhost: str) -> Result:
         return Result(0, "".join("\t".join(str(row[key]) for key in args[:4]) + "\n" for row in self.channels), "")

@@ -335,3 +335,21 @@ def test_retry_is_delayed_from_the_second_failed_start(host: FakeHost, node: str
 
     fails = dies(host, 1)
     assert [is_delayed(each) for each in (fails, fails, fails, works, fails)] == expected
+
+
+@pytest.mark.parametrize("directory", ["/var/log", RUN_DIR])
+def test_failed_start_names_a_full_file_system(host: FakeHost, directory: str) -> None:
+    host.files.obstacles[directory] = "is full"
+    host.on_spawn = dies(host, -6)
+    rc, reason = run_action(Service, host, "start")
+    assert rc == ERR_GENERIC
+    assert reason.startswith(f"The file system of {directory} is full: Exited on signal 6")
+
+
+def test_monitor_names_a_hung_disk(host: FakeHost) -> None:
+    thread = f"/proc/{started(host).pid}/task/7"
+    host.serve(PORT)
+    host.files.put(f"{thread}/schedstat", "5 5 1")
+    host.files.put(f"{thread}/stat", "7 (served) D 1")
+    rc, reason = run_action(Service, host, "monitor")
+    assert (rc, reason[:9]) == (ERR_GENERIC, "Hung disk")

@@ -43,3 +43,21 @@ def test_short_writes_are_continued(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(os, "write", lambda fd, data: real(fd, data[:3]))
     RealFiles().write(str(tmp_path / "record"), b"a record of some length")
     assert (tmp_path / "record").read_bytes() == b"a record of some length"
+
+
+@pytest.mark.parametrize(
+    ("blocks", "inodes", "flags", "expected"),
+    [
+        ((1000, 900), (10, 5), 0, ""),
+        ((0, 0), (0, 0), 0, ""),
+        ((1000, 2), (10, 5), 0, "is full"),
+        ((1000, 900), (10, 0), 0, "has no free inodes"),
+        ((1000, 900), (10, 5), os.ST_RDONLY, "is read-only"),
+    ],
+)
+def test_write_obstacle(
+    monkeypatch: pytest.MonkeyPatch, blocks: tuple[int, int], inodes: tuple[int, int], flags: int, expected: str
+) -> None:
+    usage = os.statvfs_result((4096, 4096, *blocks, blocks[1], *inodes, inodes[1], flags, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: usage)
+    assert RealFiles().write_obstacle("/usr") == expected
