@@ -14,6 +14,7 @@ import sys
 from collections import deque
 
 from quorate.agents.sentinel import reporter, server, status
+from quorate.agents.sentinel.certificates import Certificates
 from quorate.agents.sentinel.check_scheduler import CheckScheduler
 from quorate.agents.sentinel.health_checks import HealthChecker
 from quorate.agents.sentinel.health_lease import HealthLeases
@@ -128,6 +129,7 @@ class Sentinel:
         self._scheduler = CheckScheduler(host.clock, self._post_check)
         self._readiness = Readiness(host, log, load, self._cluster, peers or {}, readiness_port)
         self._readiness_fd: int | None = None
+        self._certificates = Certificates(host, log, load)
         self._reporter = Reporter(
             self._cluster,
             host.clock,
@@ -558,10 +560,12 @@ class Sentinel:
             pid=os.getpid(),
             node=self._cluster.known_node,
             since=self._since,
-        ) | {"readiness": self._readiness.document()}
+            readiness=self._readiness.document(),
+        )
 
     def _metrics_page(self) -> str:
-        return status.metrics(self._document(), self._machine.counts)
+        certificates = self._certificates.expiry_times(self._watched.values())
+        return status.metrics(self._document(), self._machine.counts, certificates)
 
 
 def _identity(path: str) -> tuple[int, int]:

@@ -130,6 +130,8 @@ class _Instance:
         self.wake = threading.Event()
         self.valid_until = now + MAX_OVERRUN
         self.port = 0
+        # A copy, because the agent's are incomplete while a check runs, and stale while none does.
+        self.gauges: dict[str, float] = {}
 
     def report(self, now: float) -> Report:
         if now > self.valid_until:
@@ -281,7 +283,7 @@ class Readiness:
                         "state": report.verdict.state,
                         "reason": report.verdict.reason,
                         "withdrawn": report.withdrawn,
-                        **({"gauges": dict(self._instances[name].agent.gauges)} if node == own else {}),
+                        **({"gauges": self._instances[name].gauges} if node == own else {}),
                     }
                     for name, report in reports.items()
                 }
@@ -330,6 +332,7 @@ class Readiness:
             with self._lock:
                 peers, started = self._peers_of(name), clock.monotonic()
             verdict = Verdict(UNKNOWN, f"Not checked: {unmanaged}") if unmanaged else assess(agent)
+            instance.gauges = {} if unmanaged else dict(agent.gauges)
             if not self._record(instance, verdict, started, peers):
                 break
             if verdict.state == READY:

@@ -34,11 +34,13 @@ def document(
     pid: int,
     node: str,
     since: float,
+    readiness: dict[str, Any],
 ) -> dict[str, Any]:
     """Return the data for ``status --json``.
 
     *agents* maps each instance to its agent, or to "" if it is watched through a pid file. *now* is monotonic time, and
     *since* is the Unix time at which the sentinel started. In the result, ``last_check`` is an age in seconds.
+    *readiness* comes from :meth:`quorate.agents.sentinel.readiness_checks.Readiness.document`.
     """
     watched = []
     for instance, tracked in sorted(machine.instances.items()):
@@ -71,6 +73,7 @@ def document(
             for entry in list(entries)[-MAX_REPORTS:]
         ],
         "reported": sum(machine.counts.values()),
+        "readiness": readiness,
     }
 
 
@@ -100,11 +103,15 @@ def table(status: dict[str, Any]) -> str:
             each["detail"],
         )
         rows.append(row)
-    widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
-    if len(rows) > 1:
-        lines += ["  ".join(cell.ljust(width) for cell, width in zip(row, widths)).rstrip() for row in rows]
-    else:
-        lines.append("no resources are being watched")
+    lines += _aligned(rows) if len(rows) > 1 else ["no resources are being watched"]
+    # A sentinel that has not been restarted since an upgrade sends no readiness.
+    verdicts = sorted(
+        (name, node, each["state"], "withdrawn" if each["withdrawn"] else "in service", each["reason"])
+        for node, reports in status.get("readiness", {}).items()
+        for name, each in reports.items()
+    )
+    if verdicts:
+        lines += ["", *_aligned([("INSTANCE", "NODE", "READINESS", "TRAFFIC", "REASON"), *verdicts])]
     if status["reports"]:
         lines.append("reports:")
         lines += [
@@ -114,8 +121,17 @@ def table(status: dict[str, Any]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def metrics(status: dict[str, Any], counts: dict[str, int]) -> str:
-    """Render *status* in Prometheus text format. *counts* has the reports per instance, including unwatched ones."""
+def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:
+    widths = [max(map(len, column)) for column in zip(*rows)]
+    return ["  ".join(cell.ljust(width) for cell, width in zip(row, widths)).rstrip() for row in rows]
+
+
+def metrics(status: dict[str, Any], counts: dict[str, int], certificates: dict[str, float]) -> str:
+    """Render *status* in Prometheus text format. The peers' readiness is left out, because they export it themselves.
+
+    *counts* has the reports per instance, including unwatched ones, and *certificates* the Unix time at which each file
+    expires.
+    """
     lines = ["# TYPE quorate_sentinel_watched gauge"]
     for each in status["watched"]:
         lines.append(
@@ -130,6 +146,17 @@ def metrics(status: dict[str, Any], counts: dict[str, int]) -> str:
         if each["last_check"] is not None:
             label = _label("instance", each["instance"])
             lines.append(f"quorate_sentinel_last_check_seconds{{{label}}} {each['last_check']}")
+    gauges: dict[str, list[str]] = {"sentinel_readiness": [], "sentinel_withdrawn": []}
+    for instance, each in sorted(status["readiness"].get(status["node"], {}).items()):
+        label = _label("instance", instance)
+        gauges["sentinel_readiness"].append(f"{{{label},{_label('state', each['state'])}}} 1")
+        for name, value in {"sentinel_withdrawn": int(each["withdrawn"]), **each["gauges"]}.items():
+            gauges.setdefault(name, []).append(f"{{{label}}} {value}")
+    gauges["certificate_expiry_timestamp_seconds"] = [
+        f"{{{_label('path', path)}}} {expiry:.0f}" for path, expiry in sorted(certificates.items())
+    ]
+    for name, samples in gauges.items():
+        lines += [f"# TYPE quorate_{name} gauge", *(f"quorate_{name}{sample}" for sample in samples)]
     return "\n".join(lines) + "\n"
 
 

@@ -75,3 +75,105 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations: {summary: "No sentinel answers: the cluster is down, or Prometheus cannot reach it."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_sentinel_readiness{instance="n1",exported_instance="keystone",state="not ready"}', values: '_x5 1x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateInstanceNotReady}
+      - eval_time: 20m
+        alertname: QuorateInstanceNotReady
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, exported_instance: keystone}
+            exp_annotations: {summary: "keystone on n1 cannot serve clients. Run quorate-status."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_sentinel_withdrawn{instance="n1",exported_instance="keystone"}', values: '0x5 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateInstanceWithdrawn}
+      - eval_time: 20m
+        alertname: QuorateInstanceWithdrawn
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, exported_instance: keystone}
+            exp_annotations: {summary: "keystone on n1 is being taken out of service. Run quorate-sentinel status."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_sentinel_readiness{instance="n1",exported_instance="keystone",state="not ready"}', values: '1x40'}
+      - {series: 'quorate_sentinel_readiness{instance="n2",exported_instance="keystone",state="ready"}', values: '1x5 stale'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateServiceNotReady}
+      - eval_time: 20m
+        alertname: QuorateServiceNotReady
+        exp_alerts:
+          - exp_labels: {severity: critical, exported_instance: keystone}
+            exp_annotations: {summary: "keystone cannot serve clients on any node. Run quorate-status."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_sentinel_readiness{instance="n1",exported_instance="galera",state="unknown"}', values: '1x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateReadinessUnknown}
+      - eval_time: 20m
+        alertname: QuorateReadinessUnknown
+        exp_alerts:
+          - exp_labels: {severity: info, instance: n1, exported_instance: galera}
+            exp_annotations: {summary: "galera on n1 is not being verified. Run quorate-sentinel status."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_galera_local_state{instance="n1",exported_instance="galera"}', values: '4x5 2x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateGaleraNotSynced}
+      - eval_time: 20m
+        alertname: QuorateGaleraNotSynced
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, exported_instance: galera}
+            exp_annotations: {summary: "galera on n1 is not a Synced member of a primary component."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_galera_cluster_size{instance="n1",exported_instance="galera"}', values: '3x5 2x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateGaleraShrunk}
+      - eval_time: 20m
+        alertname: QuorateGaleraShrunk
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, exported_instance: galera}
+            exp_annotations: {summary: "galera on n1 sees fewer members than before."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_rabbitmq_members{instance="n1",exported_instance="rabbitmq"}', values: '3x40'}
+      - {series: 'quorate_rabbitmq_connected_members{instance="n1",exported_instance="rabbitmq"}', values: '3x5 2x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateBrokerMemberMissing}
+      - eval_time: 20m
+        alertname: QuorateBrokerMemberMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, exported_instance: rabbitmq}
+            exp_annotations: {summary: "rabbitmq on n1 is not connected to all other brokers."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_rabbitmq_alarm{instance="n1",exported_instance="rabbitmq"}', values: '0x5 1x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateBrokerAlarm}
+      - eval_time: 20m
+        alertname: QuorateBrokerAlarm
+        exp_alerts:
+          - exp_labels: {severity: critical, exported_instance: rabbitmq}
+            exp_annotations: {summary: "rabbitmq blocks publishers because of a memory or disk alarm. Run rabbitmq-diagnostics alarms."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_certificate_expiry_timestamp_seconds{instance="n1",path="/etc/a.pem"}', values: '2592600x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateCertificateExpiresSoon}
+      - eval_time: 20m
+        alertname: QuorateCertificateExpiresSoon
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, path: /etc/a.pem}
+            exp_annotations: {summary: "/etc/a.pem on n1 expires within 30 days, or has expired. Run quorate-doctor."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_certificate_expiry_timestamp_seconds{instance="n1",path="/etc/a.pem"}', values: '259800x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateCertificateExpiresNow}
+      - eval_time: 20m
+        alertname: QuorateCertificateExpiresNow
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1, path: /etc/a.pem}
+            exp_annotations: {summary: "/etc/a.pem on n1 expires within 3 days, or has expired. Run quorate-doctor."}

@@ -58,3 +58,77 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} stalls, so it may be fenced. Check its CPU, memory and disks."
+
+      - alert: QuorateInstanceNotReady
+        expr: max by (instance, exported_instance) (quorate_sentinel_readiness{state="not ready"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} cannot serve clients. Run quorate-status."
+
+      # An instance that keeps leaving and returning would never satisfy a plain "for".
+      - alert: QuorateInstanceWithdrawn
+        expr: avg_over_time(quorate_sentinel_withdrawn[10m]) > 0.2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} is being taken out of service. Run quorate-sentinel status."
+
+      - alert: QuorateServiceNotReady
+        expr: |
+          count by (exported_instance) (quorate_sentinel_readiness{state="not ready"})
+            unless count by (exported_instance) (quorate_sentinel_readiness{state="ready"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.exported_instance }} cannot serve clients on any node. Run quorate-status."
+
+      # This is expected during maintenance. Otherwise the check's account is usually missing.
+      - alert: QuorateReadinessUnknown
+        expr: max by (instance, exported_instance) (quorate_sentinel_readiness{state="unknown"}) > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} is not being verified. Run quorate-sentinel status."
+
+      # State 4 is Synced. A donor (2) is not Synced either, so allow for the length of your SST.
+      - alert: QuorateGaleraNotSynced
+        expr: quorate_galera_local_state != 4
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} is not a Synced member of a primary component."
+
+      # Like QuorateRedundancyLost, this compares with the last day. A node outside a primary component reports 0.
+      - alert: QuorateGaleraShrunk
+        expr: 0 < quorate_galera_cluster_size < max_over_time(quorate_galera_cluster_size[1d])
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} sees fewer members than before."
+
+      - alert: QuorateBrokerMemberMissing
+        expr: quorate_rabbitmq_connected_members < quorate_rabbitmq_members
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} is not connected to all other brokers."
+
+      # An alarm on one broker blocks the publishers on all of them.
+      - alert: QuorateBrokerAlarm
+        expr: max by (exported_instance) (quorate_rabbitmq_alarm) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.exported_instance }} blocks publishers because of a memory or disk alarm. Run rabbitmq-diagnostics alarms."
+
+      - alert: QuorateCertificateExpiresSoon
+        expr: quorate_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.path }} on {{ $labels.instance }} expires within 30 days, or has expired. Run quorate-doctor."
+
+      - alert: QuorateCertificateExpiresNow
+        expr: quorate_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.path }} on {{ $labels.instance }} expires within 3 days, or has expired. Run quorate-doctor."

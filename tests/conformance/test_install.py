@@ -214,6 +214,7 @@ def test_invalid_arguments_print_usage(tree: Path, name: str) -> None:
 @every_agent
 def test_invalid_parameter_gives_one_exit_reason(tree: Path, name: str) -> None:
     port = {"sentinel": "metrics_port", "ovs-redirect": "priority", "sriov-vfs": "count"}.get(name, "port")
+    port = "check_timeout" if name == "haproxy" else port
     port = "unresponsive_timeout" if issubclass(BY_NAME[name], RpcService) else port
     given = {p.name: "x" for p in BY_NAME[name].parameters if p.required} | {port: "http"}
     environ = {f"OCF_RESKEY_{key}": value for key, value in given.items()}

@@ -12,9 +12,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from quorate.admin.doctor.certificates import CERTIFICATES, expiry_times
+from quorate.admin.doctor.certificates import CERTIFICATES
 from quorate.admin.doctor.model import ERROR, WARNING
 from quorate.admin.doctor.resources import Resource
+from quorate.lib.system.certificates import expiry_times
 from tests.unit.admin.doctor.test_doctor import node_with
 
 

@@ -8,6 +8,14 @@ from quorate.agents.sentinel.state_machine import StateMachine
 from quorate.agents.sentinel.status import MAX_REPORTS, ReportEntry, document, metrics, table
 
 A, B = ("a", 100, 1), ("b", 200, 1)
+GALERA = {"agent": "galera", "state": "ready", "reason": "", "withdrawn": False}
+READINESS = {
+    "n1": {
+        "a": {"agent": "keystone", "state": "not ready", "reason": "answered 500", "withdrawn": True, "gauges": {}},
+        "b": {**GALERA, "gauges": {"galera_cluster_size": 3}},
+    },
+    "n2": {"b": GALERA},
+}
 
 
 def sample_state() -> tuple[StateMachine, list[ReportEntry]]:
@@ -27,7 +35,7 @@ def sample_state() -> tuple[StateMachine, list[ReportEntry]]:
 def sample_status() -> dict[str, object]:
     machine, entries = sample_state()
     agents = {"a": "keystone", "b": "galera", "proxy": ""}
-    return document(machine, agents, entries, now=7.5, pid=77, node="n1", since=900.0)
+    return document(machine, agents, entries, now=7.5, pid=77, node="n1", since=900.0, readiness=READINESS)
 
 
 def test_the_document() -> None:
@@ -71,13 +79,14 @@ def test_the_document() -> None:
         ],
         "reports": [{"at": 1000.0, "instance": "b", "reason": "main process exited", "outcome": "reported"}],
         "reported": 1,
+        "readiness": READINESS,
     }
 
 
 def test_only_the_last_reports_are_kept() -> None:
     machine, entries = sample_state()
     many = [ReportEntry(float(number), entries[0].incident) for number in range(MAX_REPORTS + 5)]
-    reports = document(machine, {}, many, now=8.0, pid=1, node="", since=0.0)["reports"]
+    reports = document(machine, {}, many, now=8.0, pid=1, node="", since=0.0, readiness={})["reports"]
     assert [report["at"] for report in reports] == [float(number) for number in range(5, MAX_REPORTS + 5)]
 
 
@@ -88,17 +97,23 @@ def test_the_table() -> None:
     assert " ".join(lines[1].split()) == "INSTANCE AGENT PID STATE FAILED CHECKS LAST CHECK REPORTS DETAIL"
     assert lines[2].split() == ["a", "keystone", "100", "suspect", "1", "2.5", "s", "ago", "0", "answered", "500"]
     assert lines[4].split()[:2] == ["proxy", "-"]
-    assert lines[6].endswith("b: main process exited (reported)")
+    assert lines[6:10] == [
+        "INSTANCE  NODE  READINESS  TRAFFIC     REASON",
+        "a         n1    not ready  withdrawn   answered 500",
+        "b         n1    ready      in service",
+        "b         n2    ready      in service",
+    ]
+    assert lines[11].endswith("b: main process exited (reported)")
 
 
 def test_empty_table() -> None:
-    text = table(document(StateMachine(), {}, [], now=1.0, pid=7, node="", since=0.0))
+    text = table(document(StateMachine(), {}, [], now=1.0, pid=7, node="", since=0.0, readiness={}))
     assert "(unknown node)" in text
     assert text.endswith("\nno resources are being watched\n")
 
 
 def test_the_metrics() -> None:
-    text = metrics(sample_status(), {"b": 1, "gone": 4})
+    text = metrics(sample_status(), {"b": 1, "gone": 4}, {"/etc/a.pem": 1900000000.0})
     samples = [line for line in text.splitlines() if not line.startswith("#")]
     assert samples == [
         'quorate_sentinel_watched{instance="a",state="suspect"} 1',
@@ -111,10 +126,16 @@ def test_the_metrics() -> None:
         "quorate_sentinel_stalls_total 0",
         'quorate_sentinel_last_check_seconds{instance="a"} 2.5',
         'quorate_sentinel_last_check_seconds{instance="proxy"} 2.5',
+        'quorate_sentinel_readiness{instance="a",state="not ready"} 1',
+        'quorate_sentinel_readiness{instance="b",state="ready"} 1',
+        'quorate_sentinel_withdrawn{instance="a"} 1',
+        'quorate_sentinel_withdrawn{instance="b"} 0',
+        'quorate_galera_cluster_size{instance="b"} 3',
+        'quorate_certificate_expiry_timestamp_seconds{path="/etc/a.pem"} 1900000000',
     ]
     assert text.endswith("\n")
 
 
 def test_labels_are_escaped() -> None:
     status = {**sample_status(), "watched": []}
-    assert 'instance="a\\"b\\\\c\\n"' in metrics(status, {'a"b\\c\n': 1})
+    assert 'instance="a\\"b\\\\c\\n"' in metrics(status, {'a"b\\c\n': 1}, {})

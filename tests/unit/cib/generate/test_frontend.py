@@ -82,3 +82,19 @@ def test_reported_topology_is_generated_without_a_warning(name: str, expected: s
 def test_invalid_front_end_is_refused(keys: str, place: str) -> None:
     with pytest.raises(Problem, match=f"topology:4: frontend.{place}: "):
         parse_topology(f"{BASE}frontend: {{{keys}}}")
+
+
+@pytest.mark.parametrize(
+    ("keys", "agent", "start_timeout"),
+    [("", "ocf:quorate:haproxy", "30s"), ("haproxy: {agent: 'systemd:haproxy'}", "systemd:haproxy", "100s")],
+)
+def test_the_proxy_gets_the_operations_of_its_agent(keys: str, agent: str, start_timeout: str) -> None:
+    topology = parse_topology(f"{BASE}frontend: {{kind: local, {keys}}}")
+    (proxy,) = topology.resources[0].primitives
+    assert (proxy.agent, {each.name: each.timeout for each in proxy.operations}["start"]) == (agent, start_timeout)
+    assert not [warning for warning in topology.warnings if "haproxy" in warning]
+
+
+def test_the_proxys_parameters_are_checked_without_an_installed_agent() -> None:
+    with pytest.raises(Problem, match="haproxy has no parameter 'sockett'"):
+        parse_topology(f"{BASE}frontend: {{kind: local, haproxy: {{parameters: {{sockett: /run/a}}}}}}")

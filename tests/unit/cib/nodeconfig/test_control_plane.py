@@ -16,7 +16,7 @@ fencing: none
 NOVA = """
 services: {galera: {}, rabbitmq: {}, keystone: {}, placement: {}, nova-conductor: {}, nova-metadata: {}, glance-api: {},
   neutron-rpc-server: {}, heat-engine: {}, nova-novncproxy: {}}
-resources: {memcached: {agent: "systemd:memcached", clone: {}}}
+resources: {memcached: {agent: "ocf:quorate:memcached", clone: {}}}
 frontend: {kind: virtual-ip, addresses: {public: 203.0.113.10, internal: 192.0.2.10}, ports: {glance-api: 9292},
   certificate: /etc/cloud.pem, names: [cloud.example.org]}
 """

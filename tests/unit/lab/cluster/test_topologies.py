@@ -11,7 +11,6 @@ from lxml import etree
 
 from quorate.admin.cluster_health import clones_of
 from quorate.agents.registry import SERVICE_CLASSES
-from quorate.agents.sentinel.agent import parse_watch
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
 from quorate.cib.verify import verify
@@ -106,12 +105,9 @@ def test_polling_topology_is_the_default_without_the_sentinel() -> None:
     polling, default = (
         yaml.safe_load(path.read_text(encoding="utf-8")) for path in (paths.POLLING_TOPOLOGY, paths.DEFAULT_TOPOLOGY)
     )
-    sentinel = default["services"].pop("sentinel")
-    monitor = default["frontend"]["haproxy"]["operations"]["monitor"]
-    assert monitor == {"interval": "30s"}
-    monitor["interval"] = "5s"
+    assert default["services"].pop("sentinel") == {}
+    assert polling["frontend"].pop("haproxy") == {"operations": {"monitor": {"interval": "5s"}}}
     assert default == polling
-    assert list(sentinel) == ["parameters"]
     assert set(clones_of(cib(paths.DEFAULT_TOPOLOGY))) == {*clones_of(cib(paths.POLLING_TOPOLOGY)), "sentinel-clone"}
 
 
@@ -133,11 +129,10 @@ def test_quorum_topology_drops_the_mirrored_queue_workload() -> None:
     assert adapt_to_topology(scenario, layout.read_topology(paths.QUORUM_TOPOLOGY)).workloads == ("queue-quorum",)
 
 
-def test_sentinel_watches_the_haproxy_pid_file() -> None:
-    root = etree.fromstring(cib(paths.DEFAULT_TOPOLOGY).encode())
-    watch = root.xpath("string(.//primitive[@type='sentinel']//nvpair[@name='watch']/@value)")
-    assert parse_watch(str(watch)) == {"haproxy": "/run/haproxy.pid", "memcached": "/run/memcached/memcached.pid"}
-    assert root.xpath("//clone[@id='haproxy-clone']/primitive[@class='systemd']/@id") == ["haproxy"]
+@pytest.mark.parametrize(("path", "standard"), [(paths.DEFAULT_TOPOLOGY, "ocf"), (paths.HEARTBEAT_TOPOLOGY, "systemd")])
+def test_only_the_heartbeat_lab_runs_haproxy_and_memcached_as_units(path: Path, standard: str) -> None:
+    root = etree.fromstring(cib(path).encode())
+    assert root.xpath("//primitive[@type='haproxy' or @type='memcached']/@class") == [standard] * 2
 
 
 def test_removing_services_keeps_the_sentinel() -> None:

@@ -1,0 +1,92 @@
+"""Find the certificates that a service's configuration names, for the doctor and for the sentinel's metrics."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from quorate.agents.galera.layout import server_options
+from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.rpc import RpcService
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from quorate.lib.ocf.agent import Agent
+    from quorate.lib.system.deadline import Deadline
+    from quorate.lib.system.host import Host
+
+_RABBITMQ = "/etc/rabbitmq"
+# The files that a line of these configurations can name. The group "ca" matches for a file of trusted CAs.
+_HAPROXY = r"\s(?:crt|(?P<ca>ca-file))\s+'?(?P<path>/[^\s']+)"
+_ERLANG = r"\b(?P<ca>ca)?certfile\s*[=,]\s*\"?(?P<path>/[^\s\"]+)"
+_UWSGI = r"https-socket [^\s,]+,(?P<path>/[^\s,]+)"
+_APACHE = r"(?i)^\s*SSL(?P<ca>CA)?CertificateFile\s+\"?(?P<path>/[^\s\"]+)"
+_OSLO = r"^(?:cert|(?P<ca>cafile|ssl_ca_file))\s*=\s*(?P<path>/\S+)"
+_MYSQL = r"--ssl[-_](?:cert|(?P<ca>ca))=(?P<path>/\S+)"
+
+
+def certificate_files(agent: Agent, galera: Mapping[str, str]) -> Iterator[tuple[str, bool]]:
+    """Yield each certificate file of the service of *agent*, and whether it is a file of trusted CAs.
+
+    *galera* is the result of :func:`galera_options`. Raises OSError if a configuration file cannot be read.
+    """
+    host, params = agent.host, agent.params
+    if params.get("ca_file", ""):
+        yield params.text("ca_file"), True
+    if agent.name == "galera":
+        names = ("ssl_cert", "ssl_ca", "socket.ssl_cert", "socket.ssl_ca")
+        yield from ((galera[name], name.endswith("ca")) for name in names if galera.get(name, "").startswith("/"))
+    elif agent.name == "haproxy":
+        yield from haproxy_files(host, params.text("config"))
+    elif agent.name == "rabbitmq":
+        files = [*_listed(host, _RABBITMQ, (".conf", ".config")), *_listed(host, f"{_RABBITMQ}/conf.d", (".conf",))]
+        yield from _named_in(host, _ERLANG, *files, f"{_RABBITMQ}/quorate-tls/erlang.config")
+    elif agent.name.startswith("ndb-"):
+        yield from ((path, False) for path in _listed(host, params.get("certificates", ""), ("-cert",)))
+        yield from _matches(_MYSQL, params.get("options", ""))
+    elif agent.name == "dashboard" or params.get("unit", "") == "apache2":
+        for directory in ("conf-enabled", "sites-enabled"):
+            yield from _named_in(host, _APACHE, *_listed(host, f"/etc/apache2/{directory}", (".conf",)))
+    elif isinstance(agent, (ApiService, RpcService)):
+        yield from ((path, False) for path in _listed(host, f"/etc/{agent.project}/ssl/public", (".crt",)))
+        yield from _named_in(host, _UWSGI, f"/etc/default/{agent.default_file or agent.default_unit}")
+        yield from _named_in(host, _OSLO, *_listed(host, f"{params.text('config')}.d", (".conf",)))
+
+
+def haproxy_files(host: Host, config: str) -> Iterator[tuple[str, bool]]:
+    """Like :func:`certificate_files`, for the HAProxy with the configuration file *config*."""
+    for path, is_ca in _named_in(host, _HAPROXY, config):
+        try:
+            # HAProxy loads every file in a directory.
+            paths = _listed(host, path.rstrip("/"), (".pem", ".crt"))
+        except OSError:
+            paths = []
+        yield from ((each, is_ca) for each in paths or [path])
+
+
+def galera_options(agent: Agent, deadline: Deadline) -> dict[str, str]:
+    """Return the options of the server and of its provider, or none unless *agent* has a Galera server installed.
+
+    It runs the server's program to print them. Raises OcfError.
+    """
+    if agent.name != "galera" or not agent.host.files.executable(agent.params.text("binary")):
+        return {}
+    options = server_options(agent.host, agent.params, deadline)
+    pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
+    return options | {name.strip(): value.strip() for name, _, value in pairs}
+
+
+def _listed(host: Host, directory: str, suffixes: tuple[str, ...]) -> list[str]:
+    names = host.files.listdir(directory) if host.files.exists(directory) else []
+    return [f"{directory}/{name}" for name in sorted(names) if name.endswith(suffixes)]
+
+
+def _named_in(host: Host, pattern: str, *configurations: str) -> Iterator[tuple[str, bool]]:
+    for path in configurations:
+        text = host.files.read(path).decode(errors="replace") if host.files.exists(path) else ""
+        yield from _matches(pattern, re.sub(r"(?m)^\s*[#%].*", "", text))
+
+
+def _matches(pattern: str, text: str) -> Iterator[tuple[str, bool]]:
+    return ((match["path"], bool(match.groupdict().get("ca"))) for match in re.finditer(pattern, text, re.MULTILINE))

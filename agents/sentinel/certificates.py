@@ -1,0 +1,66 @@
+"""Keep the expiry times of the watched services' certificates for the metrics."""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.params import Params
+from quorate.lib.system.deadline import Deadline
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from quorate.lib.ocf.agent import Agent
+    from quorate.lib.ocf.log import Log
+    from quorate.lib.ocf.watch_records import WatchRecord
+    from quorate.lib.system.host import Host
+
+# Seconds for which a result is used, and that Galera's program has to print its options.
+LIFETIME, TIMEOUT = 600.0, 20.0
+
+
+class Certificates:
+    """A cache that a thread fills, so that a hung disk cannot block the event loop. Without scrapes, it reads nothing.
+
+    *load* returns the agent class for an agent name.
+    """
+
+    def __init__(self, host: Host, log: Log, load: Callable[[str], type[Agent]]) -> None:
+        self._host = host
+        self._log = log
+        self._load = load
+        self._times: dict[str, float] = {}
+        self._instances: set[str] = set()
+        self._expires = 0.0
+        self._reader: threading.Thread | None = None
+
+    def expiry_times(self, records: Iterable[WatchRecord]) -> dict[str, float]:
+        """Return the last known ``{path: Unix time}``. If that is old or lacks one of *records*, begin to renew it."""
+        times, now = self._times, self._host.clock.monotonic()
+        ours = {each.instance: each for each in records if each.agent}
+        if (now >= self._expires or ours.keys() - self._instances) and not (self._reader and self._reader.is_alive()):
+            self._instances, self._expires = set(ours), now + LIFETIME
+            self._reader = threading.Thread(target=self._read, args=(ours.values(),), name="certificates", daemon=True)
+            self._reader.start()
+        return times
+
+    def _read(self, records: Iterable[WatchRecord]) -> None:
+        from quorate.agents.common.certificates import certificate_files, galera_options
+        from quorate.lib.system.certificates import read_expiry
+
+        times = {}
+        for record in records:
+            try:
+                agent_class = self._load(record.agent)
+                context = Context(self._host, self._log, instance=record.instance, action="metrics", timeout=TIMEOUT)
+                agent = agent_class(context, Params(agent_class.parameters, record.parameters, lenient=True))
+                for path, is_ca in certificate_files(agent, galera_options(agent, Deadline(self._host.clock, TIMEOUT))):
+                    # The doctor reports a file that is missing or invalid.
+                    with suppress(OSError, ValueError):
+                        times[path] = read_expiry(self._host, path, is_ca=is_ca)
+            except Exception as error:
+                self._log.warning(f"{record.instance}: cannot find its certificates for the metrics: {error}")
+        self._times = times
