@@ -130,8 +130,6 @@ class _Instance:
         self.wake = threading.Event()
         self.valid_until = now + MAX_OVERRUN
         self.port = 0
-        # A copy, because the agent's are incomplete while a check runs, and stale while none does.
-        self.gauges: dict[str, float] = {}
 
     def report(self, now: float) -> Report:
         if now > self.valid_until:
@@ -283,7 +281,7 @@ class Readiness:
                         "state": report.verdict.state,
                         "reason": report.verdict.reason,
                         "withdrawn": report.withdrawn,
-                        **({"gauges": self._instances[name].gauges} if node == own else {}),
+                        **({"gauges": dict(self._instances[name].agent.gauges)} if node == own else {}),
                     }
                     for name, report in reports.items()
                 }
@@ -332,7 +330,9 @@ class Readiness:
             with self._lock:
                 peers, started = self._peers_of(name), clock.monotonic()
             verdict = Verdict(UNKNOWN, f"Not checked: {unmanaged}") if unmanaged else assess(agent)
-            instance.gauges = {} if unmanaged else dict(agent.gauges)
+            if unmanaged:
+                # Nothing measures them now, and an old value could keep an alert firing or hide one.
+                agent.gauges.clear()
             if not self._record(instance, verdict, started, peers):
                 break
             if verdict.state == READY:

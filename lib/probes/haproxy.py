@@ -32,8 +32,8 @@ class Server:
         self.backend, self.name, self.status = row["# pxname"], row["svname"], row["status"]
         self.service = self.backend.removesuffix(MAJORITY)
         self.weight, self.sessions, self.check = int(row["weight"]), int(row["scur"]), row["check_status"]
-        # HAProxy reports a weight of 0 as DRAIN too.
-        self.is_up = self.status.startswith("UP") or (self.status.startswith("DRAIN") and not self.weight)
+        # A server with a weight of 0 stays UP. DRAIN is always the operator's doing.
+        self.is_up = self.status.startswith("UP")
 
 
 def ask(host: Host, socket: str, command: str, deadline: Deadline) -> str:

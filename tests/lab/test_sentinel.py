@@ -94,11 +94,7 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
     for node in ready.nodes:
         observed = sentinels.status(ready, node)
         assert observed.node == node
-        assert {watch.instance: watch.agent for watch in observed.watched} == {
-            **{n: n for n in NAMES},
-            HAPROXY: "",
-            "memcached": "",
-        }
+        assert {watch.instance: watch.agent for watch in observed.watched} == {name: name for name in (*NAMES, HAPROXY, "memcached")}
         for name in NAMES:
             watch = observed.of(name)
             assert watch is not None
@@ -124,14 +120,15 @@ def test_hung_service_is_detected_within_seconds(ready: Lab) -> None:
     assert observed.detected_s <= MAX_HANG_DETECTION
 
 
-def test_ocf_heartbeat_resource_is_watched_through_its_pid_file(ready: Lab) -> None:
-    observed = detection_time.measure_detection(ready, target(HAPROXY), ready.nodes[2])
-    assert observed.detected_s <= MAX_CRASH_DETECTION
+@pytest.mark.parametrize("hang", [False, True])
+@pytest.mark.parametrize("name", [HAPROXY, "memcached"])
+def test_failure_of_the_proxy_or_the_cache_is_detected(ready: Lab, name: str, hang: bool) -> None:
+    observed = detection_time.measure_detection(ready, Target(name, "", (name,)), ready.nodes[2], stop=hang)
+    assert observed.detected_s <= (MAX_HANG_DETECTION if hang else MAX_CRASH_DETECTION)
 
 
 def test_planned_restart_is_not_reported(ready: Lab) -> None:
     failures, before = FailureLog(ready), instances(ready)
-    # HAProxy's agent does not announce its stop, so only the CIB shows that the stop is planned.
     false_positives.stop_and_start(ready, [("nova-api-clone", ready.nodes[0]), (f"{HAPROXY}-clone", ready.nodes[1])])
     time.sleep(false_positives.OBSERVATION_PERIOD)
     now = instances(ready)

@@ -23,7 +23,7 @@ from tests.support.calling import RecordingLog, context, run_action
 from tests.support.fake_host import FakeHost
 
 BINARY, ADMIN = "/usr/sbin/haproxy", "/run/haproxy/admin.sock"
-WITHDRAWN = b"# pxname,svname,status,weight,scur,check_status\ngalera,n1,DRAIN,0,0,L7OK\n\n"
+WITHDRAWN = b"# pxname,svname,status,weight,scur,check_status\ngalera,n1,UP,0,0,L7OK\n\n"
 NODES = ("n1", "n2", "n3")
 
 
@@ -166,7 +166,7 @@ def test_replies_of_the_admin_socket(proxy: Proxy) -> None:
 def test_backups_take_over_in_order_and_the_first_server_returns(proxy: Proxy) -> None:
     assert (proxy.withdraw(), proxy.answer()) == ([], "n1")
     proxy.withdraw("n1")
-    assert proxy.view()["n1"] == ("DRAIN", 0, True)
+    assert proxy.view()["n1"] == ("UP", 0, True)
     assert (proxy.answer(), proxy.answer(), proxy.answer("count")) == ("n2", "n2", "1")
     assert proxy.withdraw("n1") == []
     proxy.withdraw("n1", "n2")
@@ -206,6 +206,7 @@ def test_the_operators_states_survive_a_withdrawal(proxy: Proxy, state: str) -> 
     assert proxy.view()["n1"] == (state.upper(), 1, False)
     assert proxy.withdraw() == []
     proxy.withdraw("n1")
+    assert proxy.view()["n1"] == (state.upper(), 0, False)
     proxy.withdraw()
     assert proxy.view()["n1"] == (state.upper(), 1, False)
 
