@@ -69,6 +69,7 @@ def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secr
         "keystone-cache-key",
         "memcache-secret-key",
         "metadata-proxy-secret",
+        "readiness-db-password",
         *(f"{each}-{use}-password" for each in projects for use in ("db", "service")),
     ]
     return Secrets(

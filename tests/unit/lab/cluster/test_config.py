@@ -30,6 +30,7 @@ ALLOWED_FILES = {
     "nova-service-password": {NOVA},
     "keystone-cache-key": {KEYSTONE},
     "memcache-secret-key": {NOVA},
+    "readiness-db-password": {"/etc/quorate/accounts.sql", "/etc/quorate/readiness.cnf"},
     "dns_key": {"/etc/quorate/dns-alias.key"},
     "galera-tls/n1.key": {"/etc/mysql/quorate-tls/galera.key"},
     "galera-tls/n2.key": set(),
