@@ -29,7 +29,7 @@ def test_withdrawn_server_loses_its_weight_and_sessions_in_both_backends_of_its_
 
 
 def test_server_that_the_operator_drains_is_no_substitute() -> None:
-    servers = [server("galera", "n1", "DRAIN", weight=0), server("galera", "n2", "DRAIN")]
+    servers = [server("galera", "n1", "UP", weight=0), server("galera", "n2", "DRAIN")]
     assert list(commands(servers, {("galera", "n1")}, {"galera"})) == ["set server galera/n1 weight 100%"]
 
 
