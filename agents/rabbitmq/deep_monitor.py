@@ -82,6 +82,8 @@ class DeepMonitor:
         # A delivered message proves that there is no alarm, which makes the cached status sufficient.
         message_sent = bool(cache.status and self._params.text("credentials_file"))
         message_problems = self._check_message() if message_sent else []
+        # None is sent while the resource is unmanaged.
+        message_sent = message_sent and not self._skipped_changes()
         if message_sent and not message_problems and (self._depth < 20 or cache.vhosts is not None):
             return cache.status, []
         cache.clear()
