@@ -14,6 +14,7 @@ from pathlib import Path
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
+from quorate.lib.ocf.readiness import HUNG_DISK, LocalFault
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes import http
 from quorate.lib.probes.tcp import HealthCheckError
@@ -49,8 +50,22 @@ class HttpAgent(Daemon):
         return "" if self._healthy else f"answered {status}"
 
 
+class DiskAgent(HttpAgent):
+    """Its readiness check finds a hung disk while the file in the parameter ``hung`` exists."""
+
+    parameters = (*HttpAgent.parameters, Parameter("hung", default="", shortdesc="File"))
+    readiness_interval = 0.2
+
+    def listens_on(self) -> tuple[str, int]:
+        return "127.0.0.1", 3306
+
+    def check_readiness(self, deadline: Deadline) -> None:
+        if self.host.files.exists(self.params.text("hung")):
+            raise LocalFault("The disk hangs", HUNG_DISK)
+
+
 def load(name: str) -> type[Agent]:
-    return {"http-agent": HttpAgent}[name]
+    return {"http-agent": HttpAgent, "disk-agent": DiskAgent}[name]
 
 
 def operation(name: str, call: int, rc: int = 0, interval: int = 0, status: int = 0, changed: int = 1000) -> str:
@@ -195,7 +210,8 @@ class Node:
         self.records.mkdir(parents=True, exist_ok=True)
         for directory in (self.run, self.records):
             directory.chmod(0o700)
-        record = WatchRecord(instance, "http-agent", pid, start or self.key(instance, pid)[2], parameters)
+        agent = "disk-agent" if "hung" in parameters else "http-agent"
+        record = WatchRecord(instance, agent, pid, start or self.key(instance, pid)[2], parameters)
         self.host.files.write(f"{self.records}/{instance}", record.encode())
         if notify:
             assert self.request(f"watch {instance}") == "ok\n"

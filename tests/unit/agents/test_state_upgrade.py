@@ -30,6 +30,8 @@ PREVIOUS = {
     "fail-count-": "{id}#backoff-{node}_0",
 }
 RETIRED = {
+    # The instance starts, and loses its traffic if it alone is not ready.
+    "{run}/{id}.unusable",
     # The next SST is not delayed.
     "{run}/{id}.failed-transfers",
     # A message does not quote an earlier error.

@@ -16,18 +16,15 @@ def node() -> GaleraNode:
     return started(FakeCluster(("n1", "n2", "n3")))
 
 
-def test_read_only_and_desync_are_degraded(node: GaleraNode) -> None:
-    node.set_status(read_only="0", wsrep_desync="0")
+def test_desync_is_degraded(node: GaleraNode) -> None:
+    node.set_status(wsrep_desync="0")
     assert node.act("monitor", depth=10) == (SUCCESS, "")
-    node.set_status(read_only="1", wsrep_desync="0")
-    assert node.act("monitor", depth=10) == (DEGRADED, "read_only is ON: the server rejects writes")
-    assert node.act("monitor") == (SUCCESS, ""), "clients can read"
-    node.set_status(read_only="OFF", wsrep_desync="ON")
+    node.set_status(wsrep_desync="ON")
     assert node.act("monitor", depth=10) == (DEGRADED, "wsrep_desync is ON: the server may lag behind the cluster")
 
 
 def test_donor_is_healthy(node: GaleraNode) -> None:
-    node.set_status(wsrep_local_state_comment="Donor/Desynced", read_only="0", wsrep_desync="0")
+    node.set_status(wsrep_local_state_comment="Donor/Desynced", wsrep_desync="0")
     assert node.act("monitor", depth=10) == (SUCCESS, "")
     assert "state transfer donor" in node.log.lines[-1]
 
@@ -51,12 +48,6 @@ def test_flow_control_caused_by_this_node_is_degraded(node: GaleraNode) -> None:
 
 def test_failed_status_query_is_degraded(node: GaleraNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """An older server may lack the information_schema table."""
-    deep_check = Galera.deep_check
-
-    def reject_then_check(agent: Galera) -> None:
-        node.reject_queries()
-        deep_check(agent)
-
-    monkeypatch.setattr(Galera, "deep_check", reject_then_check)
+    monkeypatch.setattr(Galera, "require_ready", lambda agent: node.reject_queries())
     rc, reason = node.act("monitor", depth=10)
     assert (rc, reason.partition(":")[0]) == (DEGRADED, "Cannot query the wsrep status")

@@ -6,9 +6,10 @@ import pytest
 
 from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.network.nsupdate import parse_key
+from quorate.agents.network.records import Update
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, SUCCESS
 from tests.support.calling import run_action
-from tests.support.fake_host import FakeHost
+from tests.support.fake_host import FakeCluster, FakeHost
 
 GIVEN = {"name": "api.test", "zone": "test", "server": "192.0.2.53", "addresses": "n1=192.0.2.1 n1=2001:db8::1"}
 KEY = 'key "k" { algorithm hmac-sha256; secret "c2Vj//V0"; };'
@@ -70,3 +71,32 @@ def test_malformed_key_is_not_quoted(text: str) -> None:
     with pytest.raises(ValueError, match="one key statement") as error:
         parse_key(text.encode())
     assert "c2Vj" not in str(error.value)
+
+
+@pytest.mark.parametrize(
+    ("reply", "published"), [(b"withdrawn\n", False), (b"ok\n", True), (b"error: expected ping\n", True), (b"", True)]
+)
+def test_only_the_sentinels_withdrawal_removes_an_address_that_accepts_connections(
+    monkeypatch: pytest.MonkeyPatch, reply: bytes, published: bool
+) -> None:
+    host, records = FakeHost("n1", FakeCluster(("n1", "n2"))), {"192.0.2.2": 5}
+    given = GIVEN | {"addresses": "n1=192.0.2.1 n2=192.0.2.2", "service_port": "5000", "ttl": "5"}
+
+    def send(agent: DnsAlias, alias: object, update: Update) -> None:
+        records.update(dict.fromkeys(update.add, 5))
+        for address in update.remove:
+            del records[address]
+
+    monkeypatch.setattr(DnsAlias, "_query", lambda agent, alias: dict(records))
+    monkeypatch.setattr(DnsAlias, "_send", send)
+    host.cluster.write("n2", "quorate-r1", "192.0.2.2")
+    host.serve(("192.0.2.1", 5000))
+    assert run_action(DnsAlias, host, "start", given)[0] == SUCCESS
+
+    def monitor(answer: bytes) -> tuple[int, bool]:
+        host.serve("/run/quorate/sentinel.sock", answer)
+        return run_action(DnsAlias, host, "monitor", given)[0], "192.0.2.1" in records
+
+    assert monitor(reply) == (SUCCESS if published else DEGRADED, published)
+    assert b"port 5000\n" in [each.sent for each in host.opened]
+    assert monitor(b"ok\n") == (SUCCESS, True)

@@ -5,16 +5,12 @@ from __future__ import annotations
 import pytest
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import ClientRequest
 from quorate.agents.openstack.dashboard import Dashboard
-from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
-from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.host import Result
 from tests.support.calling import run_action
-from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeCluster, FakeHost, FakeProcess
+from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeHost, FakeProcess
 
 DATABASE = ("127.0.0.1", 3306)
 CONF = (
@@ -157,50 +153,6 @@ def test_start_fails_early_and_quotes_the_log_of_an_application_that_cannot_load
     rc, reason = machine.act("start")
     assert (rc, reason.partition(";")[0]) == (ERR_GENERIC, "Application error: the cause")
     assert host.clock.monotonic() - began < 10
-
-
-def test_instance_that_alone_fails_a_client_stays_stopped_until_it_works(monkeypatch: pytest.MonkeyPatch) -> None:
-    """tests/lab/test_incidents.py sends the requests to the real services."""
-    host, results = FakeHost("n1", FakeCluster(("n1", "n2"))), {"127.0.0.1": "HTTP status 503", "n2": "HTTP status 503"}
-    machine = Machine(NovaApi, host)
-    host.commands["crm_resource"] = Result(0, "n1\nn2\n", "")
-    monkeypatch.setattr(ClientRequest, "failure", lambda self, host, address, *_: results[address])
-
-    def act(action: str) -> int:
-        return run_action(NovaApi, host, action, {}, depth=10, timeout=30, node="n1")[0]
-
-    def restart() -> int:
-        act("stop")
-        host.sockets.pop(machine.port, None)
-        return act("start")
-
-    assert (act("start"), act("monitor"), restart()) == (SUCCESS, DEGRADED, SUCCESS), "no peer works"
-    results["n2"] = ""
-    host.commands["crm_resource"] = Result(0, "n1\n", "")
-    assert act("monitor") == DEGRADED, "the peer does not run this resource"
-    host.commands["crm_resource"] = Result(0, "n1\nn2\n", "")
-    assert (act("monitor"), restart(), restart()) == (ERR_GENERIC,) * 3
-    results["127.0.0.1"] = ""
-    assert restart() == SUCCESS
-
-
-@pytest.mark.parametrize(
-    ("agent", "response", "expected"),
-    [
-        (NovaApi, b'401 Unauthorized\r\nWWW-Authenticate: Keystone uri="http://cloud"\r\n\r\n', ""),
-        (Keystone, b'404 Not Found\r\n\r\n{"error":{"code":404}}', ""),
-        (Dashboard, b'200 OK\r\n\r\n<form><input name="csrfmiddlewaretoken"></form>', ""),
-        (NovaApi, b"401 Unauthorized\r\nWWW-Authenticate: Basic\r\n\r\n", None),
-        (Keystone, b"404 Not Found\r\n\r\n<h1>Error response</h1>", None),
-        (Dashboard, b"200 OK\r\n\r\nIt works!", None),
-    ],
-)
-def test_only_the_applications_own_answer_shows_that_it_works(
-    agent: type[ApiService], response: bytes, expected: str | None
-) -> None:
-    host, endpoint = FakeHost(), Endpoint("", 80, False, "", "/")
-    host.serve(("n2", 80), b"HTTP/1.0 " + response, closes=True)
-    assert agent.client_requests[0].failure(host, "n2", endpoint, Deadline(host.clock, 5)) == expected
 
 
 def test_start_tolerates_a_few_bad_responses() -> None:

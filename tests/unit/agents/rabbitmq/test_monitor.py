@@ -13,6 +13,7 @@ import pytest
 from quorate.agents.rabbitmq import amqp_check
 from quorate.agents.rabbitmq.state import DATA, RUN
 from quorate.agents.rabbitmq.status_cache import parse_links
+from quorate.lib.probes.amqp import Blocked, Closed, Login
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS
 from quorate.lib.system.deadline import Deadline
@@ -31,18 +32,24 @@ def cluster() -> FakeCluster:
 
 
 class FakeAmqp:
-    """Replaces publish_and_get. Records the calls, and raises *error* if it is set."""
+    """Replaces the AMQP session. Records each message's port, user and timeout, and raises *error* if it is set."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.calls: list[tuple[int, str, str, float]] = []
+        self.calls: list[tuple[int, str, float]] = []
         self.error: Exception | None = None
-        monkeypatch.setattr(amqp_check, "publish_and_get", self.publish_and_get)
+        monkeypatch.setattr("quorate.lib.probes.amqp.Session", self.connect)
 
-    def publish_and_get(self, endpoint: tuple[str, int], login: amqp_check.Login, queue: str, timeout: float) -> None:
-        _, port = endpoint
-        self.calls.append((port, login.username, queue, timeout))
+    def connect(self, host: object, endpoint: tuple[str, int], login: Login, *_: object) -> FakeAmqp:
+        self._account = endpoint[1], login.username
+        return self
+
+    def round_trip(self, deadline: Deadline) -> None:
+        self.calls.append((*self._account, deadline.length))
         if self.error:
             raise self.error
+
+    def close(self, deadline: Deadline) -> None:
+        pass
 
 
 @pytest.fixture
@@ -63,10 +70,7 @@ def test_message_uses_the_credentials_file(cluster: FakeCluster, amqp: FakeAmqp)
     node.host.files.put(LOGIN, "username = probe\npassword = x = y\n", 0o600)
     assert node.act("monitor", depth=10, credentials_file=LOGIN) == (SUCCESS, "")
     assert node.act("monitor", depth=20, credentials_file=LOGIN) == (SUCCESS, "")
-    assert amqp.calls == [
-        (5672, "probe", "quorate-probe-n1-10", 10.0),
-        (5672, "probe", "quorate-probe-n1-20", 10.0),
-    ]
+    assert amqp.calls == [(5672, "probe", 10.0)] * 2
     assert node.act("monitor", depth=0, credentials_file=LOGIN) == (SUCCESS, "")
     assert len(amqp.calls) == 2
 
@@ -203,7 +207,7 @@ def test_failures_at_different_depths_are_not_consecutive(cluster: FakeCluster, 
     assert results == [DEGRADED, DEGRADED, DEGRADED, ERR_GENERIC]
 
 
-@pytest.mark.parametrize("error", [amqp_check.AccessRefused("Login refused"), ImportError("pika")])
+@pytest.mark.parametrize("error", [Closed(403, "Login refused", (0, 0)), Blocked("Publishers are blocked")])
 def test_problems_that_a_restart_cannot_fix_are_degraded(
     cluster: FakeCluster, amqp: FakeAmqp, error: Exception
 ) -> None:
@@ -294,7 +298,7 @@ def test_status_is_cached_while_the_links_are_unchanged(monitor: MonitorRunner, 
 def test_blocked_message_reveals_an_alarm_despite_the_cache(monitor: MonitorRunner, amqp: FakeAmqp) -> None:
     monitor.connect(TO_N2, FROM_N3)
     assert (monitor(), monitor()) == (STATUS, [])
-    amqp.error = amqp_check.PublisherBlocked("Publishers are blocked")
+    amqp.error = Blocked("Publishers are blocked")
     monitor.node.status = {"alarms": ["disk"]}
     assert monitor(rc=DEGRADED) == STATUS
     # The cache is now empty, so the alarm is found before a message is sent.
@@ -421,56 +425,6 @@ def test_unusable_credentials_are_reported_but_do_not_block_the_start(
         assert (message in reason) == (action != "start")
         assert "sesame" not in reason
     assert amqp.calls == []
-
-
-# --- test message
-
-
-class Channel:
-    """A fake pika channel. Its queue returns *received*, or else the published message."""
-
-    def __init__(self, received: bytes | None = None, lost: bool = False) -> None:
-        self.received = received
-        self.lost = lost
-        self.steps: list[tuple[object, ...]] = []
-
-    def confirm_delivery(self) -> None:
-        self.steps.append(("confirm",))
-
-    def queue_declare(self, queue: str, *, exclusive: bool, auto_delete: bool) -> None:
-        self.steps.append(("declare", queue, exclusive, auto_delete))
-
-    def basic_publish(self, exchange: str, key: str, body: bytes, *, mandatory: bool) -> None:
-        self.steps.append(("publish", exchange, key, mandatory))
-        self.received = self.received or body
-
-    def basic_get(self, queue: str, *, auto_ack: bool) -> tuple[object, object, bytes | None]:
-        return (None, None, None) if self.lost else (object(), object(), self.received)
-
-
-def test_round_trip_uses_an_exclusive_queue_and_confirms() -> None:
-    channel = Channel()
-    amqp_check.round_trip(channel, "q", b"token")
-    assert channel.steps == [("confirm",), ("declare", "q", True, True), ("publish", "", "q", True)]
-
-
-@pytest.mark.parametrize("channel", [Channel(received=b"another"), Channel(lost=True)])
-def test_wrong_or_missing_message_is_an_error(channel: Channel) -> None:
-    with pytest.raises(HealthCheckError, match="not in the queue"):
-        amqp_check.round_trip(channel, "q", b"token")
-
-
-def test_unresponsive_broker_times_out() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(HealthCheckError) as caught:
-        amqp_check.publish_and_get(silent.getsockname(), amqp_check.Login("a", "b", "/"), "q", 0.05)
-    assert caught.value.timed_out
-
-
-def test_closed_port_is_a_failure_and_not_a_refused_login() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        port = taken.getsockname()[1]
-    with pytest.raises(HealthCheckError, match="Cannot publish"):
-        amqp_check.publish_and_get(("127.0.0.1", port), amqp_check.Login("a", "b", "/"), "q", 5)
 
 
 # --- TLS

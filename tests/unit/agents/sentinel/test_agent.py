@@ -51,7 +51,7 @@ def test_parameters_are_passed_to_the_daemon(host: FakeHost) -> None:
 @pytest.mark.parametrize(("ports", "expected"), [("25672 4369", ["--isolated", "25672,4369"]), ("0", [])])
 def test_isolated_ports_are_passed_with_peers(host: FakeHost, ports: str, expected: list[str]) -> None:
     started(host, peers="n1=10.0.0.1", isolated_ports=ports)
-    assert host.spawned[0][6:] == expected
+    assert host.spawned[0][6:] == ["--readiness", "5404", *expected]
 
 
 @pytest.mark.parametrize("ports", ["25672,4369", "70000", " ".join(["1"] * 16)])

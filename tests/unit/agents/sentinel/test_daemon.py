@@ -649,6 +649,7 @@ def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> N
         ["daemon", "--isolated", ","],
         ["daemon", "--instance", "a/b"],
         ["daemon", "--metrics", "x"],
+        ["daemon", "--readiness", "65536"],
         ["daemon", "--metrics", "65536"],
         ["daemon", "now"],
     ],
@@ -660,9 +661,10 @@ def test_invalid_arguments_print_usage(argv: list[str], capsys: pytest.CaptureFi
 
 def test_the_options_are_read() -> None:
     options = ["--watch", "a=/run/a.pid", "--metrics", "9000", "--peer", "n2=10.0.0.2", "--watch", "b=/run/b=.pid"]
-    assert parse_options([*options, "--isolated", "25672,4567", "--instance", "s"]) == {
+    assert parse_options([*options, "--isolated", "25672,4567", "--instance", "s", "--readiness", "5404"]) == {
         "pid_files": {"a": "/run/a.pid", "b": "/run/b=.pid"},
         "metrics_port": 9000,
+        "readiness_port": 5404,
         "metrics_address": "127.0.0.1",
         "peers": {"n2": "10.0.0.2"},
         "isolated_ports": "25672,4567",
@@ -672,7 +674,8 @@ def test_the_options_are_read() -> None:
 
 def test_it_imports_none_of_the_agents() -> None:
     code = (
-        "import sys, quorate.agents.sentinel.daemon; print([n for n in sys.modules if n.startswith('quorate.agents')])"
+        "import sys, quorate.agents.sentinel.daemon\n"
+        "print({n.split('.')[2] for n in sys.modules if n.startswith('quorate.agents.')})"
     )
     out = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert out.stdout == "{'sentinel'}\n"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,7 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost, Result
+from tests.support import sentinel_node
 from tests.support.calling import RecordingLog
 from tests.support.sentinel_node import cib, until
 
@@ -99,13 +101,17 @@ class Node:
         return dict(self.readiness.document().get(node, {}).get("db", {}))
 
 
+def free_port() -> int:
+    with socket.socket(type=socket.SOCK_DGRAM) as free:
+        free.bind((PEERS["n1"], 0))
+        return int(free.getsockname()[1])
+
+
 class Site:
     """Two nodes. The test's thread is the event loop of those in *alive*."""
 
     def __init__(self) -> None:
-        with socket.socket(type=socket.SOCK_DGRAM) as free:
-            free.bind((PEERS["n1"], 0))
-            self.port = free.getsockname()[1]
+        self.port = free_port()
         self.n1, self.n2 = self.alive = [Node(name, self.port) for name in PEERS]
         self.reported: list[object] = []
         for node in self.alive:
@@ -248,3 +254,20 @@ def test_port_in_use_is_logged_once(site: Site) -> None:
     second = Node("n1", site.port)
     assert second.readiness.connect() is second.readiness.connect() is None
     assert ["cannot use UDP port" in line for line in second.log.lines] == [True]
+
+
+def test_daemons_withdraw_and_report_a_hung_disk_and_tell_the_stop(tmp_path_factory: pytest.TempPathFactory) -> None:
+    options = ["--readiness", str(free_port()), "--peer", "n1=127.0.0.1", "--peer", "n2=127.0.0.2"]
+    with ExitStack() as stack:
+        n1, n2 = (stack.enter_context(closing(sentinel_node.Node(tmp_path_factory.mktemp(name)))) for name in PEERS)
+        n2.program("crm_node", "echo n2")
+        for node in (n1, n2):
+            node.cluster("db")
+            node.start(*options)
+            node.register("db", node.child().pid, hung=str(node.directory / "hung"))
+        assert n1.request("port 3306") == "ok\n"
+        (n1.directory / "hung").touch()
+        until(lambda: n1.request("port 3306") == "withdrawn\n" and n1.reported(), 60)
+        until(lambda: n2.status()["readiness"].get("n1", {}).get("db", {}).get("withdrawn"), 60)
+        assert (n1.reported(), n2.reported()) == (["--fail -r db -N n1"], [])
+        assert (n1.request("forget db"), n2.request("forget db")) == ("ok disk\n", "ok\n")

@@ -129,3 +129,16 @@ def test_unworkable_topology_is_refused(section: str, text: str, place: str) -> 
     with pytest.raises(Problem, match=re.escape(place)) as refused:
         rendered(**{section: text})
     assert "sesame" not in str(refused.value)
+
+
+@pytest.mark.parametrize("services", [SPLIT, "{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}"], ids=["galera", "ndb"])
+def test_readiness_account_is_local_and_may_only_use_its_own_table(services: str) -> None:
+    node = {file.path: file for file in rendered(services=services).files["a"]}
+    login, accounts = node["/etc/quorate/readiness.cnf"], node[ACCOUNTS].content.decode()
+    (password,) = re.findall(r'password = "(.+)"', login.content.decode())
+    assert login.mode == 0o400
+    assert f"'quorate_readiness'@'localhost' IDENTIFIED BY '{password}'" in accounts
+    assert re.findall(r"GRANT (.*) TO 'quorate_readiness'", accounts) == [
+        "SELECT, INSERT, UPDATE ON quorate_readiness.writes"
+    ]
+    assert ("NOT NULL) ENGINE=InnoDB;" in accounts) == (services == SPLIT)

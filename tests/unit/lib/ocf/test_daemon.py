@@ -7,13 +7,13 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.lib.ocf.declare import RUN_DIR
+from quorate.lib.ocf.declare import RUN_DIR, Parameter
 from quorate.lib.ocf.supervised import LOG_DIR
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import Result
 from quorate.lib.system.process import TAG
 from tests.support.calling import RecordingLog, Service, run_action
-from tests.support.fake_host import HTTP_OK, SIGSTOP, SIGTERM, FakeHost, FakeProcess
+from tests.support.fake_host import HTTP_OK, SIGKILL, SIGSTOP, SIGTERM, FakeHost, FakeProcess
 
 PORT = ("127.0.0.1", 8080)
 RECORD = f"{RUN_DIR}/r1.pid"
@@ -353,3 +353,38 @@ def test_monitor_names_a_hung_disk(host: FakeHost) -> None:
     host.files.put(f"{thread}/stat", "7 (served) D 1")
     rc, reason = run_action(Service, host, "monitor")
     assert (rc, reason[:9]) == (ERR_GENERIC, "Hung disk")
+
+
+# --- the stop after a fault that the sentinel has found
+
+
+class Replicated(Service):
+    parameters = (*Service.parameters, Parameter("group_port", "integer", "4567", shortdesc="Port of the peers"))
+    client_ports, peer_ports = ("port",), ("group_port",)
+
+
+def stop_after(host: FakeHost, reply: bytes) -> int:
+    host.serve(f"{RUN_DIR}/sentinel.sock", reply)
+    return run_action(Replicated, host, "stop")[0]
+
+
+def test_service_whose_disk_hangs_is_killed_and_its_sockets_are_closed(host: FakeHost) -> None:
+    process = started(host)
+    assert stop_after(host, b"ok disk\n") == SUCCESS
+    assert process.signals == [SIGKILL]
+    assert ["ss", "--tcp", "--all", "--kill", "sport = :8080 or sport = :4567 or dport = :4567"] in host.ran
+
+
+def test_stop_fails_while_the_disk_holds_the_killed_process(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    process = started(host)
+    process.state = "D"
+    monkeypatch.setattr(process, "end", lambda status: None)
+    assert stop_after(host, b"ok disk\n") == ERR_GENERIC
+
+
+@pytest.mark.parametrize("reply", [b"ok\n", b"ok service\n", b"error: disk\n", b""])
+def test_any_other_stop_is_graceful(host: FakeHost, reply: bytes) -> None:
+    process = started(host)
+    assert stop_after(host, reply) == SUCCESS
+    assert (process.signals[0], SIGKILL in process.signals) == (SIGTERM, False)
+    assert not any("--kill" in argv for argv in host.ran)

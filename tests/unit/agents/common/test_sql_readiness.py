@@ -1,0 +1,171 @@
+"""The test write of Galera and of NDB's SQL nodes, and each one's evidence that it was replicated."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.agents.galera.agent import Galera
+from quorate.agents.ndb.sql import NdbSql
+from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.readiness_checks import assess
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.readiness import ACTION, HUNG_DISK, Unverified
+from quorate.lib.rc import DEGRADED, SUCCESS
+from quorate.lib.system.disk import DiskProblem
+from tests.support.calling import context, run_action
+from tests.support.fake_host import FakeCluster
+from tests.support.fake_sql import READINESS_FILE, Answer, FakeSqlServer
+from tests.support.galera_node import PEERS, U, started
+from tests.unit.agents.ndb.test_agents import Site, set_ready_data_nodes
+
+
+class Database:
+    """A running server. The check's account gets the answer *login* to its login, and *write* to its write."""
+
+    def __init__(self, kind: type[Daemon]) -> None:
+        self.kind = kind
+        if kind is Galera:
+            self.host = started(FakeCluster(("n1", "n2", "n3"))).host
+        else:
+            site = Site()
+            self.host = site.hosts["n1"]
+            self.host.on_spawn = lambda process: set_ready_data_nodes(self.host, "3")
+            assert site.act(NdbSql, "start") == (SUCCESS, "")
+        self.login: Answer = []
+        self.write: Answer = []
+        self.replicates, self.replicated = True, 0
+        self.status = {
+            "wsrep_cluster_state_uuid": U,
+            "wsrep_cluster_status": "Primary",
+            "wsrep_cluster_size": "3",
+            "wsrep_local_state": "4",
+            "wsrep_local_state_comment": "Synced",
+            "wsrep_ready": "ON",
+        }
+        self.data_nodes = "3"
+        self.server = FakeSqlServer(self.host, self.answer)
+        self.agent = self.create(ACTION)
+
+    def create(self, action: str) -> Daemon:
+        return self.kind(context(self.host, action, instance=self.kind.name), Params(self.kind.parameters, PEERS))
+
+    def answer(self, user: str, statement: str) -> Answer:
+        if not statement:
+            return [] if user == "root" else self.login
+        if statement.startswith("INSERT"):
+            self.replicated += self.replicates
+            return self.write
+        if "wsrep_cluster_status" in statement:
+            return [*self.status.items(), ("wsrep_replicated", str(self.replicated))]
+        if "ready_data_nodes" in statement:
+            return [("", self.data_nodes)]
+        if "'wsrep_on'" in statement:
+            return [("wsrep_on", "OFF")]
+        return [("", str(self.replicated))] if statement.startswith("SHOW") else []
+
+    def monitor(self, depth: int = 10) -> tuple[int, str]:
+        return run_action(self.kind, self.host, "monitor", PEERS, instance=self.kind.name, depth=depth, node="n1")
+
+
+@pytest.fixture(params=[Galera, NdbSql], ids=lambda kind: kind.name)
+def database(request: pytest.FixtureRequest) -> Database:
+    return Database(request.param)
+
+
+@pytest.fixture
+def galera() -> Database:
+    return Database(Galera)
+
+
+def test_unprivileged_account_writes_its_nodes_row_with_limited_waits(database: Database) -> None:
+    assert assess(database.agent).state == READY
+    limits, write, _ = (statement for user, statement in database.server.ran if user == "checker")
+    assert " lock_wait_timeout = 1," in limits
+    assert write.startswith(f"INSERT INTO quorate_readiness.writes (node, checks) VALUES (X'{b'n1'.hex()}', 1)")
+    assert (database.monitor(0), len(database.server.writes())) == ((SUCCESS, ""), 1)
+    assert (database.monitor(10), len(database.server.writes())) == ((SUCCESS, ""), 2)
+
+
+def test_write_that_is_not_replicated_is_not_enough(database: Database) -> None:
+    database.replicates = False
+    assert assess(database.agent)[::2] == (NOT_READY, "")
+
+
+@pytest.mark.parametrize(
+    ("step", "answer", "reason"),
+    [
+        ("write", 1290, "refuses writes: error 1290"),
+        ("write", 1205, "A lock blocks writes"),
+        ("write", None, "within"),
+        ("login", 1040, "error 1040"),
+        ("login", 1226, "test write"),
+    ],
+    ids=["read_only", "read lock", "timeout", "max_connections", "earlier checks"],
+)
+def test_failed_write_is_not_ready_but_restarts_nothing(
+    database: Database, step: str, answer: Answer, reason: str
+) -> None:
+    setattr(database, step, answer)
+    verdict = assess(database.agent)
+    assert (verdict.state, verdict.fault, reason in verdict.reason) == (NOT_READY, "", True)
+    assert (database.monitor(0)[0], database.monitor(10)[0]) == (SUCCESS, DEGRADED)
+
+
+@pytest.mark.parametrize("missing", ["file", "private file", "account", "table", "privilege"])
+def test_cluster_without_the_account_works_but_is_unverified(database: Database, missing: str) -> None:
+    if missing == "file":
+        database.host.files.remove(READINESS_FILE)
+    elif missing == "private file":
+        database.host.files.modes[READINESS_FILE] = 0o644
+    database.login = 1045 if missing == "account" else []
+    database.write = {"table": 1146, "privilege": 1142}.get(missing, [])
+    assert assess(database.agent).state == UNKNOWN
+    assert database.monitor() == (SUCCESS, "")
+    with pytest.raises(Unverified, match=r"accounts\.sql"):
+        database.create("monitor").inspect()
+
+
+def test_nothing_is_written_while_unmanaged(database: Database) -> None:
+    database.host.attributes.unmanaged = "the cluster is in maintenance mode"
+    assert (database.monitor(), database.server.writes()) == ((SUCCESS, ""), [])
+
+
+def test_server_outside_its_cluster_is_not_written_to(database: Database) -> None:
+    database.status["wsrep_cluster_status"], database.data_nodes = "non-Primary", "0"
+    assert (assess(database.agent).state, database.server.writes()) == (NOT_READY, [])
+
+
+def test_galera_server_with_replication_off_is_not_written_to(galera: Database) -> None:
+    """The write would make it diverge."""
+    del galera.status["wsrep_local_state_comment"]
+    verdict = assess(galera.agent)
+    assert (verdict.state, "Replication is off" in verdict.reason, galera.server.writes()) == (NOT_READY, True, [])
+
+
+def test_galera_blames_its_disk_only_after_a_timeout(galera: Database, disk_problems: list[DiskProblem]) -> None:
+    disk_problems.append(DiskProblem("hung", hung=True))
+    assert assess(galera.agent).state == READY
+    galera.write = None
+    assert assess(galera.agent) == (NOT_READY, "hung", HUNG_DISK)
+    galera.server.answer = lambda user, statement: None
+    assert assess(galera.agent).fault == HUNG_DISK
+    disk_problems.clear()
+    assert "did not answer" in assess(galera.agent).reason
+
+
+def test_galera_gauges_keep_their_values_during_a_check(galera: Database) -> None:
+    """Regression: a scrape during a check saw a non-primary cluster of size 0."""
+    assert galera.create("monitor").inspect() == "Synced, Primary of 3"
+    assess(galera.agent)
+    seen = []
+
+    def answer(user: str, statement: str) -> Answer:
+        seen.append(dict(galera.agent.gauges))
+        return galera.answer(user, statement)
+
+    galera.server.answer = answer
+    galera.status["wsrep_cluster_status"] = "non-Primary"
+    assess(galera.agent)
+    assert seen[-1] == {"galera_primary": 1, "galera_cluster_size": 3, "galera_local_state": 4}
+    assert set(galera.agent.gauges.values()) == {0}
