@@ -7,7 +7,7 @@ from functools import cache
 import click
 
 from quorate.admin.status.command import DEFAULT_TIMEOUT, LOCAL_HELP, collect, show
-from quorate.admin.status.report import Verdict
+from quorate.admin.status.model import Verdict
 from quorate.cli.access import Access, cluster_options
 
 
@@ -29,16 +29,18 @@ class MonitoringPlugin(click.Command):
 @click.option(
     "--watch", type=int, is_flag=False, flag_value=5, metavar="[SECONDS]", help="Repeat, by default every 5 s."
 )
-@click.option("--timeout", metavar="SECONDS", default=DEFAULT_TIMEOUT, show_default=True, help="Limit per host.")
+@click.option("--timeout", metavar="SECONDS", default=DEFAULT_TIMEOUT, show_default=True, help="Limit for the report.")
 def status(access: Access, local: bool, as_json: bool, watch: int | None, timeout: int) -> int:
     """Show every resource by node: Pacemaker's state, whether it answers, and its replication state.
 
-    Each problem is listed with its cause and the next step. Run this on a cluster node, or name one with --host.
+    Root causes come first, each with the resources that it affects and the next step. The report also shows where
+    HAProxy and the DNS aliases send clients. Run this on a cluster node, or name one with --host.
     The other nodes are checked over ssh from this machine if that needs no prompt. Otherwise they are judged by
-    Pacemaker's state, their node attributes and a connection to their ports. All need the node package.
+    their sentinels, Pacemaker's state, their node attributes and a connection to their ports. All need the node
+    package.
 
     Exits like a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), 2 CRITICAL (a resource has no
-    usable instance, or there is no quorum), 3 UNKNOWN (something was not checked).
+    usable instance, or there is no quorum), 3 UNKNOWN (something was not verified).
 
     \b
     Examples:

@@ -9,6 +9,7 @@ import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
+from xml.etree.ElementTree import Element
 
 from quorate.admin.doctor.resources import QUORATE, Resource, members, read_cib, resources_on
 from quorate.lib.ocf.agent import Agent, Context
@@ -103,6 +104,7 @@ class Node:
         addresses: The known addresses of each full cluster node. A list may be empty.
         resources: Those that may run here.
         source: Where they come from: ``topology``, ``cib``, or ``installed`` if the CIB has no resources yet.
+        cib: The CIB that was read. It is empty if the resources come from a topology.
         facts: Data for ``Check.compare``, by check name.
     """
 
@@ -112,11 +114,11 @@ class Node:
         self.has_systemd = systemd.is_booted(host)
         self._salt = request.salt
         self._agents = agents
+        self.cib = cib = read_cib(host) if request.resources is None else Element("cib")
         if request.resources is not None:
             self.name, self.addresses = request.name, request.addresses
             self.source, self.resources = "topology", request.resources
         else:
-            cib = read_cib(host)
             self.addresses = {**{name: [] for name in members(cib)}, **corosync_nodes(self.read(COROSYNC_CONF))}
             self.name = self._own_name()
             self.source, self.resources = "cib", list(resources_on(cib, self.name))

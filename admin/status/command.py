@@ -7,21 +7,29 @@ import os
 import sys
 import time
 from collections.abc import Callable
-from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 
 from quorate.admin import access
-from quorate.admin.status.observe import Observation, observe
-from quorate.admin.status.report import Report, Verdict, build_report, cluster_view
+from quorate.admin.status.model import Report, Verdict
+from quorate.admin.status.observation import Observation
+from quorate.admin.status.observe import observe
+from quorate.admin.status.report import build_report
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import LocalRemote, Remote, Unreachable
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote
 from quorate.lib.errors import Problem, Unavailable
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import RealHost
+from quorate.lib.system.process import age, read_process
 
-DEFAULT_TIMEOUT = 120
-"""Seconds for one node."""
+DEFAULT_TIMEOUT = 10
+"""Seconds for the whole report."""
+_OWN_TIME, _TRANSPORT_TIME = 1.0, 1.0
+"""The seconds of it that are kept for this program's start and output, and for the login to a node and its reply."""
 OBSERVE = ("/usr/sbin/quorate-status", "--observe")
-"""Prints a node's Observation."""
+"""Prints a node's Observation within the seconds that follow as an argument."""
+MEMBERS = ("sh", "-c", "crm_node --name && crm_node --partition")
+"""Prints a node's name in the cluster, and then those of all members."""
 LOCAL_HELP = "Log in to no other node than this one, or than those named with --host."
 _MAX_NODES = 32
 """The most nodes that Corosync supports. A node that lists more must not make us log in to all of them."""
@@ -29,10 +37,11 @@ _CLEAR_SCREEN = "\x1b[H\x1b[2J"
 
 
 def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEOUT) -> Report:
-    """Check the nodes of *remote*, each for at most *timeout* seconds. This takes a few seconds and changes nothing.
+    """Check the nodes of *remote* in parallel, and return within *timeout* seconds.
 
-    With an *ssh* command, also try to log in to the other online members from this machine. A member that does not
-    allow that is judged by what the checked nodes know about it. A node of *remote* that does not answer is UNKNOWN.
+    The checks write only to their own test objects, and not at all while a resource is unmanaged. A node of *remote*
+    that does not answer is UNKNOWN. With an *ssh* command, also try to log in to the other members from this machine.
+    A member that does not allow that in time is judged by what the checked nodes know about it.
 
     Raises:
         Problem: An argument is invalid, or this machine is to be checked without root's permissions (Unavailable).
@@ -40,33 +49,69 @@ def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEO
     access.require_valid_timeout(timeout)
     if isinstance(remote, LocalRemote) and os.geteuid():
         raise Unavailable("checking this node needs root; or name a cluster node with --host")
+    end = time.monotonic() + timeout - min(_OWN_TIME, timeout / 10)
+    answers: dict[str, Observation] = {}
     no_login: dict[str, str] = {}
 
-    def visit(through: Remote, nodes: list[str]) -> list[Observation]:
-        def ask(node: str) -> Observation | None:
-            try:
-                result = through.run(node, OBSERVE, timeout=timeout)
-            except Unreachable as error:
-                if isinstance(error, LoginFailed) and node not in remote.nodes:
-                    no_login[node] = str(error)
-                    return None
-                return Observation(node, error=str(error))
-            if result.rc == 127:
-                return Observation(node, error="quorate-status is not installed there; name a cluster node with --host")
-            return Observation.decode(node, result.out, result.err)
+    def remaining() -> float:
+        return max(0.1, end - time.monotonic())
 
-        return [each for each in call_each(ask, nodes).values() if each]
+    def ask(through: Remote, node: str) -> None:
+        limit = remaining() - min(_TRANSPORT_TIME, remaining() / 4)
+        try:
+            result = through.run(node, [*OBSERVE, f"{limit:.1f}"], timeout=remaining())
+        except Unreachable as error:
+            if isinstance(error, LoginFailed) and node not in remote.nodes:
+                no_login[node] = str(error)
+            else:
+                answers[node] = Observation(node, error=str(error))
+            return
+        missing = Observation(node, error="quorate-status is not installed there; name a cluster node with --host")
+        answers[node] = missing if result.rc == 127 else Observation.decode(node, result.out, result.err)
 
-    observations = visit(remote, list(remote.nodes))
-    view = cluster_view(observations)
-    seen = {each.node for each in observations}
-    others = [each.name for each in (view.nodes if view else ()) if each.online and not each.remote]
-    others = [name for name in others if name not in seen][:_MAX_NODES]
-    if others and ssh is not None:
-        # A node need not have an ssh client.
-        with suppress(Unavailable):
-            observations += visit(remote if isinstance(remote, SshRemote) else SshRemote((), ssh), others)
-    return build_report(observations, no_login)
+    def ask_others(command: str) -> None:
+        others = _other_members(remote, remaining() / 4)
+        # A firewall may drop the connection, which is as good as a refusal.
+        no_login.update({node: f"{node}: no answer within {timeout} s" for node in others})
+        try:
+            through = remote if isinstance(remote, SshRemote) else SshRemote((), command)
+        except Unavailable as error:
+            # A node need not have an ssh client.
+            no_login.update(dict.fromkeys(others, str(error)))
+            return
+        call_each(partial(ask, through), others)
+
+    steps: list[Callable[[], None]] = [partial(ask, remote, node) for node in remote.nodes]
+    steps += [] if ssh is None else [partial(ask_others, ssh)]
+    call_each(lambda step: step(), steps, remaining())
+    # The threads that are late may still add to both dictionaries.
+    found = {node: Observation(node, error=f"no answer within {timeout} s") for node in remote.nodes}
+    found.update(sorted(answers.copy().items()))
+    return build_report(list({each.node: each for each in found.values()}.values()), no_login.copy())
+
+
+def _other_members(remote: Remote, timeout: float) -> list[str]:
+    """Return the members of the partitions of *remote*'s nodes, without these, as far as they answer in *timeout* s."""
+
+    def ask(node: str) -> list[str]:
+        try:
+            result = remote.run(node, MEMBERS, timeout=timeout)
+        except Unreachable:
+            return []
+        return [] if result.rc else result.out.split()
+
+    replies = [names for names in call_each(ask, remote.nodes, timeout).values() if names]
+    own = {*remote.nodes, *(names[0] for names in replies)}
+    return sorted({name for names in replies for name in names} - own)[:_MAX_NODES]
+
+
+def _observe_here(seconds: float) -> Observation:
+    """Return this node's observation by the time this process is *seconds* old. A busy node starts Python slowly."""
+    host = RealHost()
+    own = read_process(host, os.getpid())
+    # The bounds are for containers whose /proc/uptime is not the kernel's.
+    used = min(max(0.0, age(host, own)), seconds / 2) if own else 0.0
+    return observe(host, Deadline(host.clock, seconds - used))
 
 
 def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None) -> int:
@@ -97,20 +142,32 @@ def argument_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="quorate-status",
         description="Show every resource by node: Pacemaker's state, whether the service answers, its replication "
-        "state, and the cause and next step for each problem. The other nodes are checked over ssh if "
-        "that needs no prompt, and are otherwise judged by what this node knows about them.",
+        "state, where HAProxy and DNS send clients, and each root cause with its next step. "
+        "The other nodes are checked over ssh if that needs no prompt, and are otherwise judged by what this node "
+        "knows about them.",
         epilog="Exit code, as for a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), "
         "2 CRITICAL (a resource has no usable instance, a node's data has diverged, or there is no quorum), "
-        "3 UNKNOWN (something was not checked).",
+        "3 UNKNOWN (something was not verified).",
     )
     access.add_options(parser)
     parser.add_argument("--local", action="store_true", help=LOCAL_HELP)
     parser.add_argument("--json", action="store_true", help="print JSON, one line per report")
     parser.add_argument("--watch", type=int, nargs="?", const=5, metavar="SECONDS", help="repeat (default: every 5 s)")
     parser.add_argument(
-        "--timeout", type=int, default=DEFAULT_TIMEOUT, metavar="SECONDS", help="limit per host (default: %(default)s)"
+        "--timeout",
+        type=int,
+        default=DEFAULT_TIMEOUT,
+        metavar="SECONDS",
+        help="limit for the report (default: %(default)s)",
     )
-    parser.add_argument("--observe", action="store_true", help="print this node's raw results, for another machine")
+    parser.add_argument(
+        "--observe",
+        type=float,
+        nargs="?",
+        const=DEFAULT_TIMEOUT,
+        metavar="SECONDS",
+        help="print this node's raw results within this time, for another machine",
+    )
     return parser
 
 
@@ -120,8 +177,8 @@ def main() -> int:
         options = argument_parser().parse_args()
     except SystemExit as error:
         return int(Verdict.UNKNOWN) if error.code else 0
-    if options.observe:
-        print(observe().encode())
+    if options.observe is not None:
+        print(_observe_here(options.observe).encode())
         return 0
     # One Remote for all reports, so that --watch keeps its connections.
     remote = cache(lambda: access.connect(options.hosts, options.ssh))

@@ -2,135 +2,174 @@
 
 from __future__ import annotations
 
-import json
+from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
-from quorate.admin.doctor.node import Node, Request
-from quorate.admin.doctor.resources import read_cib
+from quorate.admin.doctor.node import Node, Request, Service
+from quorate.admin.doctor.resources import QUORATE
+from quorate.admin.status.forked import Job, run_forked
 from quorate.admin.status.indirect import Symptom, degraded_monitors, published_symptoms
+from quorate.admin.status.observation import (
+    PACEMAKER_DOWN,
+    READINESS_SHAPE,
+    Backend,
+    Check,
+    Observation,
+    Records,
+    parse_readiness,
+)
 from quorate.agents import registry
 from quorate.agents.common.clustered import Clustered, Diverged, Joining
+from quorate.agents.network.dns_alias import Alias, DnsAlias
+from quorate.agents.network.haproxy import Haproxy
+from quorate.agents.rabbitmq.ctl import TOOL_TIMED_OUT, ControlError
+from quorate.agents.sentinel.reporter import REPORTED
 from quorate.lib.cluster import crm_mon
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import RUN_DIR
+from quorate.lib.ocf.readiness import Unverified
+from quorate.lib.probes import haproxy
+from quorate.lib.probes.dns import address_records
 from quorate.lib.probes.mysql import LoginRefused, SqlError
-from quorate.lib.probes.tcp import HealthCheckError, accepts
+from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
-from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.host import RealHost
+from quorate.lib.system import systemd
+from quorate.lib.system.cib import primitive_and_parents
+from quorate.lib.system.host import TIMED_OUT
 from quorate.lib.untrusted import decode_json
 
-CHECK_TIMEOUT = 30.0
-"""Seconds for all checks of one service."""
+if TYPE_CHECKING:
+    from xml.etree.ElementTree import Element
+
+    from quorate.lib.system.deadline import Deadline
+    from quorate.lib.system.host import Host, Result
+
 CONNECT_TIMEOUT = 1.0
+QUERY_TIMEOUT = 3.0
+"""Seconds for a reply from the sentinel, a DNS server, or an HAProxy that has another agent."""
+# Seconds at the end of the time limit. In the first, a check that has timed out tests the disk and gives its result.
+# In the second, Pacemaker and the sentinel are asked again.
+VERDICT_TIME, REFRESH_TIME = 0.6, 0.5
+_LATE = Check(True, None, "The check did not finish in time", late=True)
+_SENTINEL_SHAPE = {"readiness": READINESS_SHAPE, "reports": [dict.fromkeys(("instance", "reason", "outcome"), str)]}
 
 
-@dataclass(frozen=True)
-class Check:
-    """The live check of one instance.
+def observe(host: Host, deadline: Deadline) -> Observation:
+    """Check the services of this node in parallel, and return by *deadline* with the results that have arrived.
 
-    Attributes:
-        running: Whether its main process exists.
-        answers: Whether it responded, or None if the check itself failed.
-        problem: Why clients cannot use it, or "".
-        replication: The replication state of a usable clustered service.
-        peers: Whether the same port of each other node accepts a connection from here.
-        joining: Whether the problem is only that it is still copying data from its peers.
-        diverged: Whether the problem is that it may have writes which its peers lack.
-        cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
-        missing_safeguard: A protection that it should have and lacks, although clients can use it.
+    Call this as root, and without other threads. The services are checked even if Pacemaker is down.
     """
-
-    running: bool
-    answers: bool | None
-    problem: str = ""
-    replication: str = ""
-    peers: dict[str, bool] = field(default_factory=dict)
-    joining: bool = False
-    diverged: bool = False
-    cluster: str = ""
-    members: list[str] = field(default_factory=list)
-    member: str = ""
-    missing_safeguard: str = ""
-
-
-_CHECK = {
-    **dict.fromkeys(("running", "joining", "diverged"), bool),
-    **dict.fromkeys(("problem", "replication", "cluster", "member", "missing_safeguard"), str),
-    "answers": (bool, type(None)),
-    "peers": {str: bool},
-    "members": [str],
-}
-_SYMPTOM = {"resource": str, "node": str, "problem": str, "joining": bool, "diverged": bool}
-_OBSERVATION = {"node": str, "crm_mon": str, "checks": {str: _CHECK}, "error": str, "symptoms": [_SYMPTOM]}
-
-
-@dataclass(frozen=True)
-class Observation:
-    """One node's output of crm_mon and its checks by resource id. If something is missing, *error* says why.
-
-    *symptoms* are the problems of any node's instances that this node knows of without a check.
-    """
-
-    node: str
-    crm_mon: str = ""
-    checks: dict[str, Check] = field(default_factory=dict)
-    error: str = ""
-    symptoms: list[Symptom] = field(default_factory=list)
-
-    def encode(self) -> str:
-        """Return one line of JSON."""
-        return json.dumps(asdict(self))
-
-    @classmethod
-    def decode(cls, node: str, output: str, error: str) -> Observation:
-        """Parse the last line of *output*. If that fails, return an empty observation of *node* with *error*."""
-        try:
-            fields = decode_json(output.strip().rpartition("\n")[2], _OBSERVATION)
-            checks = {name: Check(**each) for name, each in fields["checks"].items()}
-            symptoms = [Symptom(**each) for each in fields.get("symptoms", ())]
-            return cls(fields["node"] or node, fields["crm_mon"], checks, fields["error"], symptoms)
-        except (KeyError, TypeError, ValueError):
-            return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")
-
-
-def observe() -> Observation:
-    """Check the services of this node, as root and in the main thread. They are checked even if Pacemaker is down."""
+    nodes: list[Node] = []
+    overview: dict[tuple[str, str], Job] = {
+        ("crm_mon", ""): partial(_ask_pacemaker, host, deadline),
+        ("sentinel", ""): partial(_ask_sentinel, host, deadline),
+    }
     try:
-        node = Node(RealHost(), Request(), registry.BY_NAME)
+        host.call_with_timeout(lambda: nodes.append(Node(host, Request(), registry.BY_NAME)), deadline.length / 2)
+        node, end = nodes[0], deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
+        jobs = _jobs(node, end)
+        results = run_forked(overview | jobs, deadline.remaining() - REFRESH_TIME)
+        # Pacemaker's view should not be older than the checks.
+        results |= run_forked(overview, deadline.remaining())
+    except TimeoutError as cause:
+        return Observation("", error=f"Reading the CIB {cause}")
     except (Problem, OSError) as cause:
         return Observation("", error=str(cause))
+
+    def each_of(wanted: str) -> dict[str, Any]:
+        return {name: results.get((kind, name), _LATE) for kind, name in jobs if kind == wanted}
+
+    symptoms, error = results.get(("symptoms", ""), ([], f"{node.name} did not get the other nodes' states in time"))
+    view = results.get(("crm_mon", ""))
+    if view is None or view.rc:
+        error = PACEMAKER_DOWN if view else "crm_mon did not answer in time"
+    sentinel = results.get(("sentinel", ""), {})
+    reports = [each for each in sentinel.get("reports", ()) if each["outcome"].startswith(REPORTED)]
+    return Observation(
+        node.name,
+        view.out if view and not view.rc else "",
+        each_of("check") | {name: each for name, each in each_of("proxy").items() if not each.late},
+        error,
+        symptoms,
+        parse_readiness(sentinel.get("readiness", {})),
+        {each["instance"]: redact(each["reason"]) for each in reports},
+        {name: each for (kind, name), each in results.items() if kind == "alias"},
+    )
+
+
+def _jobs(node: Node, deadline: Deadline) -> dict[tuple[str, str], Job]:
+    """Return what to run for the resources of *node*, by the kind of its result and the resource id."""
     services = [each for each in node.services() if each.is_ours and node.source == "cib"]
-    checks = {each.resource.id: check(each.agent, node) for each in services if isinstance(each.agent, Daemon)}
+    jobs: dict[tuple[str, str], Job] = {("symptoms", ""): partial(_symptoms, node, services)}
+    for each in services:
+        # In this action, Agent.may_change() refuses a test write while the resource is unmanaged.
+        each.agent.context.action, each.agent.deadline = "status", deadline
+        if isinstance(each.agent, Daemon):
+            jobs["check", each.resource.id] = partial(check, each.agent, node)
+        elif isinstance(each.agent, DnsAlias):
+            jobs["alias", each.resource.id] = partial(_read_records, each.agent, node.cib)
+    for resource in node.resources if node.source == "cib" else ():
+        if is_foreign_proxy(resource.agent):
+            jobs["proxy", resource.id] = partial(_check_foreign_proxy, node.host, deadline)
+    return jobs
+
+
+def is_foreign_proxy(agent: str) -> bool:
+    """Return whether *agent*, such as ``systemd:haproxy``, runs HAProxy and is not ours."""
+    return agent.removesuffix(".service").endswith(f":{Haproxy.name}") and not agent.startswith(QUORATE)
+
+
+def _ask_pacemaker(host: Host, deadline: Deadline) -> Iterator[Result]:
+    # This timeout ends first, so that crm_mon is not left behind.
+    timeout = deadline.at_most(deadline.remaining() - 0.1)
+    result = host.run(crm_mon.COMMAND, timeout=min(timeout, deadline.length * 0.7), env=systemd.ENVIRONMENT)
+    if result.rc != TIMED_OUT:
+        yield result
+
+
+def _ask_sentinel(host: Host, deadline: Deadline) -> Iterator[dict[str, Any]]:
+    with suppress(HealthCheckError):
+        with Connection(host, f"{RUN_DIR}/sentinel.sock", deadline.within(QUERY_TIMEOUT)) as connection:
+            connection.send(b"status\n")
+            reply = b""
+            while not reply.endswith(b"\n"):
+                reply += connection.receive(65536)
+        yield decode_json(reply.decode(), _SENTINEL_SHAPE)
+
+
+def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Symptom], str]]:
     try:
         clustered = [each.agent for each in services if isinstance(each.agent, Clustered)]
-        symptoms = [symptom for agent in clustered for symptom in published_symptoms(agent)]
-        symptoms += degraded_monitors(read_cib(node.host))
-        error = ""
+        published = [symptom for agent in clustered for symptom in published_symptoms(agent)]
+        yield [*published, *degraded_monitors(node.cib)], ""
     except (OcfError, Problem, OSError) as cause:
-        symptoms, error = [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
-    # Last, so that Pacemaker's view is not older than the checks.
-    result = node.run(*crm_mon.COMMAND)
-    if result.rc:
-        return Observation(node.name, checks=checks, error="Pacemaker does not respond")
-    return Observation(node.name, result.out, checks, error, symptoms)
+        yield [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
 
 
-def check(agent: Daemon, node: Node) -> Check:
-    """Run the live check of *agent*. Never raises."""
-    agent.deadline = Deadline(agent.host.clock, CHECK_TIMEOUT)
-    result = _check_instance(agent, node)
-    if isinstance(agent, Clustered) and result.answers:
+def check(agent: Daemon, node: Node) -> Iterator[Check]:
+    """Run the live check of *agent* by its ``deadline``. Yield the verdict, and again whenever it has more detail."""
+    yield (result := _check_instance(agent))
+    if not result.answers:
+        return
+    if isinstance(agent, Clustered):
         # Without a membership, the instance is only left out of the comparison.
         with suppress(HealthCheckError, OcfError, OSError):
             if view := agent.membership():
-                return replace(result, cluster=view.cluster, members=list(view.members), member=view.own)
-    return result
+                yield (result := replace(result, cluster=view.cluster, members=list(view.members), member=view.own))
+    if result.unverified or not result.problem:
+        yield (result := replace(result, peers=_reach_peers(agent, node)))
+        # Last, because it can take a second of CPU time and says nothing about clients.
+        if isinstance(agent, Clustered):
+            with suppress(HealthCheckError, OcfError):
+                yield replace(result, missing_safeguard=agent.missing_safeguard())
 
 
-def _check_instance(agent: Daemon, node: Node) -> Check:
+def _check_instance(agent: Daemon) -> Check:
     process = None
     try:
         # During maintenance, no monitor adopts a server that was restarted by hand.
@@ -140,22 +179,68 @@ def _check_instance(agent: Daemon, node: Node) -> Check:
         if process is None:
             return Check(False, False, "The service is not running")
         if process.stopped:
-            return Check(True, False, f"{process.comm} (pid {process.pid}) is suspended")
-        usable = Check(True, True, replication=agent.inspect(), peers=_reach_peers(agent, node))
-        return replace(usable, missing_safeguard=agent.missing_safeguard()) if isinstance(agent, Clustered) else usable
+            return Check(False, False, f"{process.comm} (pid {process.pid}) is suspended")
+        replication = agent.inspect()
+        servers = agent.servers(agent.check_deadline()) if isinstance(agent, Haproxy) else []
+        return Check(True, True, replication=replication, backends=list(map(_backend, servers)))
     except LoginRefused as error:
         # Clients have their own accounts, so this says nothing about them.
         return Check(True, None, redact(error.detail))
     except HealthCheckError as error:
+        if error.timed_out and agent.deadline.remaining() < 0.05:
+            return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.detail}"))
         cause = agent.explain_timeout(agent.host.clock.time())[0] if error.timed_out else ""
         detail = f"{cause}: {error.detail}" if cause else error.detail
         return Check(True, isinstance(error, SqlError), redact(detail))
     except Diverged as error:
         return Check(bool(process), bool(process), redact(error.reason), diverged=True)
     except OcfError as error:
-        return Check(True, True, redact(error.reason), joining=isinstance(error, Joining))
+        if isinstance(error, ControlError) and error.status in (TIMED_OUT, TOOL_TIMED_OUT):
+            return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.reason}"))
+        joining, unverified = isinstance(error, Joining), isinstance(error, Unverified)
+        return Check(True, True, redact(error.reason), joining=joining, unverified=unverified)
     except Exception as error:
         return Check(True, None, redact(f"The check failed: {type(error).__name__}: {error}"))
+
+
+def _backend(server: haproxy.Server) -> Backend:
+    problem = ("" if server.weight else "weight 0") if server.is_up else server.status
+    if problem.startswith("DOWN"):
+        problem = f"DOWN ({server.check.removeprefix('* ')})"
+    return Backend(server.backend, server.service, server.name, problem)
+
+
+def _check_foreign_proxy(host: Host, deadline: Deadline) -> Iterator[Check]:
+    """Yield the check of an HAProxy that has another agent, unless it has no admin socket in the usual place."""
+    socket = next(each.default for each in Haproxy.parameters if each.name == "socket")
+    try:
+        servers = haproxy.read_servers(host, str(socket), deadline.within(QUERY_TIMEOUT))
+    except HealthCheckError as error:
+        if error.timed_out:
+            yield Check(True, False, f"HAProxy hangs: {error.detail}")
+    else:
+        yield Check(True, True, backends=list(map(_backend, servers)))
+
+
+def _read_records(agent: DnsAlias, cib: Element) -> Iterator[Records]:
+    records = Records(agent.params.text("name"), _colocated_with(cib, agent.context.instance))
+    yield replace(records, error="The DNS server did not answer in time")
+    try:
+        alias = Alias(agent)
+        found = address_records(agent.host, alias.server, alias.name, agent.deadline.within(QUERY_TIMEOUT))
+    except (HealthCheckError, OcfError) as error:
+        yield replace(records, error=redact(f"Cannot read the records of {records.name}: {error}"))
+    else:
+        listed = sorted({alias.owners.get(address, address) for address in found})
+        yield replace(records, listed=listed, absent=sorted({alias.owners[key] for key in alias.owners.keys() - found}))
+
+
+def _colocated_with(cib: Element, resource: str) -> list[str]:
+    """Return the primitives that a colocation constraint without resource sets places *resource* with."""
+    own = {each.get("id") for part in cib.iterfind("configuration") for each in primitive_and_parents(part, resource)}
+    others = {each.get("with-rsc") for each in cib.iter("rsc_colocation") if each.get("rsc") in own}
+    targets = [each for each in cib.iterfind("configuration/resources//*[@id]") if each.get("id") in others]
+    return [primitive.attrib["id"] for each in targets for primitive in each.iter("primitive")]
 
 
 def _reach_peers(agent: Daemon, node: Node) -> dict[str, bool]:

@@ -1,195 +1,41 @@
 """Combine the nodes' observations into one verdict per instance and one for the cluster. No I/O.
 
 Invariant: the verdict is OK only if Pacemaker reports no problem, every instance on a node that was asked has passed
-its check, and those nodes know of no problem with the instances on the other nodes.
+its check, and those nodes know of no problem with the instances on the other nodes. A readiness check that did not
+run or finish counts as passed only if the instance's sentinel says that it is ready.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
-from enum import IntEnum
+from dataclasses import replace
 
 from quorate.admin.doctor.resources import QUORATE
+from quorate.admin.status import traffic
+from quorate.admin.status.causes import with_root_causes
 from quorate.admin.status.indirect import Symptom
-from quorate.admin.status.observe import Check, Observation
+from quorate.admin.status.model import CLUSTER, Report, Row, Verdict, cluster_row
+from quorate.admin.status.observation import PACEMAKER_DOWN, Check, Observation, Readiness
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
+from quorate.agents.sentinel.readiness import NOT_READY, READY
 from quorate.lib.cluster import crm_mon
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
 from quorate.lib.errors import Failed
+from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.redact import redact
-from quorate.lib.untrusted import printable
 
-_CHECKED_AGENTS = frozenset(QUORATE + name for name in registry.SERVICE_CLASSES)
-_CLUSTER = "(cluster)"
+_CHECKED_AGENTS = {QUORATE + name: agent for name, agent in registry.BY_NAME.items() if issubclass(agent, Daemon)}
 # Pacemaker's exit reason for crm_resource --fail, although the failure is real.
 _REPORTED = "Simulated failure"
 _RESTORE_QUORUM = "restore quorum first"
+_END_MAINTENANCE = "end the maintenance, because no test write is made until then"
 _WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
 _CLEAN_UP = "correct the cause, then run: quorate-recover {resource} --cleanup"
 
 
-class Verdict(IntEnum):
-    """The exit codes of a monitoring plugin (https://www.monitoring-plugins.org/doc/guidelines.html)."""
-
-    OK = 0
-    WARNING = 1
-    CRITICAL = 2
-    UNKNOWN = 3
-
-
-_BY_SEVERITY = (Verdict.CRITICAL, Verdict.WARNING, Verdict.UNKNOWN, Verdict.OK)
-
-
-@dataclass(frozen=True)
-class Row:
-    """One instance of a resource, or a problem of a node or the cluster.
-
-    Attributes:
-        node: Empty for an instance that runs nowhere.
-        pacemaker: Its state according to Pacemaker.
-        answers: Whether it responded to the live check. None if it was not checked.
-        verdict: WARNING if clients cannot rely on this instance, UNKNOWN if its check did not run.
-        advice: The next step, with the placeholders ``{resource}`` and ``{node}``.
-    """
-
-    resource: str
-    node: str
-    pacemaker: str
-    answers: bool | None = None
-    replication: str = ""
-    verdict: Verdict = Verdict.OK
-    cause: str = ""
-    advice: str = ""
-
-    @property
-    def next_step(self) -> str:
-        """What the operator should do, or "" if the row is OK."""
-        return _next_step([self])
-
-
-@dataclass(frozen=True)
-class Report:
-    """The rows of a cluster.
-
-    Attributes:
-        unavailable: The resources that no node provides.
-        checked: The nodes on which the live checks ran.
-        indirect: The online nodes that are judged by what the others know, each with the error of its login, if any.
-    """
-
-    rows: tuple[Row, ...]
-    unavailable: tuple[str, ...] = ()
-    checked: tuple[str, ...] = ()
-    indirect: dict[str, str] = field(default_factory=dict)
-
-    @classmethod
-    def of_error(cls, message: str) -> Report:
-        """Return the UNKNOWN report of a run that could not begin."""
-        return cls((_cluster_row("unknown", Verdict.UNKNOWN, message, "see --help"),))
-
-    @property
-    def verdict(self) -> Verdict:
-        """The worst verdict. It is CRITICAL if a resource is unavailable."""
-        found = {row.verdict for row in self.rows} | {Verdict.CRITICAL if self.unavailable else Verdict.OK}
-        return min(found, key=_BY_SEVERITY.index)
-
-    @property
-    def problems(self) -> list[Row]:
-        """The rows that are not OK, worst first."""
-        return sorted((row for row in self.rows if row.verdict), key=lambda row: _BY_SEVERITY.index(row.verdict))
-
-    def _problems_by_cause(self) -> list[list[Row]]:
-        groups: dict[tuple[str, str], list[Row]] = {}
-        for row in self.problems:
-            groups.setdefault((row.cause, row.advice), []).append(row)
-        return list(groups.values())
-
-    @property
-    def summary(self) -> str:
-        """One line, which monitoring systems display."""
-        groups = self._problems_by_cause()
-        # Without quorum, this is the view of a minority, and the resources may be available elsewhere.
-        if self.unavailable and not any(row.verdict is Verdict.CRITICAL for row in self.rows):
-            text = f"no usable instance of {', '.join(self.unavailable)}"
-        elif groups:
-            text = _describe(groups[0]) + (f" (and {len(groups) - 1} more)" if groups[1:] else "")
-        elif not self.checked:
-            text = f"{len(self.rows)} instances according to Pacemaker; none has a live check"
-        else:
-            text = f"{len(self.rows)} instances, checked on {', '.join(self.checked)}"
-            text += f"; {', '.join(self.indirect)} only as seen from there" if self.indirect else ""
-        return printable(f"{self.verdict.name}: {text}")
-
-    def as_json(self) -> str:
-        """Return one line of JSON."""
-        rows = [{**asdict(row), "verdict": row.verdict.name, "next_step": row.next_step} for row in self.rows]
-        for row in rows:
-            del row["advice"]
-        return json.dumps({**asdict(self), "verdict": self.verdict.name, "summary": self.summary, "rows": rows})
-
-    def as_text(self) -> str:
-        """Return the summary, a table of resources by node, and each cause with its next step."""
-        nodes = sorted({row.node for row in self.rows} - {""})
-        cells: dict[str, dict[str, str]] = {}
-        for row in self.rows:
-            if row.resource != _CLUSTER:
-                cells.setdefault(row.resource, {})[row.node] = _cell(row)
-        table = [["RESOURCE", *nodes]]
-        table += [
-            [name, *(by_node.get(node, by_node.get("", "-")) for node in nodes)] for name, by_node in cells.items()
-        ]
-        widths = [max(map(len, column)) for column in zip(*table)]
-        lines = [self.summary, ""]
-        if cells:
-            lines += ["  ".join(map(str.ljust, line, widths)).rstrip() for line in table]
-        if self.indirect:
-            lines += [
-                "",
-                f"The live checks did not run on {', '.join(self.indirect)}. What is shown there comes from Pacemaker,",
-                "the agents' node attributes, and a connection to each service's port.",
-                *(f"  {error}" for error in self.indirect.values() if error),
-            ]
-        for group in self._problems_by_cause():
-            lines += ["", _describe(group), f"  Next step: {_next_step(group)}"]
-        return "\n".join(map(printable, lines))
-
-
-def _describe(rows: Sequence[Row]) -> str:
-    """Return ``RESOURCES on NODES: CAUSE`` for rows with one cause. If a node itself is affected, only it is named."""
-    resources: dict[str, list[str]] = {}
-    for row in rows:
-        resources.setdefault(row.node, []).append(row.resource)
-    nodes: dict[str, list[str]] = {}
-    for node, names in resources.items():
-        nodes.setdefault("" if _CLUSTER in names else ", ".join(names), []).append(node)
-    labels = (" on ".join(filter(None, (what, ", ".join(filter(None, where))))) for what, where in nodes.items())
-    return f"{'; '.join(labels) or 'cluster'}: {rows[0].cause}"
-
-
-def _next_step(rows: Sequence[Row]) -> str:
-    """Return the common advice of *rows*, with RESOURCE and NODE where they differ."""
-    resources, nodes = {row.resource for row in rows}, {row.node for row in rows}
-    resource = resources.pop() if len(resources) == 1 else "RESOURCE"
-    node = nodes.pop() if len(nodes) == 1 else "NODE"
-    # Not str.format, because the advice can contain names that came from a node.
-    return rows[0].advice.replace("{resource}", resource).replace("{node}", node)
-
-
-def _cell(row: Row) -> str:
-    if row.answers is None:
-        state = "not checked" if row.verdict is Verdict.UNKNOWN else ""
-    elif row.answers:
-        state = "UNUSABLE" if row.verdict and row.pacemaker in crm_mon.ACTIVE_ROLES else row.replication or "answers"
-    else:
-        state = "NO ANSWER"
-    return f"{row.pacemaker}: {state}" if state else row.pacemaker
-
-
-def cluster_view(observations: Sequence[Observation]) -> ClusterStatus | None:
+def _cluster_view(observations: Sequence[Observation]) -> ClusterStatus | None:
     """Return Pacemaker's status, preferably from a partition with quorum and a DC, or None if no node has one."""
     views = []
     for each in observations:
@@ -206,9 +52,10 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
     A node without an observation is judged by what the others know. *login_errors* say why it has none, by node.
     """
     by_node = {each.node: each for each in observations}
-    view = cluster_view(observations)
+    view = _cluster_view(observations)
     if view is None:
         return Report(tuple(_rows_without_pacemaker(observations)))
+    view = _with_sentinels_reasons(view, by_node)
     rows = list(_cluster_rows(view))
     unavailable = []
     for resource in dict.fromkeys(each.resource for each in view.instances):
@@ -217,12 +64,34 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
         usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in found)
         if not usable and not any(each.agent.startswith("stonith:") for each in _instances(view, resource)):
             unavailable.append(resource)
+    rows = traffic.with_records(rows, observations)
+    rows += traffic.warnings(view, rows, observations)
+    rows = with_root_causes(view, rows, unavailable, by_node)
     online = [each.name for each in view.nodes if each.online and not each.unclean]
     indirect = {name: (login_errors or {}).get(name, "") for name in online if name not in by_node}
     if indirect and all(each.error for each in observations):
         cause = next(each.error for each in observations if each.crm_mon)
-        rows.append(_cluster_row("unknown", Verdict.UNKNOWN, cause, "try again, or name every node with --host"))
-    return Report(tuple(rows), tuple(unavailable), tuple(each.node for each in observations if each.checks), indirect)
+        rows.append(cluster_row("unknown", Verdict.UNKNOWN, cause, "try again, or name every node with --host"))
+    checked = tuple(each.node for each in observations if each.checks)
+    routes = traffic.describe_backends(observations), traffic.describe_aliases(observations)
+    return Report(tuple(rows), tuple(unavailable), checked, indirect, *routes)
+
+
+def _with_sentinels_reasons(view: ClusterStatus, observations: Mapping[str, Observation]) -> ClusterStatus:
+    """Replace the fixed text that Pacemaker records for a sentinel's report with its reason, where that is known."""
+    failures = []
+    for failure in view.failures:
+        own, verdict = observations.get(failure.node), _readiness(observations, failure.resource, failure.node)
+        current = verdict.reason if verdict and verdict.state == NOT_READY else ""
+        reason = own.reported.get(failure.resource, current) if own else current
+        failures.append(replace(failure, reason=reason) if reason and failure.reason == _REPORTED else failure)
+    return replace(view, failures=tuple(failures))
+
+
+def _readiness(observations: Mapping[str, Observation], resource: str, node: str) -> Readiness | None:
+    """Return the verdict of the sentinel on *node*, at first hand if possible."""
+    sources = sorted(observations.values(), key=lambda each: each.node != node)
+    return next((each.readiness[node].get(resource) for each in sources if node in each.readiness), None)
 
 
 def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[str, Observation]) -> Iterator[Row]:
@@ -234,7 +103,7 @@ def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[s
         if resource in each.checks and 0 < (count := len(each.checks[resource].members)) < len(working):
             cause = f"Its {resource} cluster has {count} member(s), but Pacemaker runs {len(working)} instances"
             advice = "if this lasts, run quorate-status on the other nodes: one of them may form a second cluster"
-            yield _cluster_row("incomplete", Verdict.WARNING, cause, advice, node)
+            yield cluster_row("incomplete", Verdict.WARNING, cause, advice, node)
 
 
 def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[str, Symptom]:
@@ -242,7 +111,7 @@ def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[st
     found: dict[str, Symptom] = {}
     for symptom in (each for observation in observations.values() for each in observation.symptoms):
         own = observations.get(symptom.node)
-        if symptom.resource == resource and not (own and resource in own.checks):
+        if symptom.resource == resource and not (own and resource in own.checks and not own.checks[resource].late):
             found.setdefault(symptom.node, symptom)
     return found
 
@@ -252,7 +121,7 @@ def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Itera
     for each in observations:
         if resource in each.checks and (cause := each.checks[resource].missing_safeguard):
             advice = f"restart {resource} there, one node at a time; if this remains, see the troubleshooting guide"
-            yield _cluster_row("unprotected", Verdict.WARNING, cause, advice, each.node)
+            yield cluster_row("unprotected", Verdict.WARNING, cause, advice, each.node)
 
 
 def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, Observation]) -> list[Row]:
@@ -280,17 +149,19 @@ def _instances(view: ClusterStatus, resource: str) -> list[Instance]:
 
 def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row]:
     for each in observations:
-        if each.checks:
-            yield _cluster_row("down", Verdict.CRITICAL, each.error, "systemctl start pacemaker", each.node)
+        if each.checks and each.error != PACEMAKER_DOWN:
+            yield cluster_row("unknown", Verdict.UNKNOWN, each.error, "read pacemaker.log on {node}", each.node)
+        elif each.checks:
+            yield cluster_row("down", Verdict.CRITICAL, each.error, "systemctl start pacemaker", each.node)
         else:
             advice = "use --host USER@HOST with a node that runs Pacemaker, and that needs no prompt to log in"
-            yield replace(_not_checked(_CLUSTER, each.node, "unknown", each), advice=advice)
+            yield replace(_not_checked(CLUSTER, each.node, "unknown", each), advice=advice)
         for resource, check in each.checks.items():
-            yield Row(resource, each.node, "unknown", check.answers, check.replication, cause=check.problem)
-
-
-def _cluster_row(state: str, verdict: Verdict, cause: str, advice: str, node: str = "") -> Row:
-    return Row(_CLUSTER, node, state, verdict=verdict, cause=cause, advice=advice)
+            row = Row(resource, each.node, "unknown", check.answers, check.replication, cause=check.problem)
+            if check.problem and each.error != PACEMAKER_DOWN:
+                verdict = Verdict.UNKNOWN if check.answers is None or check.unverified else Verdict.WARNING
+                row = replace(row, verdict=verdict, advice="see the troubleshooting guide")
+            yield row
 
 
 def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
@@ -298,17 +169,17 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         online = ", ".join(node.name for node in view.nodes if node.online and not node.unclean)
         cause = f"No quorum in the partition with {online}" if view.dc else "No DC has been elected"
         advice = "start or reconnect a majority of the nodes; see corosync-quorumtool"
-        yield _cluster_row("no quorum", Verdict.CRITICAL, cause, advice)
+        yield cluster_row("no quorum", Verdict.CRITICAL, cause, advice)
     for node in view.nodes:
         if problem := _node_problem(node):
-            yield _cluster_row(problem[0], Verdict.WARNING, f"The node is {problem[0]}", problem[1], node.name)
+            yield cluster_row(problem[0], Verdict.WARNING, f"The node is {problem[0]}", problem[1], node.name)
     if not view.instances:
-        yield _cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
+        yield cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
     explained = {"", *(node.name for node in view.nodes if node.maintenance)}
     if unmanaged := {each.resource for each in view.instances if not each.managed and each.node not in explained}:
         cause = f"Pacemaker does not manage or recover {', '.join(sorted(unmanaged))}"
         advice = "end the maintenance with 'crm maintenance off' or 'crm resource manage RESOURCE'"
-        yield _cluster_row("unmanaged", Verdict.WARNING, cause, advice)
+        yield cluster_row("unmanaged", Verdict.WARNING, cause, advice)
 
 
 def _node_problem(node: NodeState) -> tuple[str, str] | None:
@@ -328,18 +199,30 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
     lost = {each.name: _node_problem(each) for each in view.nodes if each.unclean or not each.online}
     for node, instance in sorted(active.items()):
         observation = observations.get(node)
-        checked = instance.agent in _CHECKED_AGENTS and observation is not None
-        check = _check_of(observations, resource, node)
-        row = _active_row(view, instance, check)
+        readiness, check = _readiness(observations, resource, node), _check_of(observations, resource, node)
+        late, check = (check, None) if check and check.late else (None, check)
+        row = replace(_active_row(view, instance, check), withdrawn=bool(readiness and readiness.withdrawn))
         if not check and (problem := lost.get(node)):
             # Pacemaker shows the resources of a lost node as Started until it has been fenced.
             state, advice = problem
             yield Row(resource, node, state, verdict=Verdict.WARNING, cause=f"The node is {state}", advice=advice)
+        elif row.verdict in (Verdict.OK, Verdict.UNKNOWN) and readiness and _is_out_of_service(readiness, check):
+            yield _not_ready(row, readiness)
         elif not check and not row.verdict and (symptom := _indirect_symptom(observations, resource, node)):
             step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
             yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)
-        elif checked and not check and not row.verdict:
+        elif check or row.verdict or instance.agent not in _CHECKED_AGENTS:
+            yield row
+        elif observation and not late:
             yield _not_checked(resource, node, row.pacemaker, observation)
+        elif readiness and readiness.state == READY:
+            yield replace(row, replication="ready (sentinel)")
+        elif late:
+            step = "try again with --timeout 60; if the check still does not finish, read the service's log on {node}"
+            yield replace(row, verdict=Verdict.UNKNOWN, cause=late.problem, advice=step)
+        elif _CHECKED_AGENTS[instance.agent].readiness_interval:
+            cause = readiness.reason if readiness else "Not checked: no sentinel reports whether it is ready"
+            yield replace(row, verdict=Verdict.UNKNOWN, cause=cause, advice="run quorate-status on {node}")
         else:
             yield row
     stopped = [each for each in instances if not each.node]
@@ -348,6 +231,19 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
         idle = [node.name for node in view.nodes if node.name not in active and not node.remote]
         for node in idle if len(idle) == len(stopped) and stopped[0].clone else [""]:
             yield _stopped_row(view, stopped[0], node)
+
+
+def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
+    """Return whether the sentinel's verdict counts against an instance. A live *check* is newer, but steers nothing."""
+    return readiness.withdrawn or (readiness.state == NOT_READY and check is None)
+
+
+def _not_ready(row: Row, readiness: Readiness) -> Row:
+    if readiness.state == NOT_READY:
+        cause, step = readiness.reason, "correct the cause; see the troubleshooting guide"
+    else:
+        cause, step = "It is ready again, but still withdrawn", "wait: it gets its clients back within seconds"
+    return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)
 
 
 def _check_of(observations: Mapping[str, Observation], resource: str, node: str) -> Check | None:
@@ -407,6 +303,9 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
         step = _RESTORE_QUORUM
     elif instance.blocked:
         step = _CLEAN_UP + " --node {node}"
+    elif check and check.unverified and state in crm_mon.ACTIVE_ROLES:
+        verdict = Verdict.UNKNOWN
+        step = "set up the check as the cause says; clients may be unaffected" if instance.managed else _END_MAINTENANCE
     elif not instance.managed and problem:
         step = "Pacemaker does not manage this resource: repair it manually, or end the maintenance"
     elif retrying:
@@ -416,15 +315,23 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
     elif not problem:
         state += "" if instance.managed else " (unmanaged)"
         verdict, cause, step = Verdict.OK, "", ""
-    elif answers is None:
-        verdict, step = Verdict.UNKNOWN, "run quorate-doctor on that node"
-    elif check and check.joining:
-        step = _WAIT_FOR_JOIN
-    elif answers:
-        step = "correct the cause, and restart it if you change its files; see the troubleshooting guide"
     else:
-        step = "wait for the next monitor, which restarts it unless it is overloaded or a back end is down"
+        verdict, step = Verdict.UNKNOWN if answers is None else verdict, _step_after_check(instance, check)
     return Row(resource, node, state, answers, replication, verdict, cause, step)
+
+
+def _step_after_check(instance: Instance, check: Check | None) -> str:
+    """Return the advice for a started and managed instance whose *check* has found a problem."""
+    if check is None or check.answers is None:
+        return "run quorate-doctor on that node"
+    if check.joining:
+        return _WAIT_FOR_JOIN
+    if instance.agent not in _CHECKED_AGENTS:
+        target = instance.clone or instance.resource
+        return f"its agent does not notice this, so run: crm_resource --restart --resource {target} --node {{node}}"
+    if check.answers:
+        return "correct the cause, and restart it if you change its files; see the troubleshooting guide"
+    return "wait for the next monitor, which restarts it unless it is overloaded or a back end is down"
 
 
 def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:

@@ -12,8 +12,6 @@ from quorate.lib.system.process import PidRecord, Process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from quorate.agents.openstack.server import Server
     from quorate.agents.openstack.service_token import ServiceToken
     from quorate.lib.system.deadline import Deadline
@@ -154,17 +152,19 @@ class ApiService(HttpService):
                 self._token.discard()
 
     def inspect(self) -> str:
-        self._explain(super().inspect)
-        return ""
+        try:
+            return super().inspect()
+        except OcfError:
+            # The login needs a process of its own, so it only explains a failure.
+            if problem := self._backend_problem(deep=True):
+                raise OcfError(DEGRADED, f"The API responds, but {problem}") from None
+            raise
 
     def deep_check(self) -> None:
-        self._explain(super().deep_check)
-
-    def _explain(self, check: Callable[[], object]) -> None:
-        """Run *check*, and name the database if it is the cause. That also finds wrong credentials in the files."""
+        """Check readiness, and name the database if it is the cause. That also finds wrong credentials in the files."""
         failure = None
         try:
-            check()
+            super().deep_check()
         except OcfError as error:
             failure = error
         if problem := self._backend_problem(deep=True):

@@ -121,10 +121,11 @@ class Agent:
     def may_change(self, change: str) -> bool:
         """Whether this action may change the service or provoke its restart. If not, log *change* as skipped.
 
-        A monitor may do so only while the resource is managed. That is read from the CIB, once per action, because a
-        recurring monitor keeps the environment it was first scheduled with. Call this only when a change is due.
+        A monitor, and the action ``status`` of ``quorate status``, may do so only while the resource is managed. That
+        is read from the CIB, once per action, because a recurring monitor keeps the environment it was first scheduled
+        with. Call this only when a change is due.
         """
-        if self.context.action != "monitor":
+        if self.context.action not in ("monitor", "status"):
             return True
         if self._unmanaged is None:
             try:
@@ -133,7 +134,7 @@ class Agent:
             except OcfError as error:
                 self._unmanaged = error.reason
         if self._unmanaged:
-            self.log.info(f"monitor: will not {change}: {self._unmanaged}")
+            self.log.info(f"{self.context.action}: will not {change}: {self._unmanaged}")
         return not self._unmanaged
 
     def skipped_changes(self) -> bool:

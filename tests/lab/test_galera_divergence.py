@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from quorate.admin.status.command import collect as collect_status
-from quorate.admin.status.report import Verdict
+from quorate.admin.status.model import Verdict
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.damage import advised_rebuild

@@ -15,8 +15,9 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.admin.status.observe import Observation
-from quorate.admin.status.report import Verdict, build_report
+from quorate.admin.status.model import Verdict
+from quorate.admin.status.observation import Observation
+from quorate.admin.status.report import build_report
 from quorate.agents.ndb.client import STARTED, STARTING, ManagementClient, ManagementUnavailable, NodeStatus
 from quorate.agents.ndb.config import DATA_DIR, MANAGEMENT_PORT
 from quorate.cib.generate.xml import render_cib

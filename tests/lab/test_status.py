@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from quorate.admin.status.report import Verdict
+from quorate.admin.status.model import Verdict
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.ssh import ssh_workstation
 

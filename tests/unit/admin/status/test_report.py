@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from dataclasses import replace
 from xml.etree import ElementTree
 
@@ -11,24 +12,24 @@ from click.testing import CliRunner
 
 from quorate.admin.doctor.node import Node, Request
 from quorate.admin.doctor.resources import Resource
-from quorate.admin.status import observe
-from quorate.admin.status.command import OBSERVE, collect, main, show
+from quorate.admin.status.command import MEMBERS, OBSERVE, collect, main, show
 from quorate.admin.status.indirect import Symptom, degraded_monitors, published_symptoms
-from quorate.admin.status.observe import Check, Observation
-from quorate.admin.status.report import Report, Verdict, build_report
+from quorate.admin.status.model import Report, Verdict
+from quorate.admin.status.observation import Backend, Check, Observation, Readiness, Records
+from quorate.admin.status.report import build_report
 from quorate.agents import registry
 from quorate.agents.common import recovery
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.cli.main import quorate_command
 from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote
-from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.remote import Answer, Call, FakeRemote
 
 NODES = ("n1", "n2", "n3")
 SYNCED = Check(True, True, replication="Synced, Primary of 3", peers=dict.fromkeys(NODES, True))
+READY = {node: {"db": Readiness("ready")} for node in NODES}
 DEAD = Check(False, False, "The service is not running")
 
 
@@ -85,7 +86,8 @@ def test_instance_that_no_peer_reaches_is_unusable() -> None:
 
 
 def seen_from_n1(check: Check = SYNCED, *symptoms: Symptom, error: str = "") -> Report:
-    return build_report([Observation("n1", crm_mon(), {"db": check}, error, list(symptoms))], {"n2": "n2: denied"})
+    observation = Observation("n1", crm_mon(), {"db": check}, error, list(symptoms), READY)
+    return build_report([observation], {"n2": "n2: denied"})
 
 
 def test_one_node_gives_a_verdict_and_says_what_it_is_based_on() -> None:
@@ -142,7 +144,9 @@ def test_a_degraded_result_counts_until_a_later_one_replaces_it(other: str, degr
 
 
 def answer(call: Call) -> str:
-    return Observation(call.node, crm_mon(), {"db": SYNCED}).encode()
+    if call.argv == MEMBERS:
+        return f"{call.node}\n{' '.join(NODES)}\n"
+    return Observation(call.node, crm_mon(), {"db": SYNCED}, readiness=READY).encode()
 
 
 @pytest.mark.parametrize(
@@ -182,11 +186,20 @@ def test_majority_view_is_preferred() -> None:
 
 @pytest.mark.parametrize(("checks", "verdict"), [({"db": SYNCED}, Verdict.CRITICAL), ({}, Verdict.UNKNOWN)])
 def test_without_pacemaker(checks: dict[str, Check], verdict: Verdict) -> None:
-    assert build_report([Observation("n1", checks=checks, error="no response")]).verdict is verdict
+    assert build_report([Observation("n1", checks=checks, error="Pacemaker does not respond")]).verdict is verdict
 
 
 def test_observation_survives_a_login_banner() -> None:
-    sent = Observation("n1", crm_mon(), {"db": SYNCED}, symptoms=[Symptom("db", "n2", "failed")])
+    sent = Observation(
+        "n1",
+        crm_mon(),
+        {"db": replace(SYNCED, backends=[Backend("a", "a", "n1", "DOWN")])},
+        "",
+        [Symptom("db", "n2", "failed")],
+        READY,
+        {"db": "exited"},
+        {"dns": Records("a.example", ["db"], ["n1"], ["n2"])},
+    )
     assert Observation.decode("host", f"Welcome\n{sent.encode()}\n", "") == sent
 
 
@@ -215,8 +228,8 @@ def test_lost_node_is_one_cause_and_has_no_usable_instance() -> None:
     view = crm_mon(offline="n3").replace('online="false"', 'online="false" unclean="true"')
     found = build_report([Observation(node, view, {"db": DEAD}) for node in ("n1", "n2")])
     assert found.unavailable == ("db",)
-    causes = [line for line in found.as_text().splitlines()[4:] if line and not line.startswith(" ")]
-    assert causes == ["n3: The node is unclean", f"db on n1, n2: {DEAD.problem}"]
+    causes = [line for line in found.as_text().splitlines()[1:-2] if line and not line.startswith(" ")]
+    assert causes == [f"db on n1, n2: {DEAD.problem}", "n3: The node is unclean"]
 
 
 def test_minority_reports_its_quorum_instead_of_an_outage() -> None:
@@ -245,24 +258,64 @@ def test_missing_safeguard_warns_but_leaves_the_resource_available() -> None:
     assert (found.summary, found.unavailable) == ("WARNING: n1, n2, n3: No guard", ())
 
 
-@pytest.mark.parametrize("attrd_answers", [True, False])
-def test_a_node_reports_what_it_knows_about_the_others(attrd_answers: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(*_: object) -> None:
-        raise OcfError(ERR_GENERIC, "attrd is down")
+def test_a_hung_crm_mon_is_unknown_and_keeps_the_checks() -> None:
+    late = "crm_mon did not answer in time"
+    assert build_report([Observation("n1", checks={"db": SYNCED}, error=late)]).verdict is Verdict.UNKNOWN
+    assert problems(build_report([Observation("n1", checks={"db": DEAD}, error=late)])) == [("n1", DEAD.problem)]
 
-    cluster = FakeCluster(NODES)
-    FakeHost("n3", cluster).attributes.set("quorate-db", "non-primary:u")
-    host = FakeHost("n1", cluster)
-    primitive = '<primitive id="db" class="ocf" provider="quorate" type="galera"/>'
-    cib = (
-        f"<cib><configuration><nodes><node uname='n1'/></nodes><resources>{primitive}</resources></configuration></cib>"
-    )
-    for program, output in {"cibadmin": cib, "crm_node": "n1", "crm_mon": crm_mon()}.items():
-        host.commands[program] = Result(0, output, "")
-    monkeypatch.setattr(observe, "RealHost", lambda: host)
-    monkeypatch.setattr(observe, "check", lambda *_: SYNCED)
-    if not attrd_answers:
-        monkeypatch.setattr(type(host.attributes), "all", refuse)
-    found = build_report([Observation.decode("host", observe.observe().encode(), "")])
-    expected = ("n3", Verdict.WARNING) if attrd_answers else ("", Verdict.UNKNOWN)
-    assert [(row.node, row.verdict) for row in found.problems] == [expected]
+
+def test_a_node_that_hangs_does_not_delay_the_others_results() -> None:
+    released = threading.Event()
+    remote = FakeRemote(default=answer).on(OBSERVE, lambda _: str(released.wait(60)), node="n3")
+    found = collect(remote, timeout=1)
+    released.set()
+    assert (found.checked, found.verdict, "no answer" in found.summary) == (NODES[:2], Verdict.UNKNOWN, True)
+
+
+def test_a_host_that_is_named_by_its_address_is_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    nodes = FakeRemote(("192.0.2.1", "n2", "n3"), answer)
+    nodes.on((), lambda call: answer(replace(call, node="n1")), node="192.0.2.1")
+    monkeypatch.setattr(SshRemote, "run", lambda _, *args, **options: nodes.run(*args, **options))
+    assert collect(SshRemote(["192.0.2.1"], "true"), "true").checked == NODES
+    assert "n1" not in {call.node for call in nodes.calls}
+
+
+def test_an_unverified_instance_is_unknown_and_says_what_is_missing() -> None:
+    found = report(crm_mon(), n2=Check(True, True, "Writes are not verified: run accounts.sql", unverified=True))
+    assert found.summary == "UNKNOWN: db on n2: Writes are not verified: run accounts.sql"
+    assert "Started: not verified" in found.as_text()
+
+
+LATE = Check(True, None, "The check did not finish in time", late=True)
+
+
+@pytest.mark.parametrize(
+    ("check", "readiness", "verdict", "cause"),
+    [
+        (LATE, Readiness("ready"), Verdict.OK, ""),
+        (LATE, Readiness("not ready", "The disk hangs"), Verdict.WARNING, "The disk hangs"),
+        (LATE, None, Verdict.UNKNOWN, LATE.problem),
+        (SYNCED, Readiness("not ready", "An older result"), Verdict.OK, ""),
+        (SYNCED, Readiness("ready", withdrawn=True), Verdict.WARNING, "still withdrawn"),
+        (None, Readiness("ready"), Verdict.OK, ""),
+        (None, Readiness("not ready", "A lock", withdrawn=True), Verdict.WARNING, "A lock"),
+        (None, Readiness("unknown", "No account"), Verdict.UNKNOWN, "No account"),
+        (None, None, Verdict.UNKNOWN, "no sentinel"),
+    ],
+)
+def test_the_sentinel_stands_in_for_a_missing_check(
+    check: Check | None, readiness: Readiness | None, verdict: Verdict, cause: str
+) -> None:
+    verdicts = {**READY, "n3": {"db": readiness} if readiness else {}}
+    observations = [Observation("n1", crm_mon(), {"db": SYNCED}, readiness=verdicts)]
+    observations += [Observation("n3", crm_mon(), {"db": check})] if check else []
+    found = build_report(observations)
+    assert (found.verdict, cause in found.rows[-1].cause) == (verdict, True)
+    assert (", withdrawn" in found.as_text()) == bool(readiness and readiness.withdrawn)
+
+
+def test_a_simulated_failure_shows_the_sentinels_reason() -> None:
+    view = crm_mon(("n1", "n2"), failure="Simulated failure")
+    observations = [Observation(node, view, {"db": SYNCED}) for node in ("n1", "n2")]
+    observations.append(Observation("n3", view, {"db": DEAD}, reported={"db": "The disk hangs"}))
+    assert problems(build_report(observations)) == [("n3", "The disk hangs")]

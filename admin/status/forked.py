@@ -1,0 +1,68 @@
+"""Run jobs that may hang in the kernel, each in a child process that nobody has to wait for.
+
+A thread in state D survives SIGKILL, and keeps every descriptor of its process open. In our own process it would
+prevent the exit, and ssh would wait for the end of our output. See also :class:`quorate.lib.system.disk.DiskProbe`.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from multiprocessing.connection import Connection, Pipe, wait
+from typing import Any, NoReturn, TypeVar
+
+_Key = TypeVar("_Key")
+Job = Callable[[], Iterable[Any]]
+"""Yields ever more complete results, which can be pickled and are not None."""
+
+
+def run_forked(jobs: Mapping[_Key, Job], seconds: float) -> dict[_Key, Any]:
+    """Run *jobs* in parallel for at most *seconds*, and return the last result that each has yielded.
+
+    A job without a result is left out. An exception only ends its job. The children are killed, but may remain until
+    this process exits. Call this only while there is no other thread. Raises OSError if a child cannot be created.
+    """
+    end = time.monotonic() + seconds
+    running: dict[Any, _Key] = {}
+    children: list[int] = []
+    results: dict[_Key, Any] = {}
+    try:
+        for key, job in jobs.items():
+            reader, writer = Pipe(duplex=False)
+            running[reader] = key
+            with writer:
+                children.append(os.fork() or _run_child(job, writer))
+        while running and (remaining := end - time.monotonic()) > 0:
+            ready: list[Any] = wait(list(running), remaining)
+            for each in ready:
+                try:
+                    result = each.recv()
+                except (EOFError, OSError):
+                    result = None
+                if result is None:
+                    del running[each]
+                else:
+                    results[running[each]] = result
+    finally:
+        for pid in children:
+            with suppress(OSError):
+                os.kill(pid, signal.SIGKILL)
+                os.waitpid(pid, os.WNOHANG)
+    return results
+
+
+def _run_child(job: Job, writer: Connection) -> NoReturn:
+    try:
+        null = os.open(os.devnull, os.O_RDWR)
+        for descriptor in range(3):
+            os.dup2(null, descriptor)
+        with suppress(Exception):
+            for result in job():
+                writer.send(result)
+        # The pipe stays open while any thread hangs, so its end cannot mark the end of the job.
+        writer.send(None)
+    finally:
+        os._exit(0)

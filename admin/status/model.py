@@ -1,0 +1,213 @@
+"""The report of ``quorate status``, and its forms as text and as JSON. No I/O."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from enum import IntEnum
+
+from quorate.lib.cluster import crm_mon
+from quorate.lib.untrusted import printable
+
+CLUSTER = "(cluster)"
+"""The *resource* of a row that is about a node or the whole cluster."""
+
+
+class Verdict(IntEnum):
+    """The exit codes of a monitoring plugin (https://www.monitoring-plugins.org/doc/guidelines.html)."""
+
+    OK = 0
+    WARNING = 1
+    CRITICAL = 2
+    UNKNOWN = 3
+
+
+_BY_SEVERITY = (Verdict.CRITICAL, Verdict.WARNING, Verdict.UNKNOWN, Verdict.OK)
+
+
+@dataclass(frozen=True)
+class Row:
+    """One instance of a resource, or a problem of a node or the cluster.
+
+    Attributes:
+        node: Empty for an instance that runs nowhere.
+        pacemaker: Its state according to Pacemaker.
+        answers: Whether it responded to the live check. None if it was not checked.
+        verdict: WARNING if clients cannot rely on this instance, UNKNOWN if that could not be verified.
+        advice: The next step, with the placeholders ``{resource}`` and ``{node}``.
+        affected_by: The :attr:`label` of the row that has the root cause, if this row's problem only follows from it.
+        withdrawn: Whether its sentinel has taken it out of HAProxy and the DNS aliases.
+    """
+
+    resource: str
+    node: str
+    pacemaker: str
+    answers: bool | None = None
+    replication: str = ""
+    verdict: Verdict = Verdict.OK
+    cause: str = ""
+    advice: str = ""
+    affected_by: str = ""
+    withdrawn: bool = False
+
+    @property
+    def label(self) -> str:
+        """``RESOURCE on NODE``, or only the resource if it runs nowhere."""
+        return f"{self.resource} on {self.node}" if self.node else self.resource
+
+    @property
+    def next_step(self) -> str:
+        """What the operator should do, or "" if the row is OK."""
+        return f"correct {self.affected_by} first" if self.affected_by else _next_step([self])
+
+
+@dataclass(frozen=True)
+class Report:
+    """The rows of a cluster.
+
+    Attributes:
+        unavailable: The resources that no node provides.
+        checked: The nodes on which the live checks ran.
+        indirect: The online nodes that are judged by what the others know, each with the error of its login, if any.
+        backends: Where HAProxy sends clients, as text by backend and by the node of the proxy.
+        aliases: The nodes, or foreign addresses, that each DNS name resolves to.
+    """
+
+    rows: tuple[Row, ...]
+    unavailable: tuple[str, ...] = ()
+    checked: tuple[str, ...] = ()
+    indirect: dict[str, str] = field(default_factory=dict)
+    backends: dict[str, dict[str, str]] = field(default_factory=dict)
+    aliases: dict[str, list[str]] = field(default_factory=dict)
+
+    @classmethod
+    def of_error(cls, message: str) -> Report:
+        """Return the UNKNOWN report of a run that could not begin."""
+        return cls((cluster_row("unknown", Verdict.UNKNOWN, message, "see --help"),))
+
+    @property
+    def verdict(self) -> Verdict:
+        """The worst verdict. It is CRITICAL if a resource is unavailable."""
+        found = {row.verdict for row in self.rows} | {Verdict.CRITICAL if self.unavailable else Verdict.OK}
+        return min(found, key=_BY_SEVERITY.index)
+
+    @property
+    def problems(self) -> list[Row]:
+        """The rows that are not OK. Root causes come first: the worst, and then those that explain an outage."""
+        outages = {row.affected_by or row.label for row in self.rows if row.resource in self.unavailable}
+        return sorted(
+            (row for row in self.rows if row.verdict),
+            key=lambda row: (
+                bool(row.affected_by),
+                _BY_SEVERITY.index(row.verdict),
+                row.label not in outages,
+            ),
+        )
+
+    def _root_causes(self) -> list[list[Row]]:
+        groups: dict[tuple[str, str], list[Row]] = {}
+        for row in self.problems:
+            if not row.affected_by:
+                groups.setdefault((row.cause, row.advice), []).append(row)
+        return list(groups.values())
+
+    @property
+    def summary(self) -> str:
+        """One line, which monitoring systems display."""
+        if groups := self._root_causes():
+            text = _describe(groups[0]) + (f" (and {len(groups) - 1} more)" if groups[1:] else "")
+            # Without quorum, this is the view of a minority, and the resources may be available elsewhere.
+            if self.unavailable and groups[0][0].verdict is not Verdict.CRITICAL:
+                text += f"; no usable instance of {', '.join(self.unavailable)}"
+        elif not self.checked:
+            text = f"{len(self.rows)} instances according to Pacemaker; none has a live check"
+        else:
+            text = f"{len(self.rows)} instances, checked on {', '.join(self.checked)}"
+            text += f"; {', '.join(self.indirect)} only as seen from there" if self.indirect else ""
+        return printable(f"{self.verdict.name}: {text}")
+
+    def as_json(self) -> str:
+        """Return one line of JSON."""
+        rows = [{**asdict(row), "verdict": row.verdict.name, "next_step": row.next_step} for row in self.rows]
+        for row in rows:
+            del row["advice"]
+        return json.dumps({**asdict(self), "verdict": self.verdict.name, "summary": self.summary, "rows": rows})
+
+    def as_text(self) -> str:
+        """Return the summary, each root cause with its next step, and the tables of the resources and the traffic."""
+        lines = [self.summary]
+        for group in self._root_causes():
+            labels = {row.label for row in group}
+            affected = [row for row in self.rows if row.affected_by in labels]
+            lines += ["", _describe(group), *([f"  Affected by it: {_name(affected)}"] if affected else [])]
+            lines.append(f"  Next step: {_next_step(group)}")
+        cells: dict[str, dict[str, str]] = {}
+        for row in self.rows:
+            if row.resource != CLUSTER:
+                cells.setdefault(row.resource, {})[row.node] = _cell(row)
+        lines += _table("RESOURCE", sorted({row.node for row in self.rows} - {""}), cells)
+        lines += _table("HAPROXY BACKEND", sorted({n for each in self.backends.values() for n in each}), self.backends)
+        aliases = {name: {"RECORDS": ", ".join(nodes) or "none"} for name, nodes in self.aliases.items()}
+        lines += _table("DNS ALIAS", ["RECORDS"], aliases)
+        if self.indirect:
+            lines += [
+                "",
+                f"The live checks did not run on {', '.join(self.indirect)}. What is shown there comes from their",
+                "sentinels, Pacemaker, the agents' node attributes, and a connection to each service's port.",
+                *(f"  {error}" for error in self.indirect.values() if error),
+            ]
+        return "\n".join(map(printable, lines))
+
+
+def _table(title: str, columns: Sequence[str], cells: Mapping[str, Mapping[str, str]]) -> list[str]:
+    """Return an empty line and a table, or nothing without *cells*. The cell of the column "" fills a line's gaps."""
+    table = [[title, *columns]]
+    table += [[name, *(line.get(each, line.get("", "-")) for each in columns)] for name, line in cells.items()]
+    widths = [max(map(len, column)) for column in zip(*table)]
+    return ["", *("  ".join(map(str.ljust, line, widths)).rstrip() for line in table)] if cells else []
+
+
+def _describe(rows: Sequence[Row]) -> str:
+    return f"{_name(rows)}: {rows[0].cause}"
+
+
+def _name(rows: Sequence[Row]) -> str:
+    """Return ``RESOURCES on NODES``. If a node itself is affected, only it is named."""
+    resources: dict[str, list[str]] = {}
+    for row in rows:
+        resources.setdefault(row.node, []).append(row.resource)
+    nodes: dict[str, list[str]] = {}
+    for node, names in resources.items():
+        nodes.setdefault("" if CLUSTER in names else ", ".join(names), []).append(node)
+    labels = (" on ".join(filter(None, (what, ", ".join(filter(None, where))))) for what, where in nodes.items())
+    return "; ".join(labels) or "cluster"
+
+
+def _next_step(rows: Sequence[Row]) -> str:
+    """Return the common advice of *rows*, with RESOURCE and NODE where they differ."""
+    resources, nodes = {row.resource for row in rows}, {row.node for row in rows}
+    resource = resources.pop() if len(resources) == 1 else "RESOURCE"
+    node = nodes.pop() if len(nodes) == 1 else "NODE"
+    # Not str.format, because the advice can contain names that came from a node.
+    return rows[0].advice.replace("{resource}", resource).replace("{node}", node)
+
+
+def _cell(row: Row) -> str:
+    if row.affected_by:
+        state = "affected"
+    elif row.answers is None:
+        state = "not checked" if row.verdict is Verdict.UNKNOWN else row.replication
+        state = "UNUSABLE" if row.verdict is Verdict.WARNING and row.pacemaker in crm_mon.ACTIVE_ROLES else state
+    elif row.verdict is Verdict.UNKNOWN:
+        state = "not verified"
+    elif row.answers:
+        state = "UNUSABLE" if row.verdict and row.pacemaker in crm_mon.ACTIVE_ROLES else row.replication or "answers"
+    else:
+        state = "NO ANSWER"
+    return (f"{row.pacemaker}: {state}" if state else row.pacemaker) + (", withdrawn" if row.withdrawn else "")
+
+
+def cluster_row(state: str, verdict: Verdict, cause: str, advice: str, node: str = "") -> Row:
+    """Return the row for a problem of *node*, or of the whole cluster."""
+    return Row(CLUSTER, node, state, verdict=verdict, cause=cause, advice=advice)
