@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from quorate.admin.doctor.model import ERROR, WARNING, Check, Finding
 from quorate.admin.doctor.node import Node
-from quorate.agents.common.certificates import certificate_files, galera_options, haproxy_files
+from quorate.agents.certificates import certificate_files, galera_options, haproxy_files
 from quorate.lib.system.certificates import read_expiry
 
 WARNING_DAYS = 60

@@ -48,7 +48,7 @@ class Certificates:
         return times
 
     def _read(self, records: Iterable[WatchRecord]) -> None:
-        from quorate.agents.common.certificates import certificate_files, galera_options
+        from quorate.agents.certificates import certificate_files, galera_options
         from quorate.lib.system.certificates import read_expiry
 
         times = {}

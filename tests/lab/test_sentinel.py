@@ -94,7 +94,9 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
     for node in ready.nodes:
         observed = sentinels.status(ready, node)
         assert observed.node == node
-        assert {watch.instance: watch.agent for watch in observed.watched} == {name: name for name in (*NAMES, HAPROXY, "memcached")}
+        assert {watch.instance: watch.agent for watch in observed.watched} == {
+            name: name for name in (*NAMES, HAPROXY, "memcached")
+        }
         for name in NAMES:
             watch = observed.of(name)
             assert watch is not None

@@ -195,6 +195,12 @@ def test_routing_continues_if_all_are_withdrawn(proxy: Proxy) -> None:
     assert proxy.answer() == "n1"
 
 
+def test_a_server_that_is_down_is_withdrawn_only_once(proxy: Proxy) -> None:
+    proxy.ask("set server galera/n1 health down")
+    proxy.withdraw("n1")
+    assert (proxy.view()["n1"], proxy.withdraw("n1")) == (("DOWN", 0, False), [])
+
+
 def test_other_backends_are_left_alone(proxy: Proxy) -> None:
     proxy.withdraw("n1")
     assert proxy.view("other") == dict.fromkeys(NODES, ("UP", 1, True))
