@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from quorate.agents.common.sql_readiness import TABLE as READINESS_TABLE
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query
 from quorate.lab.cluster.database import CLIENT, GALERA_STATUS, parse_rows
 
@@ -40,10 +41,13 @@ class State:
 
 
 def parse(text: str) -> State:
-    """Parse the output of :data:`STATE`. *after* is -1 if the query did not complete."""
+    """Parse the output of :data:`STATE`. *after* is -1 if the query did not complete.
+
+    The table of the readiness checks is left out, because every node writes to it each second.
+    """
     rows = parse_rows(text)
     status = {name.lower(): value for name, value in rows.items() if name.startswith("WSREP_")}
-    tables = {name: value for name, value in rows.items() if "." in name}
+    tables = {name: value for name, value in rows.items() if "." in name and name != READINESS_TABLE}
     return State(status, int(rows.get("before", -1)), int(rows.get("after", -1)), tables)
 
 
@@ -96,7 +100,8 @@ def data(evidence: Evidence) -> Assessment:
         # Checksums taken at different seqnos are not comparable, unless they are unchanged since the last round.
         lasting = {message for message in diverging_tables(before) if message in different}
         problems = [*lagging_nodes(states, before), *(message for message in different if message in lasting)]
-        if len(lasting) < len(different) or evidence.earlier is None:
+        # The readiness checks always advance the seqno, so equal checksums must be enough.
+        if len(lasting) < len(different):
             unknowns.append("the databases are being written to")
     tables = max((len(state.tables) for state in states.values()), default=0)
     summary = f"{tables} identical tables on {len(states)} nodes at seqno {max(positions, default=0)}"

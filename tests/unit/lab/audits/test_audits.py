@@ -533,6 +533,11 @@ def test_checksum_mismatch_during_writes_is_unknown() -> None:
     assert (galera.data(busy).value, galera.data(busy).detail) == ("unknown", "the databases are being written to")
 
 
+def test_writes_of_the_readiness_checks_are_ignored() -> None:
+    states = (state(seqno) + f"quorate_readiness.writes\t{seqno}\n" for seqno in (10, 12, 14))
+    assert galera.data(galera_evidence(*states)).detail == "2 identical tables on 3 nodes at seqno 14"
+
+
 def test_node_that_catches_up_is_valid() -> None:
     earlier = galera_evidence(state(10), state(12), state(14))
     assert galera.data(galera_evidence(state(15), state(17), state(16), earlier=earlier)).value == "valid"
