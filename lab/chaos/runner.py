@@ -7,6 +7,7 @@ never returns, or a restart of Docker.
 from __future__ import annotations
 
 import random
+import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -22,25 +23,26 @@ from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.scenario import MIRRORED, Scenario, adapt_to_topology
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
-from quorate.lab.checkers.base import INVALID, UNKNOWN, Checker, Verdict, run_checker, worst
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Checker, Verdict, run_checker, worst
 from quorate.lab.checkers.false_green import FalseGreen
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.cluster import health, provision
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.faults.base import NotInjected
+from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import collect, events
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from quorate.lab.workloads.endpoints import resolver
+from quorate.lab.workloads.sql_set import ProxiedSqlSet
 from quorate.lib.errors import Failed, Problem, Unavailable, with_notes
 
 CIB_BEFORE = "cib-before.xml"
 """The file in a scenario's directory that holds the CIB from before the fault."""
-STATUS_INTERVAL = 15.0
-"""Seconds between two samples of ``quorate status``."""
+STATUS_INTERVAL = 3.0
+"""Seconds from the end of one sample of ``quorate status`` to the start of the next."""
 WARM_UP = 180.0
 """Timeout in seconds for every workload to reach its required successes before the fault.
 
@@ -220,20 +222,36 @@ class _Run:
                     fault.close()
                     if self.injection_confirmed:
                         self.log.mark(history.HEALED)
-                        _record_events(self.log, injected.events)
+                        _record_healing(self.log, scenario.fault.name, injected)
         self.interrupts.check()
         with self.progress.step("waiting for the cluster to recover"):
             self._wait_for_recovery(scenario.recovery, self.progress.detail)
 
     def _hold(self) -> None:
         """Wait until the fault is to be healed, and sample the status meanwhile if the scenario asks for that."""
-        end = time.monotonic() + self.scenario.hold
-        while self.scenario.samples_status and end - time.monotonic() > STATUS_INTERVAL:
-            report = collect_status(self.cluster.remote)
-            self.log.mark(history.STATUS, healthy=not report.verdict, summary=report.summary)
-            self.progress.detail(report.summary)
-            time.sleep(STATUS_INTERVAL)
-        time.sleep(max(0.0, end - time.monotonic()))
+        ended = threading.Event()
+        if self.scenario.samples_status:
+            # In a thread, so that a status that hangs does not prolong the fault.
+            threading.Thread(target=self._sample_status, args=(ended,), name="status", daemon=True).start()
+        try:
+            time.sleep(self.scenario.hold)
+        finally:
+            ended.set()
+
+    def _sample_status(self, ended: threading.Event) -> None:
+        """Record samples until *ended* is set. A later one could show the healed cluster, and is dropped."""
+        while not ended.is_set():
+            try:
+                report = collect_status(self.cluster.remote)
+            except Exception as error:
+                self.log.mark(history.HARNESS_ERROR, message=f"cannot sample the status: {with_notes(error)}")
+            else:
+                if ended.is_set():
+                    return
+                problems = [f"{row.verdict.name}: {row.resource} on {row.node}: {row.cause}" for row in report.problems]
+                self.log.mark(history.STATUS, healthy=not report.verdict, summary=report.summary, problems=problems)
+                self.progress.detail(report.summary)
+            ended.wait(STATUS_INTERVAL)
 
     def _wait_for_recovery(self, timeout: float, show_progress: Callable[[str], None]) -> None:
         """Wait up to *timeout* seconds for the cluster to be healthy. Raises :class:`Failed`.
@@ -348,6 +366,15 @@ def _run(
     return Outcome(scenario, seed, folder, recorded, verdicts, error, bool(caught.received))
 
 
+def _record_healing(log: HistoryLog, fault: str, injected: Injected) -> None:
+    """Record what the *fault* has learned while it was held and healed."""
+    _record_events(log, injected.events)
+    for problem in injected.findings:
+        log.mark(history.AUDIT, name=fault, value=INVALID if problem else VALID, message=problem or "as expected")
+    if injected.set_aside:
+        log.mark(history.SET_ASIDE, workload=ProxiedSqlSet.name, elements=injected.set_aside)
+
+
 def _record_events(log: HistoryLog, found: Iterable[events.Event]) -> None:
     for event in found:
         log.mark(history.EVENT, at=log.at_wall(event.wall), kind=event.kind, node=event.node, text=event.text)
@@ -378,6 +405,7 @@ def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ..
         Recovery(),
         *([Fencing()] if scenario.requires_fencing else []),
         *([FalseGreen()] if scenario.samples_status else []),
+        *scenario.checkers,
         *([Audits()] if scenario.audit else []),
         *(checker for workload in loads for checker in workload.checkers()),
         *(

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from quorate.cib.topology.model import Topology
-from quorate.lab.checkers.base import VALID
+from quorate.lab.checkers.base import VALID, Checker
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault, unavailable_reason
 from quorate.lab.layout import has_hypervisor
@@ -34,6 +34,7 @@ class Scenario:
         max_gap: The most seconds that any workload may go without a success, or None for no limit.
         requires_fencing: Whether the cluster must fence the affected nodes.
         samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
+        checkers: Further checkers, beside those that the other attributes and the workloads imply.
     """
 
     name: str
@@ -50,11 +51,14 @@ class Scenario:
     max_gap: float | None = None
     requires_fencing: bool = False
     samples_status: bool = False
+    checkers: tuple[Checker, ...] = ()
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         """Return why *cluster* cannot run this scenario, or an empty string."""
         if any(name in SERVER_WORKLOADS for name in self.workloads) and not has_hypervisor(cluster.topology):
             return f"the {cluster.kind} cannot boot servers: that needs the services of --profile cloud"
+        if "sql-proxy" in self.workloads and cluster.topology.frontend.proxy is None:
+            return f"the {cluster.kind} has no HAProxy"
         return unavailable_reason(self.fault, cluster)
 
 

@@ -11,6 +11,7 @@ from dataclasses import replace
 from itertools import combinations
 
 from quorate.lab import faults
+from quorate.lab.chaos.health import HEALTH
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.chaos.smoke import SMOKE
 from quorate.lab.checkers.base import VALID
@@ -47,7 +48,7 @@ _DISK_FULL_HOLD = 25.0
 """Two monitors run while nothing can be written."""
 
 _INCIDENT_HOLD = 90.0
-"""Longer than the 60 s after which a healthy status with failing clients is a violation."""
+"""Long enough for a failed start to be retried, and for a deep monitor to run."""
 
 _SHORT_RECOVERY = 120.0
 """Restarting one instance takes 10-30 s on an idle host, and up to twice that under full load."""
@@ -134,6 +135,16 @@ SCENARIOS: tuple[Scenario, ...] = (
     # Disks.
     _scenario("disk-full-rabbitmq", _QUEUES, _DISK_FULL_HOLD, _LONG_RECOVERY),
     _scenario("disk-full-galera", _DATABASE, _DISK_FULL_HOLD, _LONG_RECOVERY),
+    _scenario("hung-disk-rabbitmq", _QUEUES, _HANG_HOLD, _LONG_RECOVERY),
+    _scenario("hung-disk-galera", _DATABASE, _HANG_HOLD, _LONG_RECOVERY),
+    _scenario("slow-disk-rabbitmq", _QUEUES, _HANG_HOLD),
+    _scenario("slow-disk-galera", _DATABASE, _HANG_HOLD),
+    # Memory.
+    _scenario("oom-kill-rabbitmq", _QUEUES, _NO_HOLD),
+    _scenario("oom-kill-galera", _DATABASE, _NO_HOLD),
+    # A database server that answers, but cannot write.
+    _scenario("read-lock", _DATABASE, _HANG_HOLD),
+    _scenario("read-only", _DATABASE, _HANG_HOLD),
     # The cluster stack and the fence device.
     _scenario("kill-corosync", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("kill-pacemakerd", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
@@ -278,6 +289,7 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
         "configuration mistakes, overload and a slow SST",
         tuple(map(_incident, incidents.INCIDENTS)),
     ),
+    "health": ("one instance runs but cannot work; clients must recover, and the status must say why", HEALTH),
     "damaged-files": (
         "truncate, zero and delete each kind of state file on one node",
         tuple(map(_incident, incidents.DAMAGED_FILES)),

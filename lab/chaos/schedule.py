@@ -9,6 +9,9 @@ from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault
+from quorate.lab.faults.disk import HungDisk, SlowDisk
+from quorate.lab.faults.incidents import Incident
+from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
@@ -27,7 +30,16 @@ def is_eligible(fault: Fault) -> bool:
     """Return whether *fault* may overlap with others. Operator actions and power losses assume a stable cluster."""
     if isinstance(fault, PowerFault):
         return fault.kind in ("power-off", "pause", "reset") and not fault.apart
-    return isinstance(fault, (Signal, Partition))
+    if isinstance(fault, Incident):
+        return fault.ends_with_boot
+    return isinstance(fault, (Signal, Partition, HungDisk, SlowDisk, OomKill))
+
+
+def _conflict(first: Fault, second: Fault) -> bool:
+    """Return whether healing one fault would heal the other too. All partitions share their firewall rules."""
+    if isinstance(first, Partition):
+        return isinstance(second, Partition)
+    return isinstance(first, (Incident, SlowDisk)) and first == second
 
 
 def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[Step, ...]:
@@ -43,10 +55,7 @@ def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[St
     at = 0
     while at < duration:
         pair = [add(at, candidates)]
-        # Healing one partition would remove the other's firewall rules too.
-        compatible = [
-            each for each in candidates if not all(isinstance(f, Partition) for f in (each.fault, pair[0].fault))
-        ]
+        compatible = [each for each in candidates if not _conflict(pair[0].fault, each.fault)]
         if compatible and rng.random() < SECOND_FAULT_SHARE:
             pair.append(add(at + rng.randint(*SECOND_FAULT_DELAY), compatible))
         at = round(max(step.at + step.hold for step in pair)) + rng.randint(*PAUSE)

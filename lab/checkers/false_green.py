@@ -10,6 +10,9 @@ from operator import itemgetter
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, quote
 from quorate.lab.history import OK, STATUS, History, Op
 
+_MAX_SILENCE = 15.0
+"""Seconds without any request after which a run of failures ends, because the node has lost its traffic."""
+
 
 @dataclass(frozen=True)
 class FalseGreen:
@@ -19,7 +22,7 @@ class FalseGreen:
     A connection that a node refuses is retried on another one, so only requests that reached an instance count.
     """
 
-    limit: float = 60.0
+    limit: float = 15.0
     name: str = "status"
 
     def check(self, history: History) -> Verdict:
@@ -61,4 +64,12 @@ def _failure_runs(ops: Sequence[Op]) -> Iterator[list[Op]]:
     ordered = sorted(ops, key=lambda op: op.began)
     by_node = [[op for op in ordered if op.node == node] for node in sorted({op.node for op in ordered} - {""})]
     for series in (*by_node, ordered):
-        yield from (list(run) for succeeded, run in groupby(series, lambda op: op.outcome == OK) if not succeeded)
+        run: list[Op] = []
+        for op in series:
+            if run and (op.outcome == OK or op.began - run[-1].ended > _MAX_SILENCE):
+                yield run
+                run = []
+            if op.outcome != OK:
+                run.append(op)
+        if run:
+            yield run

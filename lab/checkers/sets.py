@@ -16,7 +16,10 @@ from quorate.lab.checkers.violations import (
     low_traffic_reason,
     nodes_to_read,
 )
-from quorate.lab.history import FAIL, INFO, OK, History, Op
+from quorate.lab.history import FAIL, FAULT, INFO, INJECTED, OK, SET_ASIDE, History, Op
+
+DETECTION = 15.0
+"""Seconds after the injection within which clients must have left a node that has diverged."""
 
 
 @dataclass(frozen=True)
@@ -28,6 +31,9 @@ class SetChecker:
 
     The verdict is unknown unless the final reads cover every possible element on every node. The metric ``recovered``
     counts indeterminate adds that took effect.
+
+    A node that has diverged acknowledges adds until that is detected. Those are not lost if they are in the copy that
+    its rebuild has kept. The metric ``only in the kept copy`` counts them, and the message says so.
 
     Violations:
         lost: Acknowledged, but missing from a final read.
@@ -59,6 +65,7 @@ class SetChecker:
             }
         )
         lost: set[int] = set()
+        kept, only_kept = self._kept(history, adds), set()
         present: dict[int, list[Op]] = {}
         absent: dict[int, list[Op]] = {}
         covered: dict[str, set[int]] = {}
@@ -71,7 +78,9 @@ class SetChecker:
                 if op.outcome == OK:
                     if op.ended >= read.began:
                         continue
-                    if n not in elements and n not in lost:
+                    if n not in elements and n in kept:
+                        only_kept.add(n)
+                    elif n not in elements and n not in lost:
                         lost.add(n)
                         violations.add("lost", f"missing on {read.node} in #{read.index}", op)
                 elif op.outcome == INFO:
@@ -99,7 +108,19 @@ class SetChecker:
             f"{len(late)} elements appeared between final reads, possibly because of a late write" if late else "",
         )
         success_message = f"all {len(acknowledged)} acknowledged elements are on each of {len(covered)} nodes"
+        if only_kept:
+            metrics["only in the kept copy"] = len(only_kept)
+            success_message += f", except {len(only_kept)} that are only in the kept copy of the rebuilt node"
         return conclude(self.name, violations, inconclusive, success_message, metrics)
+
+    def _kept(self, history: History, adds: dict[int, Op]) -> set[int]:
+        """Return the elements that may be missing because a node diverged: in its copy, and added around that time."""
+        fault, injected = history.mark(FAULT), history.mark(INJECTED)
+        if fault is None or injected is None:
+            return set()
+        copies = (mark.detail for mark in history.all(SET_ASIDE) if mark.detail["workload"] == self.workload)
+        elements = {n for copy in copies for n in copy["elements"]}
+        return {n for n in elements if n in adds and fault.t < adds[n].ended < injected.t + DETECTION}
 
     def _check_disagreement(self, op: Op, present: Sequence[Op], absent: Sequence[Op], violations: Violations) -> bool:
         """Return True if a late add can explain why only some reads have the element. Else record divergence."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol
 
 from quorate.lab.services import Service
@@ -75,6 +76,24 @@ class Machines(Protocol):
 
     def missing_disk_reason(self, node: str, service: Service | None = None) -> str:
         """Return why *node* lacks the disk of *service*, or by default any of its disks. Empty if it does not."""
+
+    def hang_disk(self, node: str, service: Service, seconds: float) -> AbstractContextManager[None]:
+        """Block all writes to the disk of *service* during the block.
+
+        That ends by itself after *seconds*, when *node* is powered off or fenced, and when this program dies.
+        """
+
+    def slow_disk(self, node: str, service: Service, writes: int, seconds: float) -> AbstractContextManager[None]:
+        """Allow only *writes* per second to the disk of *service* during the block. It ends like :meth:`hang_disk`."""
+
+    def missing_throttle_reason(self, node: str) -> str:
+        """Return why :meth:`slow_disk` cannot work on the running *node*, or an empty string."""
+
+    def exhaust_memory(self, node: str, pids: Collection[int]) -> None:
+        """Deny new memory to the processes *pids* of *node*, and return when the OOM killer has ended one."""
+
+    def missing_memory_limit_reason(self, node: str) -> str:
+        """Return why :meth:`exhaust_memory` cannot work on the running *node*, or an empty string."""
 
     def switch_fence_device(self, *, on: bool) -> None:
         """Start or stop the fence device, and verify that it has stopped."""

@@ -70,6 +70,7 @@ def remove(client: docker.DockerClient, name: str) -> int:
     removed = 0
     for container in of_lab(client, name):
         try:
+            disks.thaw_all(name, (container.labels.get(engine.NODE_LABEL, ""),))
             container.remove(force=True, v=True)
             removed += 1
         except docker.errors.NotFound:

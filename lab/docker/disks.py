@@ -1,4 +1,4 @@
-"""The nodes' disks, which faults can fill, and which lose their unsynced writes in a power loss.
+"""The nodes' disks, which faults can fill or freeze, and which lose their unsynced writes in a power loss.
 
 Each disk is an ext4 image in the lab's state directory, loop-mounted on the host. One of its directories is the node's
 data volume, so the data survives restarts of the container and of Docker. This requires root and a local Docker engine.
@@ -8,11 +8,13 @@ A lab also works without disks, but then those faults are unavailable.
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import os
 import shutil
 import struct
 import subprocess
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -21,6 +23,7 @@ import docker.errors
 from docker.models.containers import Container
 
 from quorate.lab.docker import engine
+from quorate.lab.docker.disk_guard import FITHAW
 from quorate.lab.layout import Layout, state_dir
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed
@@ -93,15 +96,31 @@ class Disk:
 
         Raises Failed if the disk is not mounted.
         """
+        with self.opened() as descriptor:
+            fcntl.ioctl(descriptor, _SHUTDOWN, _NO_LOG_FLUSH)
+
+    def thaw(self) -> None:
+        """Let writes continue, if the disk is mounted and frozen. Raises Failed."""
+        if self.mounted:
+            with self.opened() as descriptor:
+                try:
+                    fcntl.ioctl(descriptor, FITHAW, 0)
+                except OSError as error:
+                    if error.errno != errno.EINVAL:  # it is not frozen
+                        raise
+
+    @contextlib.contextmanager
+    def opened(self) -> Iterator[int]:
+        """Yield a descriptor that is certain to be on this disk. Raises Failed, also for an OSError in the block."""
         try:
             descriptor = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
             try:
                 self.require_own_file_system(descriptor)
-                fcntl.ioctl(descriptor, _SHUTDOWN, _NO_LOG_FLUSH)
+                yield descriptor
             finally:
                 os.close(descriptor)
         except OSError as error:
-            raise Failed(f"cannot drop the unsynced writes of {self.mount_point}: {error}") from error
+            raise Failed(f"cannot control the disk {self.mount_point}: {error}") from error
 
     def remount(self) -> None:
         """Mount the disk again. The node must be off. Raises Failed if the disk cannot be written afterwards."""
@@ -117,7 +136,7 @@ class Disk:
     def require_own_file_system(self, descriptor: int) -> None:
         """Raise Failed unless the open *descriptor* is on this disk's image.
 
-        The shutdown ioctl stops whichever file system it is given. Below an unmounted mount point, that is the host's.
+        A shutdown or a freeze stops whichever file system it is given. Below an empty mount point, that is the host's.
         """
         device = os.fstat(descriptor).st_dev
         backing_file = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file")
@@ -207,11 +226,18 @@ def volumes(layout: Layout, node: str) -> dict[str, dict[str, str]]:
 
 
 def attach(layout: Layout) -> None:
-    """Mount the existing disks, as needed after a host reboot, and delete leftover filler files."""
+    """Mount the existing disks, as needed after a host reboot, thaw them, and delete leftover filler files."""
     for disk in disks_of(layout.name, tuple(node.name for node in layout.nodes)):
         if disk.image.exists():
             disk.mount()
+            disk.thaw()
             disk.unfill()
+
+
+def thaw_all(lab: str, nodes: tuple[str, ...]) -> None:
+    """Thaw the disks of *nodes*, in case the guard of a freeze was killed. Docker cannot kill a node before that."""
+    for disk in disks_of(lab, nodes):
+        disk.thaw()
 
 
 def remove(client: docker.DockerClient, name: str) -> int:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Collection, Iterator
+from contextlib import AbstractContextManager, suppress
 from http import HTTPStatus
 from typing import TYPE_CHECKING
 
@@ -12,7 +12,7 @@ import docker
 import docker.errors
 
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING, BootState
-from quorate.lab.docker import containers, disks, engine, fence_gateway
+from quorate.lab.docker import containers, disks, engine, fence_gateway, limits
 from quorate.lab.docker.archive import regular_files
 from quorate.lab.layout import GATEWAY, Layout
 from quorate.lab.services import Service
@@ -25,6 +25,8 @@ _EXIT_TIMEOUT = 10.0
 """Seconds to wait for a killed container to exit."""
 _KILLED = 137
 """The exit code after SIGKILL."""
+_NO_THROTTLE = "a slow disk requires root, a local Docker engine, and the cgroup controller blkio or io"
+_NO_MEMORY_LIMIT = "an OOM kill requires root, a local Docker engine, and the memory controller of cgroup version 1"
 
 
 class DockerMachines:
@@ -131,6 +133,34 @@ class DockerMachines:
         container = self.container(node)
         wanted = (self.disk(node, service),) if service else disks.disks_of(self._layout.name, (node,))
         return next(filter(None, (disks.missing_reason(container, disk) for disk in wanted)), "")
+
+    def hang_disk(self, node: str, service: Service, seconds: float) -> AbstractContextManager[None]:
+        init, _ = self._identify(node)
+        return limits.frozen(self.disk(node, service), init, seconds)
+
+    def slow_disk(self, node: str, service: Service, writes: int, seconds: float) -> AbstractContextManager[None]:
+        init, container_id = self._identify(node)
+        if not (file := limits.throttle_file(init, container_id)):
+            raise Failed(_NO_THROTTLE)
+        return limits.throttled(self.disk(node, service), init, file, writes, seconds)
+
+    def missing_throttle_reason(self, node: str) -> str:
+        return "" if limits.throttle_file(*self._identify(node)) else _NO_THROTTLE
+
+    def exhaust_memory(self, node: str, pids: Collection[int]) -> None:
+        if not (cgroup := limits.memory_cgroup(*self._identify(node))):
+            raise Failed(_NO_MEMORY_LIMIT)
+        limits.exhaust_memory(cgroup, pids)
+
+    def missing_memory_limit_reason(self, node: str) -> str:
+        return "" if limits.memory_cgroup(*self._identify(node)) else _NO_MEMORY_LIMIT
+
+    def _identify(self, node: str) -> tuple[int, str]:
+        """Return the host's pid of the first process of *node*, and its container's id. Raises Failed if it is off."""
+        container = self.container(node)
+        if not (pid := int(container.attrs["State"]["Pid"])):
+            raise Failed(f"node {node} is powered off")
+        return pid, str(container.id)
 
     def switch_fence_device(self, *, on: bool) -> None:
         with engine.errors(f"cannot {'start' if on else 'stop'} the fencing gateway"):

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
-from quorate.lab.faults.disk import DiskFull
+from quorate.lab.faults.disk import DiskFull, HungDisk, SlowDisk
 from quorate.lab.faults.fencing import LostFencing
 from quorate.lab.faults.firewall import Port
 from quorate.lab.faults.helpers import ALL
+from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart
 from quorate.lab.faults.partitions import BRIDGE, HALVES, INBOUND, ISOLATE, OUTBOUND, TOTAL
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
+from quorate.lab.faults.unready import READ_LOCK, READ_ONLY
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
 
@@ -62,6 +64,9 @@ FAULTS: tuple[Fault, ...] = (
     Loss(0.1),
     DiskFull("rabbitmq"),
     DiskFull("galera"),
+    *(kind(name) for kind in (HungDisk, SlowDisk, OomKill) for name in ("rabbitmq", "galera")),
+    READ_LOCK,
+    READ_ONLY,
     KillDaemon("corosync"),
     KillDaemon("pacemakerd"),
     KillDaemon("pacemaker-based"),

@@ -24,13 +24,17 @@ class NotInjected(Failed):
 class Injected:
     """A confirmed fault: the affected *nodes*, a *message* for the report, and JSON-compatible *facts* such as pids.
 
-    A fault that consists of several steps appends to *events* until it is healed.
+    A fault that consists of several steps appends to *events* until it is healed. Healing may append to
+    *findings* whether the cluster did what this fault expects (an empty string) or what went wrong, and to *set_aside*
+    the numbers of the workload ``sql-proxy`` that it found in the kept copy of a rebuilt node.
     """
 
     nodes: tuple[str, ...]
     message: str
     facts: Mapping[str, Any] = field(default_factory=dict)
     events: list[Event] = field(default_factory=list)
+    findings: list[str] = field(default_factory=list)
+    set_aside: list[int] = field(default_factory=list)
 
 
 class Fault(Protocol):

@@ -1,4 +1,4 @@
-"""A fault that fills a service's data disk."""
+"""Faults that fill, freeze or throttle a service's data disk."""
 
 from __future__ import annotations
 
@@ -39,6 +39,99 @@ finally:
     except OSError:
         pass
 """
+# Prints how many synchronous writes finish within a second. The writer is a child that holds none of our pipes, because
+# no signal ends it while the disk hangs.
+_COUNT_SCRIPT = """
+import mmap, os, sys, tempfile, time
+count, end = mmap.mmap(-1, 1), time.monotonic() + 1
+if not os.fork():
+    os.closerange(0, 3)
+    with tempfile.TemporaryFile(dir=sys.argv[1], buffering=0) as file:
+        while time.monotonic() < end and count[0] < 255:
+            file.write(bytes(4096))
+            os.fsync(file.fileno())
+            count[0] += 1
+    os._exit(0)
+time.sleep(1)
+print(count[0])
+"""
+MAX_SECONDS = 90.0
+"""Seconds after which a hung or slow disk recovers by itself. No scenario may hold one for longer."""
+SLOW_WRITES = 10
+"""Writes per second of a slow disk."""
+
+
+def _missing_disk_reason(cluster: ClusterUnderTest, name: str) -> str:
+    if reason := helpers.missing_service_reason(cluster, name):
+        return reason
+    for node in cluster.nodes:
+        if reason := cluster.require_machines().missing_disk_reason(node, service(name)):
+            return f"{name} on {node} has no separate data disk ({reason})"
+    return ""
+
+
+def _confirm_write_rate(cluster: ClusterUnderTest, node: str, name: str, limit: int) -> int:
+    """Return how many writes the disk of the service *name* finishes in a second. Raises NotInjected above *limit*."""
+    script = ["/usr/bin/python3", "-I", "-S", "-", service(name).data]
+    writes = int(cluster.exec(node, script, stdin=_COUNT_SCRIPT, timeout=20).out)
+    if writes > limit:
+        raise NotInjected(f"node {node}: the disk of {name} still finished {writes} writes in a second")
+    return writes
+
+
+@dataclass(frozen=True)
+class HungDisk:
+    """Freeze the data disk of *service* on one node, so that every writer waits in state D."""
+
+    service: str
+    which: helpers.NodeSelection = 1
+    needs_machines = True
+
+    @property
+    def name(self) -> str:
+        return f"hung-disk-{self.service}"
+
+    @property
+    def description(self) -> str:
+        return f"freeze the data disk of {self.service} on {helpers.describe_nodes(self.which)}"
+
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return _missing_disk_reason(cluster, self.service) or helpers.node_count_problem(cluster, self.which)
+
+    @contextmanager
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(cluster, rng, self.which)
+        with cluster.require_machines().hang_disk(node, service(self.service), MAX_SECONDS):
+            _confirm_write_rate(cluster, node, self.service, 0)
+            yield Injected((node,), f"{node}: writes to {service(self.service).data} hang")
+
+
+@dataclass(frozen=True)
+class SlowDisk:
+    """Limit the data disk of *service* on one node to :data:`SLOW_WRITES` writes per second."""
+
+    service: str
+    needs_machines = True
+
+    @property
+    def name(self) -> str:
+        return f"slow-disk-{self.service}"
+
+    @property
+    def description(self) -> str:
+        return f"limit the data disk of {self.service} on one node to {SLOW_WRITES} writes per second"
+
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        machines = cluster.require_machines()
+        return _missing_disk_reason(cluster, self.service) or machines.missing_throttle_reason(cluster.any_node())
+
+    @contextmanager
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(cluster, rng, 1)
+        with cluster.require_machines().slow_disk(node, service(self.service), SLOW_WRITES, MAX_SECONDS):
+            # The kernel allows short bursts.
+            writes = _confirm_write_rate(cluster, node, self.service, 2 * SLOW_WRITES)
+            yield Injected((node,), f"{node}: {writes} writes to {service(self.service).data} finished in a second")
 
 
 @dataclass(frozen=True)
@@ -59,12 +152,7 @@ class DiskFull:
         return f"fill the data disk of {self.service} on {where} until writes fail"
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
-        if reason := helpers.missing_service_reason(cluster, self.service):
-            return reason
-        for node in cluster.nodes:
-            if reason := cluster.require_machines().missing_disk_reason(node, service(self.service)):
-                return f"{self.service} on {node} has no separate data disk to fill ({reason})"
-        return helpers.node_count_problem(cluster, self.count)
+        return _missing_disk_reason(cluster, self.service) or helpers.node_count_problem(cluster, self.count)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:

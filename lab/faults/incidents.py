@@ -18,6 +18,7 @@ from quorate.lab.services import service
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
+    from quorate.lib.system.host import Result
 
 _SCRIPT_TIMEOUT = 300.0
 """Seconds allowed for the script that causes or corrects an incident."""
@@ -30,6 +31,10 @@ class Incident:
     Attributes:
         position: The node's position in the topology, counted from 1.
         crash: The nodes on which *service* is killed after *cause*, if any.
+        expectation: A script that runs after the correction. If the cluster has not behaved as it should, it fails
+            and says why in its last line on standard error. What it prints becomes :attr:`Injected.set_aside`.
+        corrected_on: The position of the node that runs *correction*, if that is another one.
+        ends_with_boot: Whether a power-off ends the fault too. Such a fault may overlap with others.
     """
 
     name: str
@@ -39,6 +44,9 @@ class Incident:
     cause: str
     correction: str = ""
     crash: helpers.NodeSelection | None = None
+    expectation: str = ""
+    corrected_on: int = 0
+    ends_with_boot: bool = False
     needs_machines = False
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
@@ -51,13 +59,32 @@ class Incident:
         node = cluster.nodes[self.position - 1]
         crashed = () if self.crash is None else helpers.choose(cluster, rng, self.crash)
         kill = partial(Processes.of(service(self.service)).send_signal, cluster, signal="KILL", respawn_window=0)
-        with healed_by(partial(cluster.exec, node, ["sh", "-ec", self.correction], timeout=_SCRIPT_TIMEOUT)):
-            result = cluster.exec(node, ["sh", "-ec", self.cause], timeout=_SCRIPT_TIMEOUT, check=False)
+        with healed_by(partial(self._correct, cluster)):
+            result = _run(cluster, node, self.cause, check=False)
             if result.rc:
                 raise NotInjected(f"node {node}: {self.name}: {result.err.strip() or f'exit code {result.rc}'}")
             with ThreadPoolExecutor(len(cluster.nodes)) as pool:
                 list(pool.map(kill, crashed))
-            yield Injected(crashed or (node,), f"{node}: {self.description}")
+            injected = Injected(crashed or (node,), f"{node}: {self.description}")
+            yield injected
+        if self.expectation:
+            result = _run(cluster, node, self.expectation, check=False)
+            problem = result.err.strip().rpartition("\n")[2] or f"exit code {result.rc}"
+            injected.findings.append(f"{node}: {problem}" if result.rc else "")
+            injected.set_aside.extend(map(int, result.out.split()))
+
+    def _correct(self, cluster: ClusterUnderTest) -> None:
+        node = cluster.nodes[(self.corrected_on or self.position) - 1]
+        correct = partial(_run, cluster, node, self.correction)
+        if self.ends_with_boot:
+            # Another fault may have paused the node.
+            helpers.retry_while_powered(cluster, node, correct, _SCRIPT_TIMEOUT)
+        else:
+            correct()
+
+
+def _run(cluster: ClusterUnderTest, node: str, script: str, *, check: bool = True) -> Result:
+    return cluster.exec(node, ["sh", "-ec", script], timeout=_SCRIPT_TIMEOUT, check=check)
 
 
 _BROKER = "/var/lib/rabbitmq/mnesia/rabbit@$(uname -n)"

@@ -14,7 +14,7 @@ from quorate.lab.workloads.queue import queue_mirrored, queue_quorum
 from quorate.lab.workloads.servers import Servers
 from quorate.lab.workloads.sql_bank import SqlBank
 from quorate.lab.workloads.sql_register import SqlRegister
-from quorate.lab.workloads.sql_set import SqlSet
+from quorate.lab.workloads.sql_set import ProxiedSqlSet, SqlSet
 from quorate.lib.errors import Problem
 
 WORKLOADS: tuple[Callable[[], Workload], ...] = (
@@ -24,6 +24,7 @@ WORKLOADS: tuple[Callable[[], Workload], ...] = (
     queue_mirrored,
     queue_quorum,
     SqlSet,
+    ProxiedSqlSet,
     SqlBank,
     SqlRegister,
     Servers,

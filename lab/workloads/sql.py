@@ -10,6 +10,7 @@ import pymysql
 from pymysql.constants import ER
 
 from quorate.cib.nodeconfig import durable
+from quorate.cib.nodeconfig.site import LOOPBACK
 from quorate.lab.services import tls_context
 from quorate.lab.workloads.base import Endpoint, Refused, Rejected
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, connect, shut_down
@@ -88,9 +89,10 @@ class Connection(_Connection):
 
 
 class ConnectionPool:
-    """One persistent connection per node, pinged before each use."""
+    """One persistent connection per node, pinged before each use. Another *port* than the server's is a relay's."""
 
-    def __init__(self, database: str, password: str, init: str = "") -> None:
+    def __init__(self, database: str, password: str, init: str = "", port: int = PORT) -> None:
+        self._port = port
         self._database = database
         self._password = password
         self._init = init or None
@@ -107,11 +109,12 @@ class ConnectionPool:
                 return connection.with_timeout(timeout)
             except (pymysql.MySQLError, OSError):
                 self.drop(endpoint)
-        sock = connect(endpoint, PORT, timeout)
+        sock = connect(endpoint, self._port, timeout)
         self._sockets[endpoint.node] = sock
         connection = Connection(
-            host=endpoint.address,
-            port=PORT,
+            # The name in the certificate. Behind HAProxy, any server may answer.
+            host=endpoint.address if self._port == PORT else LOOPBACK,
+            port=self._port,
             user=self._database,
             password=self._password,
             database=self._database,

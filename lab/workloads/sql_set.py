@@ -9,15 +9,24 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 
 from quorate.lab.checkers.sets import SetChecker
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
-from quorate.lab.workloads.sql import SYNC_READS, ConnectionPool, make_database
+from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected
+from quorate.lab.workloads.sql import PORT, SYNC_READS, ConnectionPool, make_database
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
     from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
-_DATABASE = "chaos_set"
+PROXIED_TABLE = "chaos_proxy.numbers"
+_RELAY_PORT = 13307
+# HAProxy offers the database only on the loopback address. The relay replaces an earlier one, and ends by itself.
+_START_RELAY = """
+pkill -x --pidfile /run/chaos.relay timeout 2>/dev/null && sleep 0.5
+setsid timeout 30m socat "TCP-LISTEN:$2,bind=$1,fork,reuseaddr,nodelay,backlog=64" "TCP:127.0.0.1:$3,nodelay" \\
+    </dev/null >/dev/null 2>&1 &
+echo $! >/run/chaos.relay
+timeout 10 sh -c "until ss -Hltn sport = :$2 | grep -q .; do sleep 0.1; done"
+"""
 _CHUNK = 5000
 """Rows per final read, so that it meets its deadline however long the run was."""
 
@@ -30,6 +39,7 @@ class SqlSet:
     service = "galera"
     pure = frozenset({"read"})
     profile = LoadProfile(rate=30)
+    database = "chaos_set"
 
     def __init__(self) -> None:
         self._password = ""
@@ -38,10 +48,10 @@ class SqlSet:
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
         self._nodes = cluster.nodes
-        self._password = make_database(cluster, _DATABASE, "CREATE TABLE numbers (n BIGINT PRIMARY KEY);\n")
+        self._password = make_database(cluster, self.database, "CREATE TABLE numbers (n BIGINT PRIMARY KEY);\n")
 
     def open(self) -> SqlSetSession:
-        return SqlSetSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))
+        return SqlSetSession(ConnectionPool(self.database, self._password, SYNC_READS))
 
     def ops(self) -> Iterator[Call]:
         for number in itertools.count():
@@ -55,6 +65,33 @@ class SqlSet:
 
     def checkers(self) -> tuple[Checker, ...]:
         return (SetChecker(self.name, "insert", "read"),)
+
+
+class ProxiedSqlSet(SqlSet):
+    """Inserts as a service does: each through the HAProxy of one node, without trying another. Reads are direct.
+
+    The node of an insert is therefore the client's, not the database server's. :meth:`prepare` starts a relay on each
+    node, which ends after 30 minutes or with a reboot.
+    """
+
+    name = "sql-proxy"
+    description = "insert unique rows through each node's HAProxy; every acknowledged row must end up on every node"
+    # With this many workers, the clients of a hung HAProxy do not hold up those of the other nodes.
+    profile = LoadProfile(rate=9, workers=12)
+    database = PROXIED_TABLE.partition(".")[0]
+
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        super().prepare(cluster)
+        ports = (str(_RELAY_PORT), str(cluster.topology.frontend.proxy_port(self.service, PORT)))
+        for node in cluster.nodes:
+            cluster.exec(node, ["sh", "-c", _START_RELAY, "relay", cluster.address(node), *ports], timeout=20)
+
+    def open(self) -> SqlSetSession:
+        return ProxiedSession(ConnectionPool(self.database, self._password, port=_RELAY_PORT), super().open())
+
+    def ops(self) -> Iterator[Call]:
+        for call, node in zip(super().ops(), itertools.cycle(self._nodes or ("",))):
+            yield Call(call.f, call.value, node, pinned=True)
 
 
 class SqlSetSession:
@@ -78,3 +115,28 @@ class SqlSetSession:
 
     def close(self) -> None:
         self._pool.close()
+
+
+class ProxiedSession(SqlSetSession):
+    """Inserts through *pool*, and reads through the session *direct*."""
+
+    def __init__(self, pool: ConnectionPool, direct: SqlSetSession) -> None:
+        super().__init__(pool)
+        self._direct = direct
+
+    def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
+        if call.f == "read":
+            return self._direct.invoke(call, endpoint, timeout)
+        try:
+            return super().invoke(call, endpoint, timeout)
+        except Refused as refusal:
+            # A service has no other proxy to try, so the failure belongs to this node.
+            raise Rejected(str(refusal)) from None
+
+    def interrupt(self) -> None:
+        super().interrupt()
+        self._direct.interrupt()
+
+    def close(self) -> None:
+        super().close()
+        self._direct.close()

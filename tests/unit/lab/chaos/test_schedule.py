@@ -22,3 +22,8 @@ def test_faults_overlap_but_partitions_do_not() -> None:
     overlapping = [(first, second) for first, second in pairwise(steps) if second.at < first.at + first.hold]
     assert overlapping
     assert not any(all(isinstance(step.fault, Partition) for step in pair) for pair in overlapping)
+
+
+def test_disk_memory_and_read_only_faults_are_drawn() -> None:
+    drawn = {step.fault.name for step in plan(CANDIDATES, 1, 86400)}
+    assert {"hung-disk-galera", "slow-disk-rabbitmq", "oom-kill-galera", "read-lock", "read-only"} <= drawn

@@ -1,10 +1,12 @@
-"""Creating, filling and removing a real loop-mounted disk. Mounting requires root."""
+"""Creating, filling, freezing and removing a real loop-mounted disk. Mounting requires root."""
 
 from __future__ import annotations
 
 import dataclasses
 import errno
 import os
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,7 +15,9 @@ from typing import cast
 import docker
 import pytest
 
-from quorate.lab.docker import disks
+from quorate.lab.docker import disks, limits
+from quorate.lab.faults.disk import _COUNT_SCRIPT
+from quorate.lab.healing import retry
 from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
@@ -29,7 +33,9 @@ def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[disks.Disk
     except Failed as failure:
         pytest.skip(str(failure))
     yield small
-    small.unmount()
+    small.thaw()
+    # A writer that was blocked may not have exited yet.
+    retry(small.unmount)
 
 
 @pytest.mark.root
@@ -98,3 +104,87 @@ def test_guard_refuses_every_other_file_system(disk: disks.Disk) -> None:
     for path in (disk.mount_point, Path("/"), Path("/proc")):
         with pytest.raises(Failed):
             guard(disk, path)
+
+
+@pytest.fixture
+def init() -> Iterator[subprocess.Popen[bytes]]:
+    """Stands in for a node's first process."""
+    with subprocess.Popen(["sleep", "120"]) as process:
+        yield process
+        process.kill()
+
+
+def count_writes(disk: disks.Disk, prefix: str = "") -> int:
+    argv = ["sh", "-c", f'{prefix} exec "$@"', "sh", sys.executable, "-IS", "-c", _COUNT_SCRIPT, str(disk.data)]
+    return int(subprocess.check_output(argv, timeout=60))
+
+
+def await_write(disk: disks.Disk) -> None:
+    assert subprocess.Popen(["touch", disk.data / "written"]).wait(30) == 0
+
+
+@pytest.mark.root
+def test_frozen_disk_blocks_writers_until_the_block_ends(disk: disks.Disk, init: subprocess.Popen[bytes]) -> None:
+    with limits.frozen(disk, init.pid, 60):
+        with pytest.raises(Failed, match="busy"), limits.frozen(disk, init.pid, 60):
+            pass
+        assert count_writes(disk) == 0, "the failed second freeze must not thaw the disk"
+    await_write(disk)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("ending", ["time limit", "fencing", "lab down"])
+def test_frozen_disk_thaws_without_being_healed(disk: disks.Disk, init: subprocess.Popen[bytes], ending: str) -> None:
+    with limits.frozen(disk, init.pid, 0.2 if ending == "time limit" else 60):
+        if ending == "fencing":
+            # It stays a zombie, like an init process that waits for its children.
+            init.kill()
+        elif ending == "lab down":
+            disks.thaw_all(disk.lab, (disk.node,))
+        await_write(disk)
+
+
+def test_unmounted_disk_is_never_frozen(disk: disks.Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "_start_guard", lambda *_, **__: pytest.fail("this would freeze the host's disk"))
+    disk.unmount()
+    with pytest.raises(Failed, match="is not the mounted disk"), limits.frozen(disk, os.getpid(), 1):
+        pass
+
+
+@pytest.fixture
+def cgroup(request: pytest.FixtureRequest, init: subprocess.Popen[bytes]) -> Iterator[Path]:
+    """Stands in for a container's cgroup of a version 1 controller. *init* is in it."""
+    folder = limits.CGROUPS / request.param / f"quorate-unit-{os.getpid()}"
+    try:
+        folder.mkdir()
+    except OSError as error:
+        pytest.skip(f"cannot create a cgroup: {error}")
+    (folder / "cgroup.procs").write_text(str(init.pid))
+    yield folder
+    init.kill()
+    init.wait()
+    subprocess.run(["sh", "-c", f"until rmdir {folder}; do sleep 0.1; done"], timeout=30, check=True)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("cgroup", ["blkio"], indirect=True)
+def test_throttle_limits_writes_during_the_block(disk: disks.Disk, init: subprocess.Popen[bytes], cgroup: Path) -> None:
+    assert limits.throttle_file(init.pid, "another-container") is None
+    file = limits.throttle_file(init.pid, cgroup.name)
+    assert file
+    with limits.throttled(disk, init.pid, file, 10, 60):
+        assert file.read_text().split()[1] == "10"
+        assert count_writes(disk, f"echo $$ >{cgroup}/cgroup.procs;") <= 20
+    assert file.read_text() == ""
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("cgroup", ["memory"], indirect=True)
+def test_oom_killer_ends_only_the_chosen_process(init: subprocess.Popen[bytes], cgroup: Path) -> None:
+    assert limits.memory_cgroup(init.pid, cgroup.name) == cgroup
+    allocate = "import time\nfor _ in range(1200): b'x' * (1 << 22); time.sleep(0.05)"
+    with subprocess.Popen([sys.executable, "-IS", "-c", allocate]) as victim:
+        (cgroup / "cgroup.procs").write_text(str(victim.pid))
+        limits.exhaust_memory(cgroup, [victim.pid])
+    assert (victim.returncode, init.poll()) == (-9, None)
+    assert [each for each in cgroup.iterdir() if each.is_dir()] == []

@@ -1,0 +1,54 @@
+"""The scenario group ``health``: one instance cannot work, and its clients must not wait for the operator."""
+
+from __future__ import annotations
+
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.checkers.during_fault import ClientsRecover, NamesCause
+from quorate.lab.faults import unready
+from quorate.lab.faults.base import Fault
+from quorate.lab.faults.disk import HungDisk
+
+_WRITES = ("sql-proxy", "nova-api")
+_QUEUES = ("queue-mirrored", "queue-quorum")
+_RECOVERY = 240.0
+
+
+def _scenario(
+    fault: Fault, workloads: tuple[str, ...], *causes: str, hold: float = 25.0, everywhere: bool = False
+) -> Scenario:
+    """The default *hold* covers a client's timeout of 10 s, the detection, and 5 s without errors."""
+    return Scenario(
+        f"health-{fault.name}",
+        fault.description,
+        fault,
+        workloads,
+        hold,
+        _RECOVERY,
+        samples_status=True,
+        checkers=(ClientsRecover(everywhere), *([NamesCause(causes)] if causes else [])),
+    )
+
+
+HEALTH = (
+    _scenario(unready.BACKUP, _WRITES, r"galera on \S+: .*\block", everywhere=True),
+    _scenario(unready.READ_ONLY_WITHOUT_RESTART, _WRITES, r"galera on \S+: .*read.only", everywhere=True),
+    _scenario(HungDisk("galera", (1,)), _WRITES, r"galera on \S+: .*\bdisk", hold=30),
+    _scenario(HungDisk("rabbitmq", (3,)), _QUEUES, r"rabbitmq on \S+: .*\bdisk", hold=30),
+    _scenario(unready.HUNG_PROXY, _WRITES, r"haproxy on \S+: "),
+    _scenario(unready.CRASHED_VHOST, _QUEUES, r"rabbitmq on \S+: .*virtual host.* down"),
+    _scenario(unready.API_WITHOUT_DATABASE, ("nova-api",), r"nova-api on \S+: ", everywhere=True),
+    _scenario(unready.KILLED_SENTINEL, _WRITES, r"galera on \S+: .*read.only", hold=30, everywhere=True),
+    _scenario(unready.TWO_PRIMARY_COMPONENTS, _WRITES, r"CRITICAL: galera on \S+: .*(diverged|primary comp)", hold=20),
+    _scenario(unready.REPLICATION_OFF, _WRITES, r"galera on \S+: .*(wsrep_on|replication).*rows"),
+    _scenario(unready.CLEANUP_AFTER_START, _QUEUES, hold=15),
+    # The first SST fails after about 20 s.
+    _scenario(unready.FAILING_SST, _WRITES, r"galera on \S+: (?=.*(SST|state transfer))(?=.*fail)", hold=45),
+    _scenario(unready.STOPPED_BROKER_APP, _QUEUES, r"rabbitmq on \S+: .*(stop_app|\bstopped)"),
+    _scenario(unready.DRAINED_BROKER, _QUEUES, r"rabbitmq on \S+: .*drain"),
+    _scenario(
+        unready.FULL_LOG_DISKS,
+        ("sql-proxy", "queue-quorum"),
+        *(rf"(?=.*/var/log/{name})(?=.*(full|no space))" for name in ("mysql", "rabbitmq")),
+        hold=35,
+    ),
+)

@@ -1,0 +1,242 @@
+"""Incidents in which a service keeps running but cannot work, or fails for a cause that is easy to misname.
+
+The scripts keep their notes in ``/run/chaos.*``, which a reboot removes together with the fault.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorate.lab.faults.incidents import Incident
+from quorate.lab.workloads.sql_set import PROXIED_TABLE
+
+_CLEAN_UP = "quorate-recover {} --cleanup"
+
+
+def _note_pid(name: str) -> str:
+    return f"cp /run/quorate/{name}.pid /run/chaos.pid"
+
+
+def _not_restarted(name: str) -> str:
+    return f"cmp -s /run/quorate/{name}.pid /run/chaos.pid || {{ echo '{name} was restarted' >&2; exit 1; }}"
+
+
+def _await_weight(backend: str, *, zero: bool) -> str:
+    """Return a script that waits until the local HAProxy has withdrawn this node from *backend*, or put it back."""
+    return f"""
+    tries=0
+    until [ "$(echo "get weight {backend}/$(crm_node --name)" | socat - /run/haproxy/admin.sock | cut -d ' ' -f 1)" \\
+        {"-eq" if zero else "-gt"} 0 ]; do
+        [ $((tries += 1)) -lt 60 ] ||
+            {{ echo '{backend} did not {"lose" if zero else "regain"} its traffic' >&2; exit 1; }}
+        sleep 0.5
+    done
+    """
+
+
+# -- The active database server cannot write ---------------------------------------------------------------------------
+
+READ_LOCK = Incident(
+    "read-lock",
+    "hold FLUSH TABLES WITH READ LOCK on the active database server, as a locking backup does",
+    "galera",
+    1,
+    """
+    touch /run/chaos.lock; : >/run/chaos.backup
+    {
+        echo "FLUSH TABLES WITH READ LOCK; SELECT 'locked';"
+        timeout 300 sh -c 'while [ -e /run/chaos.lock ]; do sleep 0.2; done' || true
+        echo "SELECT 'finished';"
+    } 2>/dev/null | mariadb --skip-reconnect --unbuffered -N >/run/chaos.backup 2>&1 &
+    timeout 15 sh -c 'until grep -qx locked /run/chaos.backup; do sleep 0.1; done'
+    """,
+    "rm -f /run/chaos.lock",
+    ends_with_boot=True,
+)
+BACKUP = replace(
+    READ_LOCK,
+    expectation=f"""
+    timeout 10 sh -c 'until grep -qx finished /run/chaos.backup; do sleep 0.2; done' ||
+        {{ echo "the backup was interrupted: $(tail -n 1 /run/chaos.backup)" >&2; exit 1; }}
+    {_await_weight("galera", zero=False)}
+    """,
+)
+READ_ONLY = Incident(
+    "read-only",
+    "set read_only on the active database server",
+    "galera",
+    1,
+    "pgrep -xo mariadbd >/run/chaos.read-only; timeout 15 mariadb -e 'SET GLOBAL read_only=1'",
+    # A restart of the server has the same effect.
+    """
+    while pkill -0 -x --pidfile /run/chaos.read-only mariadbd && ! mariadb -e 'SET GLOBAL read_only=0'; do sleep 1; done
+    """,
+    ends_with_boot=True,
+)
+READ_ONLY_WITHOUT_RESTART = replace(
+    READ_ONLY,
+    cause=f"{_note_pid('galera')}; {READ_ONLY.cause}",
+    expectation=f"{_not_restarted('galera')}\n{_await_weight('galera', zero=False)}",
+)
+KILLED_SENTINEL = replace(
+    READ_ONLY_WITHOUT_RESTART,
+    name="sentinel-killed-during-withdrawal",
+    description="set read_only on the active database server, and kill its sentinel once it is withdrawn",
+    cause=f"""
+    {READ_ONLY_WITHOUT_RESTART.cause}
+    {_await_weight("galera", zero=True)}
+    kill -KILL "$(quorate-sentinel status --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["pid"])')"
+    """,
+)
+
+# -- A database server diverges ----------------------------------------------------------------------------------------
+
+# The workload's own numbers are not negative.
+_WRITE_ALONE = f"INSERT INTO {PROXIED_TABLE} VALUES (-1)"
+_REBUILD = 'quorate-recover galera --rebuild "$(crm_node --name)" --yes --timeout 200'
+# The procedure of docs/guides/recovery.md. The copy is then deleted, as the operator would.
+_READ_COPY = f"""
+copy=$(ls -d /var/lib/mysql.set-aside-* | tail -n 1)
+[ -n "$copy" ] || {{ echo 'no copy of the diverged data was kept' >&2; exit 1; }}
+mariadbd --user=mysql --datadir=$copy --wsrep-on=OFF --skip-networking --socket=$copy/socket --pid-file=$copy/pid \\
+    --log-error=$copy/log >/dev/null 2>&1 &
+trap 'kill $!; wait; rm -r $copy' EXIT
+timeout 60 sh -c "until mariadb --socket=$copy/socket -e 'DO 1' 2>/dev/null; do sleep 0.2; done"
+mariadb --socket=$copy/socket -NBe 'SELECT n FROM {PROXIED_TABLE}' | tee /run/chaos.rows
+grep -qxe -1 /run/chaos.rows || {{ echo 'the kept copy lacks the row that only this node had' >&2; exit 1; }}
+"""
+_MAINTENANCE = 'crm_attribute --node "$(crm_node --name)" --name maintenance'
+TWO_PRIMARY_COMPONENTS = Incident(
+    "two-primary-components",
+    "bootstrap a second Galera cluster by hand and write to it, until an operator rebuilds that node",
+    "galera",
+    1,
+    f"""
+    trap '{_MAINTENANCE} --delete' EXIT
+    {_MAINTENANCE} --update on; crm_resource --wait --timeout=30; sleep 2
+    systemctl stop mariadb
+    sed -i 's/safe_to_bootstrap: 0/safe_to_bootstrap: 1/' /var/lib/mysql/grastate.dat
+    galera_new_cluster
+    mariadb -e '{_WRITE_ALONE}'
+    """,
+    _REBUILD,
+    expectation=_READ_COPY,
+)
+REPLICATION_OFF = Incident(
+    "replication-off",
+    "switch wsrep_on off on the active database server and write to it, until an operator rebuilds that node",
+    "galera",
+    1,
+    f"mariadb -e 'SET GLOBAL wsrep_on=OFF; SET wsrep_on=OFF; {_WRITE_ALONE}'",
+    _REBUILD,
+    expectation=_READ_COPY,
+)
+FAILING_SST = Incident(
+    "failing-sst",
+    "lock the account that donors use for an SST, and force an SST to one node",
+    "galera",
+    3,
+    "mariadb -e 'ALTER USER mysql@localhost ACCOUNT LOCK'; rm /var/lib/mysql/grastate.dat",
+    "mariadb -e 'ALTER USER mysql@localhost ACCOUNT UNLOCK'",
+    (3,),
+    corrected_on=1,
+)
+
+# -- HAProxy and the APIs ----------------------------------------------------------------------------------------------
+
+HUNG_PROXY = Incident(
+    "hung-haproxy",
+    "SIGSTOP to HAProxy on one node",
+    "galera",
+    2,
+    "pgrep -xo haproxy >/run/chaos.pid; pkill -STOP -x haproxy",
+    "pkill -CONT -x haproxy || true",
+    expectation="! pkill -0 -x --pidfile /run/chaos.pid haproxy || { echo 'HAProxy was not restarted' >&2; exit 1; }",
+)
+_NOVA_TO_DATABASE = "OUTPUT -o lo -p tcp --dport 3307 -m owner --uid-owner nova -j REJECT --reject-with tcp-reset"
+API_WITHOUT_DATABASE = Incident(
+    "api-without-database",
+    "reject Nova's connections to the database on one node",
+    "nova-api",
+    2,
+    f"{_note_pid('nova-api')}; iptables -I {_NOVA_TO_DATABASE}\n{_await_weight('nova-api', zero=True)}",
+    f"iptables -D {_NOVA_TO_DATABASE}",
+    expectation=f"{_await_weight('nova-api', zero=False)}\n{_not_restarted('nova-api')}",
+)
+
+# -- RabbitMQ ----------------------------------------------------------------------------------------------------------
+
+# The virtual host's supervisor gives up after a few crashes of its message store.
+_CRASH_MESSAGE_STORE = """
+Crash = fun() -> case rabbit_vhost_sup_sup:get_vhost_sup(<<"/">>) of
+    {ok, Sup} -> [exit(P, io_failure) || {msg_store_persistent, P, _, _} <- supervisor:which_children(Sup)];
+    _ -> ok end end,
+[begin catch Crash(), timer:sleep(700) end || _ <- lists:seq(1, 8)].
+"""
+_VHOST_IS_UP = "rabbitmqctl eval 'true = rabbit_vhost_sup_sup:is_vhost_alive(<<\"/\">>).' >/dev/null"
+CRASHED_VHOST = Incident(
+    "crashed-vhost",
+    "crash the message store of one broker until its virtual host stays down",
+    "rabbitmq",
+    3,
+    # The broker may be restarted before the command returns.
+    f"{_note_pid('rabbitmq')}; rabbitmqctl eval '{' '.join(_CRASH_MESSAGE_STORE.split())}' ||"
+    " ! kill -0 $(cut -d ' ' -f 1 /run/chaos.pid)",
+    expectation=f"""
+    tries=0
+    until {_VHOST_IS_UP}; do
+        [ $((tries += 1)) -lt 15 ] ||
+            {{ rabbitmqctl restart_vhost >&2; echo 'the virtual host was not restarted' >&2; exit 1; }}
+        sleep 3
+    done
+    """,
+)
+STOPPED_BROKER_APP = Incident(
+    "stopped-broker-app",
+    "run rabbitmqctl stop_app on one broker",
+    "rabbitmq",
+    3,
+    "rabbitmqctl stop_app",
+    # Pacemaker may be restarting the broker.
+    "rabbitmqctl start_app || true",
+)
+DRAINED_BROKER = Incident(
+    "drained-broker",
+    "run rabbitmq-upgrade drain on one broker",
+    "rabbitmq",
+    3,
+    f"{_note_pid('rabbitmq')}; rabbitmq-upgrade drain",
+    "rabbitmq-upgrade revive || true",
+    expectation=_not_restarted("rabbitmq"),
+)
+CLEANUP_AFTER_START = Incident(
+    "cleanup-after-start",
+    "kill one broker, and clean up as advised during the first monitor after its start",
+    "rabbitmq",
+    3,
+    f"""
+    systemctl kill -s KILL rabbitmq-server; sleep 3
+    timeout 90 sh -c 'until ss -Hltn sport = :5672 or sport = :5671 | grep -q .; do sleep 0.5; done'
+    timeout 60 sh -c 'until pgrep -f "[r]abbitmq monitor" && ! pgrep -f "[r]abbitmq start"; do sleep 0.1; done'
+    {_note_pid("rabbitmq")}
+    {_CLEAN_UP.format("rabbitmq")}
+    """,
+    expectation=f"""
+    crm_resource --wait --timeout=15 >&2 || {{ echo 'Pacemaker still waits for an action' >&2; exit 1; }}
+    {_not_restarted("rabbitmq")}
+    """,
+)
+FULL_LOG_DISKS = Incident(
+    "full-log-disks",
+    "fill the file systems of MariaDB's and RabbitMQ's logs on one node, and kill both",
+    "galera",
+    3,
+    """
+    for name in mysql rabbitmq; do
+        mount -t tmpfs -o "size=64k,uid=$(id -u $name)" log /var/log/$name
+        ! head -c 1M /dev/zero >/var/log/$name/filler
+    done
+    systemctl kill -s KILL mariadb rabbitmq-server
+    """,
+    f"umount --lazy /var/log/mysql /var/log/rabbitmq; {_CLEAN_UP.format('galera')}; {_CLEAN_UP.format('rabbitmq')}",
+)

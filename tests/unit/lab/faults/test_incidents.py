@@ -1,0 +1,43 @@
+"""Faults that are shell scripts."""
+
+from __future__ import annotations
+
+import random
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from quorate.lab.chaos.health import HEALTH
+from quorate.lab.chaos.scenarios import SCENARIOS
+from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
+from quorate.lab.faults.incidents import Incident
+from tests.support.lab.fake_cluster import fake_cluster, run_here
+from tests.support.remote import FakeRemote
+
+
+def test_scripts_of_the_health_group_are_valid_shell() -> None:
+    for fault in (each.fault for each in HEALTH):
+        if isinstance(fault, Incident):
+            for script in (fault.cause, fault.correction, fault.expectation):
+                subprocess.run(["sh", "-nc", script], check=True)
+
+
+def test_no_disk_recovers_before_its_scenario_heals_it() -> None:
+    holds = [each.hold for each in (*HEALTH, *SCENARIOS) if isinstance(each.fault, (HungDisk, SlowDisk))]
+    assert max(holds) < MAX_SECONDS
+
+
+@pytest.mark.parametrize(("ending", "finding"), [("true", ""), ("echo noise >&2; echo why >&2; false", "n2: why")])
+def test_expectation_runs_after_the_correction(tmp_path: Path, ending: str, finding: str) -> None:
+    rows = tmp_path / "rows"
+    fault = Incident("x", "x", "galera", 2, f"echo 1 >{rows}", f"echo 2 >>{rows}", expectation=f"cat {rows}; {ending}")
+    with fault.inject(fake_cluster(FakeRemote().on("sh", run_here)), random.Random(0)) as injected:
+        assert injected.findings == []
+    assert (injected.findings, injected.set_aside) == ([finding], [1, 2])
+
+
+def test_fault_that_ends_with_the_boot_is_healed_by_fencing() -> None:
+    cluster = fake_cluster(FakeRemote().on("sh", run_here))
+    with Incident("x", "x", "galera", 1, "true", "false", ends_with_boot=True).inject(cluster, random.Random(0)):
+        cluster.power.off("n1")
