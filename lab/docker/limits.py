@@ -83,8 +83,9 @@ def _start_guard(init: int, seconds: float, *arguments: str, pass_fds: tuple[int
         guard.stdin.close()
         raise Failed(f"the disk fault did not take effect within {_GUARD_TIMEOUT:.0f} s")
     if (first := guard.stdout.readline()).strip() != disk_guard.HELD:
-        output = first + guard.communicate()[0]
-        raise Failed(f"cannot cause the disk fault: {output.strip().rpartition(chr(10))[2]}")
+        with guard:
+            lines = [first, *guard.stdout]
+        raise Failed(f"cannot cause the disk fault: {lines[-1].strip()}")
     return guard
 
 

@@ -169,7 +169,11 @@ def bench_false_positives(session: Session, scale: float, seed: int, sentinel: b
     settings = false_positives.Settings(seed=seed).scaled(scale)
     with session.measuring(sentinel):
         results = false_positives.measure(session.lab, settings, session.progress, on_result=print_failures)
-    problems = [f"false positives in phase {result.phase}" for result in results if result.false_positives]
+    problems = [
+        f"false positives in phase {result.phase}"
+        for result in results
+        if result.false_positives or result.withdrawals or result.database_changes
+    ]
     return session.report(results, [false_positives.table(results)], problems)
 
 

@@ -1,10 +1,13 @@
 """Soak test: stress a cluster in which no service fails, and count the failures reported to Pacemaker.
 
+It also counts needless withdrawals from HAProxy and DNS, and needless changes of the active database server.
+
 Pacemaker's log is the authoritative source, because a killed sentinel loses its counters.
 """
 
 from __future__ import annotations
 
+import csv
 import os
 import random
 import signal
@@ -27,8 +30,8 @@ from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers, operations
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.history import OK, HistoryLog
-from quorate.lab.logs import actions
-from quorate.lab.logs.events import Event
+from quorate.lab.logs import actions, files
+from quorate.lab.logs.events import PACEMAKER, Event
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile
 from quorate.lab.workloads.ping import PING_WORKLOADS
@@ -45,6 +48,9 @@ OBSERVATION_PERIOD = 5.0
 _HEALTHY_TIMEOUT = 300.0
 _SENTINEL_TIMEOUT = 180.0
 _POLL_INTERVAL = 0.2
+_WITHDRAWN = ": withdrawn from HAProxy and DNS"
+_DATABASES = ("galera", "ndb-sql")
+_SHOW_STAT = ["sh", "-c", "echo show stat | socat - /run/haproxy/admin.sock"]
 
 # Exits when its parent dies (prctl PR_SET_PDEATHSIG), or after argv[1] seconds at the latest.
 _BUSY_LOOP = """
@@ -98,6 +104,8 @@ class Result:
         sentinel_reports: The number of reports according to the sentinels. Too low if a sentinel was killed.
         other_failures: Failed operations and fencing in Pacemaker's log.
         fail_counts: Non-zero fail counts at the end of the phase.
+        withdrawals: The sentinels' log lines about instances that they took out of HAProxy and DNS.
+        database_changes: Why clients had to leave the active database server, unless the phase stops it on purpose.
     """
 
     phase: str
@@ -109,11 +117,15 @@ class Result:
     fail_counts: tuple[str, ...]
     requests: int
     failed_requests: int
+    withdrawals: tuple[str, ...] = ()
+    database_changes: tuple[str, ...] = ()
 
     def failure_lines(self) -> list[str]:
         """Describe each failure in one line."""
         return [
             *(f"false positive: {event}" for event in self.false_positives),
+            *(f"needless withdrawal: {line}" for line in self.withdrawals),
+            *(f"needless change of the database server: {line}" for line in self.database_changes),
             *(f"other failure: {event}" for event in self.other_failures),
             *(f"fail count: {count}" for count in self.fail_counts),
         ]
@@ -121,7 +133,17 @@ class Result:
 
 def table(results: Iterable[Result]) -> Table:
     """Return one row per phase."""
-    headings = ("phase", "duration", "false positives", "other failures", "fail counts", "requests", "failed requests")
+    headings = (
+        "phase",
+        "duration",
+        "false positives",
+        "other failures",
+        "fail counts",
+        "requests",
+        "failed requests",
+        "withdrawals",
+        "database changes",
+    )
     rows = [
         [
             f"{result.phase}: {result.description}",
@@ -131,6 +153,8 @@ def table(results: Iterable[Result]) -> Table:
             str(len(result.fail_counts)),
             str(result.requests),
             str(result.failed_requests),
+            str(len(result.withdrawals)),
+            str(len(result.database_changes)),
         ]
         for result in results
     ]
@@ -161,6 +185,48 @@ def fail_counts(cib: str, ignored: Sequence[str] = ()) -> tuple[str, ...]:
 def format_events(events: Iterable[Event]) -> tuple[str, ...]:
     """Format each event as ``HH:MM:SS NODE: TEXT``, in UTC."""
     return tuple(f"{datetime.fromtimestamp(event.wall, UTC):%H:%M:%S} {event.node}: {event.text}" for event in events)
+
+
+def withdrawals(logs: Mapping[str, str]) -> tuple[str, ...]:
+    """Return ``NODE: LINE`` for each withdrawal in *logs*, the text of Pacemaker's log by node."""
+    return tuple(f"{node}: {line}" for node, text in logs.items() for line in text.splitlines() if _WITHDRAWN in line)
+
+
+def times_marked_down(stat: str) -> dict[str, int]:
+    """Return how often HAProxy has marked the active database server down, by its name, from ``show stat``."""
+    return {
+        row["svname"]: int(row["chkdown"])
+        for row in csv.DictReader(stat.splitlines())
+        if row["# pxname"] in _DATABASES and row["svname"] != "BACKEND" and row["act"] == "1"
+    }
+
+
+def database_changes(
+    withdrawn: Sequence[str], before: Mapping[str, Mapping[str, int]], after: Mapping[str, Mapping[str, int]]
+) -> tuple[str, ...]:
+    """Describe each time that the active database server lost its clients.
+
+    *withdrawn* comes from :func:`withdrawals`. *before* and *after* have :func:`times_marked_down` for each proxy.
+    """
+    active = {server for counts in after.values() for server in counts}
+    return (
+        *(
+            line
+            for line in withdrawn
+            if line.partition(":")[0] in active and any(f" {name}{_WITHDRAWN}" in line for name in _DATABASES)
+        ),
+        *(
+            f"{proxy}: HAProxy marked {server} down"
+            for proxy, counts in after.items()
+            for server, count in counts.items()
+            for _ in range(count - before[proxy].get(server, 0))
+        ),
+    )
+
+
+def _read_proxies(lab: ClusterUnderTest) -> dict[str, dict[str, int]]:
+    """Return :func:`times_marked_down` by node. It is empty for a node without HAProxy."""
+    return {node: times_marked_down(lab.exec(node, _SHOW_STAT, check=False).out) for node in lab.nodes}
 
 
 def idle_fraction(before: str, after: str) -> float:
@@ -302,13 +368,14 @@ class Phase:
     name: str
     run: Callable[[ClusterUnderTest, Settings, Progress], str]
     needs_sentinel: bool = False
+    stops_database: bool = False
 
 
 PHASES = (
     Phase("cpu-saturation", _run_cpu_saturation),
     Phase("node-pause", _run_node_pauses),
-    Phase("planned-restart", _run_planned_restarts),
-    Phase("rolling-restart", _run_rolling_restarts),
+    Phase("planned-restart", _run_planned_restarts, stops_database=True),
+    Phase("rolling-restart", _run_rolling_restarts, stops_database=True),
     Phase("sentinel-kill", _run_sentinel_kills, needs_sentinel=True),
 )
 
@@ -351,6 +418,7 @@ def _measure_phase(
     with tempfile.TemporaryDirectory(dir=lab.folder) as folder, _clients(lab, settings, Path(folder)) as recorders:
         counters_before = _report_counters(lab) if has_sentinel else {}
         log_positions = {node: actions.log_position(lab, node) for node in lab.nodes}
+        proxies_before = _read_proxies(lab)
         wall, started = time.time(), time.monotonic()
         description = phase.run(lab, settings, progress)
         seconds = time.monotonic() - started
@@ -360,6 +428,8 @@ def _measure_phase(
         _await_success(recorders, ok_counts)
     events = [event for node in lab.nodes for event in actions.events_since(lab, node, log_positions[node], wall)]
     ops = [op for recorder in recorders for op in recorder.ops]
+    logs = {node: files.read(lab, node, (PACEMAKER,), log_positions[node]) for node in lab.nodes}
+    withdrawn = withdrawals({node: "".join(texts.values()) for node, texts in logs.items()})
     return Result(
         phase.name,
         description,
@@ -370,6 +440,8 @@ def _measure_phase(
         fail_counts(lab.cib(), ignored),
         len(ops),
         sum(op.outcome != OK for op in ops),
+        withdrawn,
+        () if phase.stops_database else database_changes(withdrawn, proxies_before, _read_proxies(lab)),
     )
 
 

@@ -106,7 +106,7 @@ def test_manual_bootstrap_of_an_outdated_node_overwrites_no_newer_one(lab: Lab, 
         write(lab, "n1", password, 12)
     shell(lab, "n1", "crm_resource --resource galera-clone --clear")
     wait_for_exit_reason(lab, "Data diverged from the cluster")
-    # n2 has the seqno at which n1 left, and one more for that change of the membership.
+    # n2 has none of the rows, but its seqno has passed the one at which n1 left, if only by the readiness checks.
     kept = {}
     for node in ("n2", "n3"):
         shell(lab, node, f"quorate-recover galera --rebuild {node} --without-majority --yes")

@@ -184,16 +184,27 @@ def test_application_that_cannot_load(lab: Lab, fault: Incident, cause: str) -> 
     [incidents.INVALID_DATABASE_URL, incidents.WRONG_SERVICE_PASSWORD, incidents.WRONG_KEYSTONE_URL],
     ids=lambda fault: fault.name,
 )
-def test_instance_that_alone_fails_its_clients_stays_stopped(lab: Lab, fault: Incident) -> None:
+def test_instance_that_alone_fails_its_clients_loses_its_traffic(lab: Lab, fault: Incident) -> None:
     """Its version document or login page works, so only a client's request shows the mistake."""
 
-    def start_has_failed() -> bool:
-        return any(str(each).startswith(f"{fault.service}_start_0 on n2") for each in lab.health().failures)
+    def is_withdrawn() -> bool:
+        command = f"echo get weight {fault.service}/n2 | socat - /run/haproxy/admin.sock"
+        return lab.exec("n1", ["sh", "-c", command]).out.startswith("0 ")
+
+    def pid() -> str:
+        return lab.exec("n2", ["cat", f"/run/quorate/{fault.service}.pid"]).out
 
     with incident(lab, fault):
-        await_reason(lab, "n2", "fails only on this node", 60)
-        wait_until("its next start fails", start_has_failed, 60)
+        wait_until("another node's HAProxy avoids it", is_withdrawn, 90)
+        before = pid()
         await_status(lab, lambda report: usable(report, fault.service) == {"n1", "n3"}, 60)
+        time.sleep(20)
+        assert pid() == before
+    # It reads the corrected configuration only when it starts.
+    crash(lab, fault.service, "n2")
+    await_status(lab, lambda report: usable(report, fault.service) == set(lab.nodes))
+    wait_until("it regains its traffic", lambda: not is_withdrawn(), 60)
+    lab.cleanup()
 
 
 def test_api_that_starts_while_the_database_is_full_is_degraded(lab: Lab) -> None:

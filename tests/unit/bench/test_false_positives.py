@@ -54,11 +54,21 @@ def test_pause_durations_span_the_configured_range() -> None:
 
 def test_the_table_has_a_cell_for_each_heading() -> None:
     assert false_positives.table([RESULT]).rows == [
-        ["planned: 200 planned stops and starts", "33 min 20 s", "0", "1", "0", "5000", "12"]
+        ["planned: 200 planned stops and starts", "33 min 20 s", "0", "1", "0", "5000", "12", "0", "0"]
     ]
     table = false_positives.table([RESULT])
     assert len(table.rows[0]) == len(table.headings)
     assert false_positives.format_duration(59.4) == "59 s"
+
+
+def test_only_the_active_database_server_counts_as_a_change() -> None:
+    line = "Jan 01 10:00:00 sentinel[7] WARNING: {}: withdrawn from HAProxy and DNS, because only it fails: slow\n"
+    logs = {"n1": f"other\n{line.format('galera')}{line.format('keystone')}", "n2": line.format("galera")}
+    withdrawn = false_positives.withdrawals(logs)
+    assert len(withdrawn) == 3
+    stat = "# pxname,svname,act,chkdown\ngalera,n1,1,{}\ngalera,n2,0,9\ngalera,BACKEND,1,9\nkeystone,n2,1,9\n\n"
+    before, after = ({"n3": false_positives.times_marked_down(stat.format(count))} for count in (4, 5))
+    assert false_positives.database_changes(withdrawn, before, after) == (withdrawn[0], "n3: HAProxy marked n1 down")
 
 
 STATE = """<cib><configuration/><status>
