@@ -34,6 +34,7 @@ nav:
       - guides/check-cib.md
       - guides/change-cib.md
       - guides/layouts.md
+      - guides/health.md
       - guides/sentinel.md
       - guides/galera.md
       - guides/ndb.md
