@@ -18,6 +18,7 @@ import select
 import signal
 import sys
 import time
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -44,7 +45,7 @@ def main(argv: list[str]) -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, _ENDING_SIGNALS)
     if kind == "freeze":
         fcntl.ioctl(int(target), FIFREEZE, 0)
-        undo: partial[object] = partial(fcntl.ioctl, int(target), FITHAW, 0)
+        undo: Callable[[], object] = partial(fcntl.ioctl, int(target), FITHAW, 0)
     else:
         Path(target).write_text(argv[4])
         undo = partial(Path(target).write_text, argv[5])

@@ -265,7 +265,9 @@ WRONG_DATABASE_PASSWORD = Incident(
 def _misconfigured(name: str, mistake: str, service_name: str, path: str, text: str) -> Incident:
     """Return the fault that writes *text*, a format for printf(1), to *path* on the second node and kills a service."""
     cause = f"printf '{text}\\n' | install -m 644 /dev/stdin {path}"
-    correction = f"rm -f {path}; quorate-recover {service_name} --cleanup"
+    # An instance that could start still runs with the mistake. The restart fails if there is none.
+    restart = f'crm_resource --restart -r {service(service_name).clone} -N "$(crm_node --name)" || true'
+    correction = f"rm -f {path}; quorate-recover {service_name} --cleanup; {restart}"
     return Incident(
         name, f"{mistake} on one node, and kill {service_name} there", service_name, 2, cause, correction, (2,)
     )

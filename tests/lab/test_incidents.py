@@ -200,11 +200,7 @@ def test_instance_that_alone_fails_its_clients_loses_its_traffic(lab: Lab, fault
         await_status(lab, lambda report: usable(report, fault.service) == {"n1", "n3"}, 60)
         time.sleep(20)
         assert pid() == before
-    # It reads the corrected configuration only when it starts.
-    crash(lab, fault.service, "n2")
-    await_status(lab, lambda report: usable(report, fault.service) == set(lab.nodes))
     wait_until("it regains its traffic", lambda: not is_withdrawn(), 60)
-    lab.cleanup()
 
 
 def test_api_that_starts_while_the_database_is_full_is_degraded(lab: Lab) -> None:
