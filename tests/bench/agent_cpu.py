@@ -11,11 +11,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from quorate.agents.registry import AGENTS
-from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 from tests.bench.results import Table
+from tests.support.lab import sentinels
 
 PROVIDERS_DIR = "/usr/lib/ocf/resource.d"
 BASELINE = ("/usr/bin/python3", "-I", "-S", "-c", "pass")

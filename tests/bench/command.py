@@ -15,7 +15,6 @@ import rich.table
 from rich.console import Console
 
 from quorate.cli.lab.cluster import NAME
-from quorate.lab.cluster import sentinels
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.progress import ConsoleProgress
@@ -32,6 +31,7 @@ from tests.bench import (
 from tests.bench.amqp_scale import run as amqp_run
 from tests.bench.amqp_scale import settings as amqp_settings
 from tests.bench.results import Table, as_markdown
+from tests.support.lab import sentinels
 
 _FILE = click.Path(dir_okay=False, path_type=Path)
 _SENTINEL = click.option(

@@ -17,18 +17,18 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.lab.cluster import health, sentinels
+from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by
-from quorate.lab.logs import actions
-from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.progress import Progress
 from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed, Problem
 from tests.bench.availability import Availability, poll_service
 from tests.bench.results import Stats, Table
+from tests.support.lab import actions, sentinels
+from tests.support.lab.actions import RecoveryTimes
 
 DETECTION_TIMEOUT = 180.0
 """Seconds for Pacemaker to begin recovery."""

@@ -24,19 +24,20 @@ from pathlib import Path
 
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.chaos.recorder import Recorder
-from quorate.lab.cluster import health, sentinels
+from quorate.lab.cluster import health
 from quorate.lab.cluster.power import PAUSED
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers, operations
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.history import OK, HistoryLog
-from quorate.lab.logs import actions, files
+from quorate.lab.logs import files
 from quorate.lab.logs.events import PACEMAKER, Event
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lib.errors import Failed
 from tests.bench.results import Table
+from tests.support.lab import actions, sentinels
 
 CLIENT_TIMEOUT = 60.0
 MIN_SUCCESSES = 3

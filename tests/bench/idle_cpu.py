@@ -9,13 +9,14 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
-from quorate.lab.cluster import health, sentinels
+from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.daemons import DAEMONS
 from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 from tests.bench.processes import Process, Sample, sample
 from tests.bench.results import MIB, Table
+from tests.support.lab import sentinels
 
 _COMM_LENGTH = 15
 """The kernel truncates command names to this length."""

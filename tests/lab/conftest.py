@@ -11,10 +11,11 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab import layout, paths
-from quorate.lab.cluster import health, sentinels
+from quorate.lab.cluster import health
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt, layers
+from tests.support.lab import sentinels
 from tests.support.lab.agent_actions import maintenance_mode
 from tests.support.lab.release import RELEASE, TOPOLOGY
 from tests.support.lab.sandbox import Sandbox, open_sandbox

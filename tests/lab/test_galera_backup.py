@@ -7,10 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate.lab.cluster import health, sentinels
+from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.progress import Progress
-from tests.support.lab import downtime
+from tests.support.lab import downtime, sentinels
 from tests.support.lab.tables import (
     DATABASE,
     assert_one_primary_component,

@@ -9,15 +9,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from quorate.cib.canonical.exact import difference
-from quorate.lab.cluster import sentinels
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.firewall import Drops, dropping
 from quorate.lab.faults.partitions import bridge, isolate
-from quorate.lab.logs import actions
 from quorate.lab.logs.events import Event
 from quorate.lab.services import BASE_SERVICES
 from tests.bench import detection_time, false_positives
 from tests.bench.detection_time import TARGETS, Target
+from tests.support.lab import actions, sentinels
 from tests.support.lab.tables import database, prepare_database
 
 NAMES = tuple(service.name for service in BASE_SERVICES if not service.name.startswith("ndb-"))

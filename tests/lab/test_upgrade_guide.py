@@ -19,7 +19,6 @@ from quorate.admin.installer.tree import write_tree
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID
-from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
@@ -27,6 +26,7 @@ from quorate.lab.faults.base import Injected
 from quorate.lab.images.layers import PACKAGE_FILE
 from quorate.lab.logs import events
 from quorate.lab.workloads.base import LoadProfile
+from tests.support.lab import sentinels
 from tests.support.lab.guides import Workstation, commands
 from tests.support.releases import NEXT_VERSION, next_release
 

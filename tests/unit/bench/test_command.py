@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.lab.cluster import sentinels
 from quorate.lib.errors import Problem
 from tests.bench import command as bench
 from tests.bench import detection_time, false_positives, idle_cpu, recovery_time
 from tests.bench.detection_time import Detection, Run
+from tests.support.lab import sentinels
 from tests.support.lab.fake_cluster import answer_healthy, fake_cluster
 from tests.support.remote import FakeRemote
 

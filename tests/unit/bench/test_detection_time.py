@@ -13,16 +13,15 @@ from typing import Any
 import pytest
 
 from quorate.lab import markdown
-from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.process import Processes, SignalResult
-from quorate.lab.logs import actions
-from quorate.lab.logs.actions import RecoveryTimes
 from quorate.lab.logs.events import Event
 from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed, Problem
 from tests.bench import detection_time
 from tests.bench.detection_time import Detection, Run, Settings, Target
+from tests.support.lab import actions, sentinels
+from tests.support.lab.actions import RecoveryTimes
 from tests.support.lab.fake_cluster import answer_healthy, fake_cluster
 from tests.support.remote import FakeRemote
 

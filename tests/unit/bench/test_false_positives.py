@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.cluster import sentinels
 from quorate.lab.logs.events import Event
 from quorate.lib.errors import Failed
 from tests.bench import false_positives
 from tests.bench.false_positives import PHASES, Result, Settings
+from tests.support.lab import sentinels
 from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_cluster
 from tests.support.remote import Call, FakeRemote
 

@@ -6,13 +6,13 @@ import pytest
 
 from quorate.admin.cluster_health import clones_of
 from quorate.lab import paths
-from quorate.lab.cluster.sentinels import CLONE
 from quorate.lab.services import service
 from quorate.lib.errors import Problem
 from tests.bench import recovery_time
 from tests.bench.availability import Availability
 from tests.bench.recovery_time import KILL, OUTAGE, Recovery
 from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.lab.sentinels import CLONE
 
 
 def test_variant_keeps_only_the_service_fencing_and_sentinel() -> None:

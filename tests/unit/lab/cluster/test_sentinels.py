@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from quorate.admin.cluster_health import clones_of
-from quorate.lab.cluster import sentinels
-from quorate.lab.cluster.sentinels import FailureReport, Watch
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
+from tests.support.lab import sentinels
 from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_cluster
+from tests.support.lab.sentinels import FailureReport, Watch
 from tests.support.remote import Call, FakeRemote
 
 WATCHED = {

@@ -17,11 +17,11 @@ from quorate.cib.verify import verify
 from quorate.lab import layout, paths
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import adapt_to_topology
-from quorate.lab.cluster import sentinels
 from quorate.lab.cluster.provision import STATEFUL
 from quorate.lab.docker.bringup import remove_clones
 from quorate.lab.profiles import profile_of
 from quorate.lab.services import BASE_SERVICES, PROFILES, SERVICES
+from tests.support.lab import sentinels
 
 TOPOLOGIES = (
     paths.POLLING_TOPOLOGY,

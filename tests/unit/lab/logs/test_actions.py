@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from quorate.lab.logs.actions import RecoveryTimes, other_failures, recovery_times, reported_failures
 from quorate.lab.logs.events import PACEMAKER, Event, read_events
+from tests.support.lab.actions import RecoveryTimes, other_failures, recovery_times, reported_failures
 
 NODES = ("n1", "n2", "n3")
 
