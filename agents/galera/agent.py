@@ -164,7 +164,6 @@ class Galera(Clustered):
     blocks_port_during_start = False
     drain_timeout = 6.0
     readiness_interval = 1.0
-    client_ports, peer_ports = ("port",), ("group_port",)
     _readiness: ReadinessCheck | None = None
     _login_deadline: Deadline | None = None
     # Whether this action has started the server itself, after an election.

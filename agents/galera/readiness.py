@@ -47,7 +47,9 @@ class ReadinessCheck:
         except HealthCheckError as error:
             if not error.timed_out:
                 raise
-            require_working_disk(self._disk, DISK_TIMEOUT)
+            # A monitor could not exit during a stall that all nodes share, and its timeout would restart every server.
+            if self._agent.context.action != "monitor":
+                require_working_disk(self._disk, DISK_TIMEOUT)
             if component is None:
                 raise
             cause = "flow control from a slow member, a lock or a long DDL statement can cause this"

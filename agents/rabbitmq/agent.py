@@ -70,7 +70,6 @@ class RabbitMQ(Clustered):
     # RabbitMQ logs a warning for every abandoned handshake, but not for a bare TCP connection.
     full_check_every = 10
     readiness_interval = 1.0
-    client_ports, peer_ports = ("port",), ("distribution_port",)
 
     def __init__(self, context: Context, params: Params) -> None:
         super().__init__(context, params)

@@ -43,7 +43,9 @@ class ReadinessCheck:
         if not self._may_change("send a test message"):
             raise Unverified("Messages are not verified while the resource is unmanaged")
         self._count_members()
-        require_working_disk(self._disk, deadline.remaining())
+        # A monitor could not exit during a stall that all nodes share, and its timeout would restart every broker.
+        if self._broker.context.action != "monitor":
+            require_working_disk(self._disk, deadline.remaining())
         # After a slow write, the broker gets its own time, so that it is not blamed for the disk.
         self._send_message(Deadline(deadline.clock, max(deadline.remaining(), deadline.length / 2)))
 

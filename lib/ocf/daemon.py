@@ -30,6 +30,8 @@ DRAIN_CHECK_TIMEOUT = 1.0
 EXTERNAL_SERVER_TIMEOUT = 30.0
 # Fraction of a stop's remaining time for the graceful handover.
 HANDOVER_SHARE = 0.6
+# Seconds for listing, and for closing, the sockets of a service whose disk hangs.
+CUT_OFF_TIMEOUT = 5.0
 
 
 class Daemon(Agent):
@@ -70,9 +72,6 @@ class Daemon(Agent):
     readiness_interval = 0.0
     # Whether the sentinel calls steer_traffic().
     steers_traffic = False
-    # The parameters with the ports that connect the service to its clients and to its peers.
-    client_ports: tuple[str, ...] = ()
-    peer_ports: tuple[str, ...] = ()
 
     # Set during a start if the addresses to block are not known until the service listens.
     _pending_block: PortBlock | None = None
@@ -660,12 +659,14 @@ class Daemon(Agent):
         A thread in state D survives SIGKILL and keeps all sockets of its process open until the disk answers.
         """
         self.log.warning("stop: the disk hangs, so the service is killed and its connections are closed")
-        for process in self.processes.members():
-            self.host.kill(process.pid, processes.SIGKILL)
-        ends = [f"sport = :{self.params.number(name)}" for name in (*self.client_ports, *self.peer_ports)]
-        ends += [f"dport = :{self.params.number(name)}" for name in self.peer_ports]
-        if ends:
-            self.host.run(["ss", "--tcp", "--all", "--kill", " or ".join(ends)], timeout=self.deadline.at_most(5))
+        pids, ss = [process.pid for process in self.processes.members()], ["ss", "--tcp", "--all", "--numeric"]
+        # Before the kill, after which the kernel no longer shows who owns a socket.
+        sockets = self.host.run([*ss, "--processes"], timeout=self.deadline.at_most(CUT_OFF_TIMEOUT)).out.splitlines()
+        for pid in pids:
+            self.host.kill(pid, processes.SIGKILL)
+        if own := sorted({line.split()[3] for line in sockets if any(f",pid={pid}," in line for pid in pids)}):
+            sources = " or ".join(f"src {address}" for address in own)
+            self.host.run([*ss, "--kill", sources], timeout=self.deadline.at_most(CUT_OFF_TIMEOUT))
 
     def check_deadline(self) -> Deadline:
         """Return the deadline for one health check: ``check_timeout``, limited by the action's remaining time."""

@@ -121,3 +121,9 @@ def test_unmanaged_broker_gets_no_message_and_its_alarm_is_still_reported(site: 
     assert site.monitor() == (SUCCESS, "")
     site.node.status = {"alarms": ["disk"]}
     assert (site.monitor()[0], site.broker.received) == (DEGRADED, [])
+
+
+def test_a_monitor_leaves_the_disk_to_the_sentinel(site: Site, disk_problems: list[DiskProblem]) -> None:
+    """It could not exit during a stall of shared storage, so every broker would fail at once."""
+    disk_problems.append(DiskProblem("late", hung=True))
+    assert "late" not in assess(site.agent("monitor")).reason

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.lib.ocf.declare import RUN_DIR, Parameter
+from quorate.lib.ocf.declare import RUN_DIR
 from quorate.lib.ocf.supervised import LOG_DIR
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import Result
@@ -358,21 +358,22 @@ def test_monitor_names_a_hung_disk(host: FakeHost) -> None:
 # --- the stop after a fault that the sentinel has found
 
 
-class Replicated(Service):
-    parameters = (*Service.parameters, Parameter("group_port", "integer", "4567", shortdesc="Port of the peers"))
-    client_ports, peer_ports = ("port",), ("group_port",)
-
-
 def stop_after(host: FakeHost, reply: bytes) -> int:
     host.serve(f"{RUN_DIR}/sentinel.sock", reply)
-    return run_action(Replicated, host, "stop")[0]
+    return run_action(Service, host, "stop")[0]
 
 
 def test_service_whose_disk_hangs_is_killed_and_its_sockets_are_closed(host: FakeHost) -> None:
     process = started(host)
+    sockets = (
+        f'LISTEN 0 80 192.0.2.1:8080 0.0.0.0:* users:(("service",pid={process.pid},fd=3))',
+        f'ESTAB 0 0 192.0.2.1:40000 192.0.2.2:4567 users:(("service",pid={process.pid},fd=4))',
+        f'LISTEN 0 80 192.0.2.100:8080 0.0.0.0:* users:(("haproxy",pid={process.pid}1,fd=3))',
+    )
+    host.commands["ss"] = Result(0, "\n".join(sockets), "")
     assert stop_after(host, b"ok disk\n") == SUCCESS
     assert process.signals == [SIGKILL]
-    assert ["ss", "--tcp", "--all", "--kill", "sport = :8080 or sport = :4567 or dport = :4567"] in host.ran
+    assert ["ss", "--tcp", "--all", "--numeric", "--kill", "src 192.0.2.1:40000 or src 192.0.2.1:8080"] in host.ran
 
 
 def test_stop_fails_while_the_disk_holds_the_killed_process(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
