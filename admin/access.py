@@ -20,7 +20,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def connect(hosts: Sequence[str], ssh: str) -> Remote:
-    """Return the Remote for *hosts*, or for this machine if there are none. Raises as SshRemote does."""
+    """Return the Remote for *hosts*, or for this machine if there are none.
+
+    Raises as SshRemote does, and Problem for an *ssh* command without hosts: an operator who means another cluster
+    must not change this machine's.
+    """
+    if not hosts and ssh != "ssh":
+        raise Problem("--ssh needs --host; without both, the command runs on this machine")
     return SshRemote(hosts, ssh) if hosts else LocalRemote()
 
 

@@ -8,6 +8,8 @@ from typing import Any
 
 import click
 
+from quorate.lib.errors import Unavailable
+
 
 class LazyGroup(click.Group):
     """A group with *lazy_commands*, which maps command names to ``module:attribute`` relative to ``quorate.cli``."""
@@ -24,6 +26,23 @@ class LazyGroup(click.Group):
         if location is None:
             return super().get_command(ctx, cmd_name)
         module, _, name = location.partition(":")
-        command = getattr(import_module(f"quorate.cli.{module}"), name)
+        try:
+            command = getattr(import_module(f"quorate.cli.{module}"), name)
+        except ModuleNotFoundError as error:
+            if error.name != "docker":
+                raise
+            return _needs_docker(cmd_name)
         assert isinstance(command, click.Command), location
         return command
+
+
+def _needs_docker(name: str) -> click.Command:
+    """Return a command that only reports the missing package, so that ``--help`` can still list the others."""
+
+    @click.command(name, add_help_option=False, context_settings={"ignore_unknown_options": True})
+    @click.argument("arguments", nargs=-1)
+    def unavailable(arguments: tuple[str, ...]) -> None:
+        """Needs the Python package docker."""
+        raise Unavailable(f"{name} needs the Python package docker; install it")
+
+    return unavailable

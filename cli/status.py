@@ -48,7 +48,7 @@ def status(access: Access, local: bool, as_json: bool, watch: int | None, timeou
       quorate status --local --json
       quorate status --lab quorate --watch
     """
-    # One Remote for all reports, so that --watch keeps its connections.
-    remote = cache(access.remote)
+    # One Remote for all reports, so that --watch keeps its connections. Without --host, --ssh reaches the peers.
+    remote = cache((access if access.hosts or access.lab is not None else Access()).remote)
     ssh = None if local or access.lab is not None else access.ssh
     return show(lambda: collect(remote(), ssh, timeout), as_json=as_json, watch=watch)

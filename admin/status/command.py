@@ -180,8 +180,8 @@ def main() -> int:
     if options.observe is not None:
         print(_observe_here(options.observe).encode())
         return 0
-    # One Remote for all reports, so that --watch keeps its connections.
-    remote = cache(lambda: access.connect(options.hosts, options.ssh))
+    # One Remote for all reports, so that --watch keeps its connections. Without --host, --ssh reaches the peers.
+    remote = cache(lambda: access.connect(options.hosts, options.ssh) if options.hosts else LocalRemote())
     try:
         return show(
             lambda: collect(remote(), None if options.local else options.ssh, options.timeout),

@@ -8,9 +8,12 @@ import sys
 import click
 import pytest
 
+from quorate.admin.status import command as status_command
+from quorate.admin.status.model import Report
 from quorate.cli.access import Access
 from quorate.cli.main import quorate_command
 from quorate.cli.output import echo_data
+from quorate.lib.cluster.remote import LocalRemote, Remote
 from quorate.lib.errors import Problem, Unavailable
 from quorate.lib.system.host import Result
 from tests.support.remote import FakeRemote
@@ -51,6 +54,41 @@ main(["cib", "why", "vip", "--lab", "quorate"])
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert done.stderr == "quorate: --lab needs the Python package docker; install it, or use --host\n"
     assert done.returncode == Unavailable.exit_code
+
+
+def test_help_works_without_the_docker_package_and_the_lab_names_it() -> None:
+    code = """
+import sys
+sys.modules["docker"] = None
+from quorate.cli.main import main, quorate_command
+quorate_command.main(["--help"], standalone_mode=False)
+main(["lab", "up", "--name", "other"])
+"""
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert "doctor" in done.stdout
+    assert done.stderr == "quorate: lab needs the Python package docker; install it\n"
+    assert done.returncode == Unavailable.exit_code
+
+
+@pytest.mark.parametrize("command", ["rabbitmq forget n3", "cib why vip", "doctor --check clock"])
+def test_ssh_without_a_host_does_not_run_on_this_machine(command: str) -> None:
+    with pytest.raises(Problem, match="--ssh needs --host"):
+        quorate_command.main([*command.split(), "--ssh", "ssh n1"], standalone_mode=False)
+
+
+def test_status_without_a_host_uses_ssh_for_the_peers(monkeypatch: pytest.MonkeyPatch) -> None:
+    calls = []
+
+    def collect(remote: Remote, ssh: str, timeout: int) -> Report:
+        calls.append((type(remote), ssh))
+        return Report.of_error("not checked")
+
+    monkeypatch.setattr("quorate.cli.status.collect", collect)
+    monkeypatch.setattr(status_command, "collect", collect)
+    monkeypatch.setattr(sys, "argv", ["quorate-status", "--ssh", "ssh -p 2222"])
+    status_command.main()
+    quorate_command.main(["status", *sys.argv[1:]], standalone_mode=False)
+    assert calls == [(LocalRemote, "ssh -p 2222")] * 2
 
 
 def test_lab_and_host_exclude_each_other() -> None:
