@@ -367,7 +367,8 @@ class RealHost:
 
     def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
         if isinstance(address, str):
-            with resolve(address) as server:
+            # HAProxy creates its admin socket as root, in a directory of its own account.
+            with resolve(address, trust_root_entries=True) as server:
                 # The server sees root's credentials, so a link must not lead to another user's server.
                 server.require_ownership()
                 return _connect(_socket.AF_UNIX, server.alias, timeout)
