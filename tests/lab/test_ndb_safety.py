@@ -21,6 +21,7 @@ from quorate.admin.status.report import build_report
 from quorate.agents.ndb.client import STARTED, STARTING, ManagementClient, ManagementUnavailable, NodeStatus
 from quorate.agents.ndb.config import DATA_DIR, MANAGEMENT_PORT
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.nodeconfig.database import ACCOUNTS
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.render import render
 from quorate.cib.nodeconfig.secrets import Secrets
@@ -46,6 +47,7 @@ services:
   ndb-data: {{}}
   ndb-sql: {{parameters: {{options: --plugin-dir={prefix}/plugin --performance-schema=OFF}}}}
 """
+NEEDED = ("/etc/corosync/", "/etc/quorate/")
 FILES = f"{DATA_DIR}/ndb_13_fs"
 REBUILD = "quorate-recover ndb-data --rebuild n3"
 ROWS = 999
@@ -68,10 +70,14 @@ class Cluster:
         files = render(topology, Secrets({})).files
         cib = ConfigFile("/root/cib.xml", render_cib(build(topology)).encode())
         for name, node in zip(NODES, self.nodes, strict=True):
-            install(node, [*(file for file in files[name] if "corosync" in file.path), cib])
+            install(node, [*(file for file in files[name] if file.path.startswith(NEEDED)), cib])
             node.sh("systemctl start pacemaker")
         self.wait(lambda: "Online: [ n1 n2 n3 ]" in self.n1.run("crm_mon", "-1").output)
         self.n1.sh("xmllint --xpath /cib/configuration /root/cib.xml | cibadmin --replace -o configuration -p")
+        self.wait(self.all_started)
+        # The accounts are local to each SQL node. Without them, the status cannot verify a write.
+        for node in self.nodes:
+            self.wait(lambda node=node: not node.run("sh", "-c", f"mariadb --no-defaults <{ACCOUNTS}").rc)
         self.wait_healthy()
         self.sql(self.n1, TABLE)
         self.n1.sh(f"{PREFIX}/bin/ndb_mgm -c {self.addresses[0]} -e 'ALL DUMP 7099'")  # Start a local checkpoint.
@@ -234,14 +240,16 @@ def test_stop_of_a_restarting_node_does_not_harm_its_only_donor(cluster: Cluster
     try:
         cluster.n1.sh("for node in n2 n3; do crm_resource --ban -r ndb-data-clone -N $node; crm_resource --wait; done")
         cluster.n3.sh(f"rm -r {FILES}; iptables -I {slow[0]}; iptables -I {slow[1]}")
-        cluster.n1.sh("crm_resource --clear -r ndb-data-clone -N n3; crm_resource --wait")
+        # Pacemaker 2.1.5 shows a first monitor as pending while it is degraded, so --wait would not return.
+        cluster.n1.sh("crm_resource --clear -r ndb-data-clone -N n3")
+        cluster.wait(lambda: "OCF_DEGRADED" in cluster.n1.sh("crm_mon -1 --node n3") and not cluster.all_started())
         cluster.wait(lambda: cluster.data_nodes()[13].phase > 1)
         time.sleep(10)
         assert cluster.data_nodes()[13].status == STARTING
         began = time.monotonic()
-        cluster.n1.sh("crm_resource --ban -r ndb-data-clone -N n3; crm_resource --wait")
+        cluster.n1.sh("crm_resource --ban -r ndb-data-clone -N n3")
+        cluster.wait(lambda: "ndbmtd" not in cluster.n3.sh("ps -e"), 120)
         print(f"The stop took {time.monotonic() - began:.0f} s")
-        assert "ndbmtd" not in cluster.n3.sh("ps -e")
         cluster.sql(cluster.n1, "UPDATE kept.t SET v = 'y' WHERE i = 1")
     finally:
         cluster.n3.sh("iptables -F INPUT; crm_resource --clear -r ndb-data-clone")
