@@ -171,7 +171,7 @@ _CRASH_MESSAGE_STORE = """
 Crash = fun() -> case rabbit_vhost_sup_sup:get_vhost_sup(<<"/">>) of
     {ok, Sup} -> [exit(P, io_failure) || {msg_store_persistent, P, _, _} <- supervisor:which_children(Sup)];
     _ -> ok end end,
-[begin catch Crash(), timer:sleep(700) end || _ <- lists:seq(1, 8)].
+spawn(fun() -> [begin catch Crash(), timer:sleep(700) end || _ <- lists:seq(1, 8)] end).
 """
 _VHOST_IS_UP = "rabbitmqctl eval 'true = rabbit_vhost_sup_sup:is_vhost_alive(<<\"/\">>).' >/dev/null"
 CRASHED_VHOST = Incident(
@@ -179,9 +179,8 @@ CRASHED_VHOST = Incident(
     "crash the message store of one broker until its virtual host stays down",
     "rabbitmq",
     3,
-    # The broker may be restarted before the command returns.
-    f"{_note_pid('rabbitmq')}; rabbitmqctl eval '{' '.join(_CRASH_MESSAGE_STORE.split())}' ||"
-    " ! kill -0 $(cut -d ' ' -f 1 /run/chaos.pid)",
+    # The crashes run in the background, because the broker may be restarted before the last one.
+    f"rabbitmqctl eval '{' '.join(_CRASH_MESSAGE_STORE.split())}'",
     expectation=f"""
     tries=0
     until {_VHOST_IS_UP}; do
