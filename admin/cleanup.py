@@ -44,16 +44,20 @@ def pending_operations(cib: ElementTree.Element) -> list[Operation]:
     """Return the operations that have no result in the status section of *cib*.
 
     A recurring operation is pending only during its first run. It is left out if that run is known to have failed:
-    Pacemaker records the result under ``last_failure``, and leaves the original entry pending.
+    Pacemaker records the result under ``last_failure``, and leaves the original entry pending. That entry has room
+    for only one result, so a monitor is also left out if a later start or stop has ended it.
     """
     found = []
     for state in cib.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
             name, history = resource.get("id", "").partition(":")[0], resource.findall("lrm_rsc_op")
             failed = {op.get("transition-key") for op in history if op.get("id", "").endswith("_last_failure_0")}
+            restarts = [op for op in history if op.get("operation") in ("start", "stop")]
+            restarted = max((float(op.get("last-rc-change", "0")) for op in restarts), default=0.0)
             for op in history:
-                if op.get("op-status") == "-1" and op.get("transition-key", "") not in failed:
-                    recurring, since = op.get("interval", "0") != "0", float(op.get("last-rc-change", "inf"))
+                recurring, since = op.get("interval", "0") != "0", float(op.get("last-rc-change", "inf"))
+                has_ended = op.get("transition-key", "") in failed or (recurring and since < restarted)
+                if op.get("op-status") == "-1" and not has_ended:
                     found.append(Operation(op.get("operation_key", ""), name, state.get("uname", ""), recurring, since))
     return found
 

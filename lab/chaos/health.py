@@ -39,7 +39,7 @@ HEALTH = (
     _scenario(unready.API_WITHOUT_DATABASE, ("nova-api",), r"nova-api on \S+: ", everywhere=True),
     _scenario(unready.KILLED_SENTINEL, _WRITES, r"galera on \S+: .*read.only", hold=30, everywhere=True),
     _scenario(unready.TWO_PRIMARY_COMPONENTS, _WRITES, r"CRITICAL: galera on \S+: .*(diverged|primary comp)", hold=20),
-    _scenario(unready.REPLICATION_OFF, _WRITES, r"galera on \S+: .*(wsrep_on|replication).*rows"),
+    _scenario(unready.REPLICATION_OFF, _WRITES, r"galera on \S+: (?=.*wsrep_on)(?=.*rows)"),
     _scenario(unready.CLEANUP_AFTER_START, _QUEUES, hold=15),
     # The first SST fails after about 20 s.
     _scenario(unready.FAILING_SST, _WRITES, r"galera on \S+: (?=.*(SST|state transfer))(?=.*fail)", hold=45),
