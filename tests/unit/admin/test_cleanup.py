@@ -92,6 +92,29 @@ def test_monitor_whose_first_run_failed_is_not_pending(transition: int, seconds:
     assert cluster.clean_up() == pytest.approx(seconds, abs=1)
 
 
+@pytest.mark.parametrize(
+    ("pending", "interval", "other", "seconds_later", "seconds"),
+    [
+        ("monitor", 60000, "stop", 1, 0),
+        ("monitor", 60000, "start", 1, 0),
+        # The first monitor can begin in the same second as the start before it.
+        ("monitor", 60000, "start", 0, 90),
+        ("monitor", 60000, "start", -1, 90),
+        ("monitor", 60000, "monitor", 1, 90),
+        ("monitor", 0, "stop", 1, 40),
+    ],
+)
+def test_recurring_operation_is_not_pending_after_a_later_start_or_stop(
+    pending: str, interval: int, other: str, seconds_later: int, seconds: int
+) -> None:
+    """Regression: a later failure had replaced the monitor's result, so the cleanup waited 90 s for a dead monitor."""
+    cluster = Pacemaker()
+    cluster.begin(pending, interval)
+    at = cluster.host.clock.time() + seconds_later
+    cluster.history += f'<lrm_rsc_op id="rabbitmq_last_0" operation="{other}" op-status="0" last-rc-change="{at:.0f}"/>'
+    assert cluster.clean_up() == pytest.approx(seconds, abs=1)
+
+
 @pytest.mark.parametrize("cib", [None, Result(102, "", "not connected"), Result(0, "<cib", "")])
 def test_changes_nothing_unless_it_is_known_to_be_safe(cib: Result | None) -> None:
     cluster = Pacemaker()
