@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hmac
 import json
+import re
 import socket
 from typing import TYPE_CHECKING
 
@@ -17,14 +18,23 @@ from quorate.lib.system.addresses import is_ipv6
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from quorate.lib.system.host import Clock
+    from quorate.lib.system.host import Clock, Files
 
-COROSYNC_KEY = "/etc/corosync/authkey"
+COROSYNC_CONF, COROSYNC_KEY = "/etc/corosync/corosync.conf", "/etc/corosync/authkey"
 # Seconds after which a peer's reports are unknown, and the difference between the clocks that limits a replay.
 LIFETIME, MAX_CLOCK_OFFSET = 4.0, 300.0
 # Characters of a reason, bytes of a datagram, and the datagrams read at once, which keeps a flood from stopping us.
 MAX_REASON, MAX_DATAGRAM, MAX_BATCH = 240, 32768, 64
 _SIGNATURE_SIZE = 32
+
+
+def read_key(files: Files) -> bytes:
+    """Return Corosync's key from where corosync.conf(5) puts it, or b"" if there is none. Raises OSError."""
+    text = files.read_secret(COROSYNC_CONF) if files.exists(COROSYNC_CONF) else b""
+    options: dict[bytes, bytes] = dict(re.findall(rb"^\s*(key|keyfile)[ \t]*:[ \t]*(.*\S)", text, re.MULTILINE))
+    if b"keyfile" in options:
+        return files.read_secret(options[b"keyfile"].decode(errors="surrogateescape"))
+    return options.get(b"key") or (files.read_secret(COROSYNC_KEY) if files.exists(COROSYNC_KEY) else b"")
 
 
 def encode(key: bytes, node: str, reports: Mapping[str, Report], now: float, unix_time: float) -> bytes:

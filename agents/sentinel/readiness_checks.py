@@ -11,7 +11,7 @@ import threading
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
-from quorate.agents.sentinel.exchange import COROSYNC_KEY, Exchange
+from quorate.agents.sentinel.exchange import Exchange, read_key
 from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
 from quorate.lib.ocf import readiness
 from quorate.lib.ocf.agent import Context
@@ -176,8 +176,7 @@ class Readiness:
         if self._exchange or not self._port or node not in self._peers:
             return None
         try:
-            # Without a key, Corosync itself trusts the network.
-            key = self._host.files.read_secret(COROSYNC_KEY) if self._host.files.exists(COROSYNC_KEY) else b""
+            key = read_key(self._host.files)
             addresses = {name: lookup(address)[0] for name, address in self._peers.items()}
             self._exchange = Exchange(self._host.clock, key, node, addresses, self._port)
         except OSError as error:
@@ -185,6 +184,9 @@ class Readiness:
                 self._log.error(f"Readiness does not steer traffic: cannot use UDP port {self._port}: {error}")
             self._exchange_error = str(error)
             return None
+        if not key:
+            # Then Corosync itself trusts the network, so this is no reason to do without steering.
+            self._log.warning(f"Corosync has no key, so anyone who reaches UDP port {self._port} can forge readiness")
         return self._exchange.socket.fileno()
 
     def watch(self, record: WatchRecord) -> None:
@@ -324,25 +326,35 @@ class Readiness:
 
     def _run(self, instance: _Instance) -> None:
         clock, agent, name = self._host.clock, instance.agent, instance.record.instance
+        last_error = ""
         while self._instances.get(name) is instance:
             instance.wake.clear()
-            unmanaged = self._configuration.unmanaged_reason(name)
-            with self._lock:
-                peers, started = self._peers_of(name), clock.monotonic()
-            verdict = Verdict(UNKNOWN, f"Not checked: {unmanaged}") if unmanaged else assess(agent)
-            if unmanaged:
-                # Nothing measures them now, and an old value could keep an alert firing or hide one.
-                agent.gauges.clear()
-            if not self._record(instance, verdict, started, peers):
-                break
-            if verdict.state == READY:
-                self._steer(instance, self._withdrawn)
-            is_returning = verdict.state == READY and instance.tracker.report.withdrawn
-            interval = min(agent.readiness_interval, RETURN_INTERVAL) if is_returning else agent.readiness_interval
-            if not instance.wake.wait(max(MIN_PAUSE, started + interval - clock.monotonic())):
-                continue
-            clock.sleep(max(0.0, started + MIN_PAUSE - clock.monotonic()))
+            started, interval = clock.monotonic(), agent.readiness_interval
+            try:
+                if self._check(instance) == READY and instance.tracker.report.withdrawn:
+                    interval = min(interval, RETURN_INTERVAL)
+            except Exception as error:
+                # Only HAProxy's thread restores the weights while the sentinel runs, so no error may end a thread.
+                if (text := redact(f"{type(error).__name__}: {error}")) != last_error:
+                    self._log.error(f"{name}: the readiness checks continue after an unexpected error: {text}")
+                last_error = text
+            if instance.wake.wait(max(MIN_PAUSE, started + interval - clock.monotonic())):
+                clock.sleep(max(0.0, started + MIN_PAUSE - clock.monotonic()))
         agent.end_readiness_checks()
+
+    def _check(self, instance: _Instance) -> str:
+        """Run one check, act on its result, and return the state that it found."""
+        agent, name = instance.agent, instance.record.instance
+        unmanaged = self._configuration.unmanaged_reason(name)
+        with self._lock:
+            peers, started = self._peers_of(name), self._host.clock.monotonic()
+        verdict = Verdict(UNKNOWN, f"Not checked: {unmanaged}") if unmanaged else assess(agent)
+        if unmanaged:
+            # Nothing measures them now, and an old value could keep an alert firing or hide one.
+            agent.gauges.clear()
+        if self._record(instance, verdict, started, peers) and verdict.state == READY:
+            self._steer(instance, self._withdrawn)
+        return verdict.state
 
     def _record(self, instance: _Instance, verdict: Verdict, started: float, peers: list[Report]) -> bool:
         """Add the result of a check. Return false if the instance has been stopped meanwhile."""

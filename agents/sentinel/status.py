@@ -81,6 +81,8 @@ def table(status: dict[str, Any]) -> str:
     """Render the result of :func:`document` as a text table."""
     import time
 
+    from quorate.lib.untrusted import printable
+
     def format_time(seconds: float) -> str:
         return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(seconds))
 
@@ -118,7 +120,8 @@ def table(status: dict[str, Any]) -> str:
             f"  {format_time(each['at'])}  {each['instance']}: {each['reason']} ({each['outcome']})"
             for each in status["reports"]
         ]
-    return "\n".join(lines) + "\n"
+    # The reasons come from other nodes, and quote what a service has answered.
+    return "\n".join(map(printable, lines)) + "\n"
 
 
 def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:

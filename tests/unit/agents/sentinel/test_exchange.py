@@ -9,6 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.agents.sentinel.exchange import (
+    COROSYNC_CONF,
+    COROSYNC_KEY,
     LIFETIME,
     MAX_BATCH,
     MAX_CLOCK_OFFSET,
@@ -16,9 +18,10 @@ from quorate.agents.sentinel.exchange import (
     Exchange,
     decode,
     encode,
+    read_key,
 )
 from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Verdict
-from tests.support.fake_host import FakeClock
+from tests.support.fake_host import FakeClock, FakeHost
 
 KEY = b"corosync"
 PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
@@ -142,3 +145,29 @@ def test_flood_is_read_in_batches(pair: Pair) -> None:
 def test_port_in_use_raises(pair: Pair) -> None:
     with pytest.raises(OSError, match="in use"):
         Exchange(pair.clock, KEY, "n1", PEERS, pair.address[1])
+
+
+@pytest.mark.parametrize(
+    ("totem", "expected"),
+    [
+        ("# keyfile: /etc/cluster.key", b"default"),
+        ("keyfile: /etc/cluster.key", b"elsewhere"),
+        ("key: in line ", b"in line"),
+        ("keyfile:/etc/cluster.key\n\tkey: in line", b"elsewhere"),
+    ],
+)
+def test_key_is_the_one_that_corosync_uses(totem: str, expected: bytes) -> None:
+    """Regression: with the option keyfile or key, the reports were signed with an empty key."""
+    files = FakeHost().files
+    files.put("/etc/cluster.key", "elsewhere")
+    files.put(COROSYNC_KEY, "default")
+    files.put(COROSYNC_CONF, f"totem {{\n\t{totem}\n}}\n")
+    assert read_key(files) == expected
+
+
+def test_missing_keyfile_is_not_an_empty_key() -> None:
+    files = FakeHost().files
+    assert read_key(files) == b""
+    files.put(COROSYNC_CONF, "totem {\n keyfile: /etc/cluster.key\n}\n")
+    with pytest.raises(FileNotFoundError):
+        read_key(files)

@@ -140,8 +140,8 @@ class Site:
 def site(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Site]:
     for name, value in {"MIN_PAUSE": 0.01, "CIB_LIFETIME": 0.05, "CIB_RETRY": 0.05}.items():
         monkeypatch.setattr(readiness_checks, name, value)
-    for name in ("COROSYNC_KEY", "CIB_FILE"):
-        monkeypatch.setattr(readiness_checks, name, str(tmp_path / name))
+    for module, name in ((exchange, "COROSYNC_CONF"), (exchange, "COROSYNC_KEY"), (readiness_checks, "CIB_FILE")):
+        monkeypatch.setattr(module, name, str(tmp_path / name))
     for name in ("WITHDRAW_AFTER", "RETURN_AFTER"):
         monkeypatch.setattr(readiness, name, 0.1)
     created = Site()
@@ -242,6 +242,21 @@ def test_steering_error_is_logged_and_retried(site: Site) -> None:
     site.until(lambda: any("cannot steer traffic: refused" in line for line in site.n2.log.lines))
     site.n2.steering_error = None
     site.withdraw_n1()
+
+
+def test_withdrawal_ends_after_an_unexpected_error_in_the_proxys_thread(site: Site) -> None:
+    """Regression: the thread ended, and the monitor left the weight at 0 because the sentinel still answered."""
+    site.withdraw_n1()
+    site.n2.steering_error = MemoryError()
+    target = site.n2.checks + 5
+    site.until(lambda: site.n2.checks >= target)
+    site.n1.error = site.n2.steering_error = None
+    site.until(lambda: site.n2.avoided == frozenset())
+    assert sum("MemoryError" in line for line in site.n2.log.lines) == 1
+
+
+def test_exchange_without_a_key_is_logged(site: Site) -> None:
+    assert sum("Corosync has no key" in line for line in site.n1.log.lines) == 1
 
 
 @pytest.mark.parametrize("agent", ["unchecked", "missing"])

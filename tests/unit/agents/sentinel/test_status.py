@@ -139,3 +139,8 @@ def test_the_metrics() -> None:
 def test_labels_are_escaped() -> None:
     status = {**sample_status(), "watched": []}
     assert 'instance="a\\"b\\\\c\\n"' in metrics(status, {'a"b\\c\n': 1}, {})
+
+
+def test_a_peers_reason_can_neither_drive_the_terminal_nor_add_a_line() -> None:
+    status = {**sample_status(), "readiness": {"n2": {"b": {**GALERA, "reason": "a\x1b[2Jb\nc\ud800d"}}}}
+    assert "in service  a [2Jb c d\n" in table(status)
