@@ -105,6 +105,9 @@ def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observat
                     advice = "if this lasts, check the connection from {node} to that server, and its haproxy.cfg"
                     if each.problem.startswith(("MAINT", "DRAIN")):
                         advice = f"send 'set server {service}/{each.server} state ready' to its admin socket"
+                    elif each.problem == "weight 0":
+                        advice = "wait a few seconds; if this lasts, for example in maintenance, send "
+                        advice += f"'set server {service}/{each.server} weight 100%' to the admin socket on {{node}}"
                     yield cause, advice, observation.node
 
 

@@ -116,6 +116,11 @@ def test_a_failed_server_that_all_proxies_avoid_is_one_problem() -> None:
     assert roots(report({"galera on n1": FAILS, "haproxy": proxy(n1="weight 0")})) == ["galera on n1"]
 
 
+def test_a_weight_that_outlives_its_withdrawal_is_not_blamed_on_the_network() -> None:
+    (row,) = report({"haproxy on n3": proxy(n2="weight 0")}).problems
+    assert "'set server galera/n2 weight 100%' to the admin socket on n3" in row.next_step
+
+
 def test_the_majority_backend_takes_precedence() -> None:
     servers = [
         replace(each, problem="DOWN") if each.name.endswith("majority") and each.server == "n1" else each
