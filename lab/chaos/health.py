@@ -41,14 +41,15 @@ HEALTH = (
     _scenario(unready.TWO_PRIMARY_COMPONENTS, _WRITES, r"CRITICAL: galera on \S+: .*(diverged|primary comp)", hold=20),
     _scenario(unready.REPLICATION_OFF, _WRITES, r"galera on \S+: (?=.*wsrep_on)(?=.*rows)"),
     _scenario(unready.CLEANUP_AFTER_START, _QUEUES, hold=15),
-    # The first SST fails after about 20 s.
-    _scenario(unready.FAILING_SST, _WRITES, r"galera on \S+: (?=.*(SST|state transfer))(?=.*fail)", hold=45),
+    # On a busy host, the first SST fails after 30 s, and the start that then reports the cause takes another 20 s.
+    _scenario(unready.FAILING_SST, _WRITES, r"galera on \S+: (?=.*(SST|state transfer))(?=.*fail)", hold=75),
     _scenario(unready.STOPPED_BROKER_APP, _QUEUES, r"rabbitmq on \S+: .*(stop_app|\bstopped)"),
     _scenario(unready.DRAINED_BROKER, _QUEUES, r"rabbitmq on \S+: .*drain"),
     _scenario(
         unready.FULL_LOG_DISKS,
         ("sql-proxy", "queue-quorum"),
         *(rf"(?=.*/var/log/{name})(?=.*(full|no space))" for name in ("mysql", "rabbitmq")),
-        hold=35,
+        # On a busy host, the broker's start fails after 45 s. Its cause is found only if the disk is still full then.
+        hold=70,
     ),
 )
