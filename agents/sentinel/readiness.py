@@ -26,6 +26,12 @@ NEVER = float("-inf")
 ONSET = 0.5
 # Seconds for which checks must fail before a withdrawal, and succeed before it ends. The second limits flapping.
 WITHDRAW_AFTER, RETURN_AFTER = 1.0, 5.0
+# A cause such as a full max_connections follows the clients. So an instance that is withdrawn again within RELAPSE
+# seconds of its return must succeed twice as long as before, up to MAX_RETURN_AFTER.
+RELAPSE, MAX_RETURN_AFTER = 30.0, 80.0
+# The members of a cluster leave a shared stall, such as a DDL statement, at slightly different times. The last one gets
+# this share of the stall's length to catch up, and at most MAX_CATCH_UP seconds.
+CATCH_UP_SHARE, MAX_CATCH_UP = 0.25, 60.0
 FAULTS_BEFORE_RESTART = 2
 
 
@@ -66,6 +72,8 @@ class Tracker:
         self._failing_since: float | None = None
         self._ready_since: float | None = None
         self._faults = 0
+        self._shared_until = self._returned_at = NEVER
+        self._return_after = RETURN_AFTER
 
     def record(
         self, verdict: Verdict, started: float, ended: float, before: Collection[Report], after: Collection[Report]
@@ -78,16 +86,24 @@ class Tracker:
             self._ready_since = None
             if self._failing_since is None:
                 self._failing_since = min(ended, started + ONSET)
-            elif self.is_outdone(before) and ended - self._failing_since >= WITHDRAW_AFTER:
-                withdrawn = True
+            elif not self.is_outdone(before):
+                self._shared_until = started
+            elif not withdrawn and ended >= self._earliest_withdrawal(self._failing_since):
+                withdrawn, has_relapsed = True, self._failing_since - self._returned_at < RELAPSE
+                self._return_after = min(2 * self._return_after, MAX_RETURN_AFTER) if has_relapsed else RETURN_AFTER
         elif verdict.state == READY:
             self._failing_since, ready_at = None, started
             self._ready_since = ended if self._ready_since is None else self._ready_since
-            withdrawn = withdrawn and ended - self._ready_since < RETURN_AFTER
+            if withdrawn and ended - self._ready_since >= self._return_after:
+                withdrawn, self._returned_at = False, ended
         else:
             self._failing_since = self._ready_since = None
             withdrawn = False
         self.report = Report(self.report.agent, verdict, withdrawn, ready_at)
+
+    def _earliest_withdrawal(self, failing_since: float) -> float:
+        catch_up = min(CATCH_UP_SHARE * max(0.0, self._shared_until - failing_since), MAX_CATCH_UP)
+        return max(failing_since + WITHDRAW_AFTER, self._shared_until + catch_up)
 
     def discard_failures(self) -> None:
         """Forget the current series of failures, because the sentinel itself has stalled. A withdrawal remains."""

@@ -204,7 +204,9 @@ def test_probe_and_stop_work_where_the_service_is_not_installed(shared_lab: Lab)
     for name in NAMES:
         for action, rc in (("monitor", NOT_RUNNING), ("stop", SUCCESS)):
             agent = f"/usr/lib/ocf/resource.d/quorate/{name}"
-            result = shared_lab.exec(NODE, [agent, action], env={**env, **missing}, check=False)
+            # These two read their binary and configuration only without systemd. The unit identifies their server.
+            unit = {"OCF_RESKEY_unit": "none.service"} if name in ("haproxy", "memcached") else {}
+            result = shared_lab.exec(NODE, [agent, action], env={**env, **missing, **unit}, check=False)
             assert (result.rc, result.err) == (rc, ""), (name, action)
 
 

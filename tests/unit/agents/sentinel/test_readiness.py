@@ -9,7 +9,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
-from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
+from quorate.agents.sentinel.readiness import MAX_RETURN_AFTER, NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
 
 # The simulation counts in tenths of a second.
 INTERVAL, PAUSE, TIMEOUT, HUNG_AFTER = 10, 2, 20, 30
@@ -51,6 +51,7 @@ class ThreeNodes(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
+        self.withdrawals = 0
         self.now = 0
         self.nodes = [Node(), Node(), Node()]
         self.shared, self.shared_faults = "", 0
@@ -88,9 +89,14 @@ class ThreeNodes(RuleBasedStateMachine):
     @rule()
     def exactly_the_faulty_instance_is_acted_on(self) -> None:
         self.wait(SETTLED)
+        self.wait(0 if self.is_first_fault() else int(10 * MAX_RETURN_AFTER))
         for node in self.nodes:
             fault = "" if node.unverified else node.fault
             assert (node.tracker.report.withdrawn, node.tracker.needs_restart) == (bool(fault), fault == "disk")
+
+    def is_first_fault(self) -> bool:
+        """Return whether neither a relapse nor a shared stall can have delayed anything."""
+        return not self.shared_faults and self.withdrawals <= 1
 
     def wait(self, tenths: int) -> None:
         for _ in range(tenths):
@@ -131,6 +137,7 @@ class ThreeNodes(RuleBasedStateMachine):
 
         if node.tracker.report.withdrawn and not was_withdrawn:
             first, last = node.failures[0], node.failures[-1]
+            self.withdrawals += 1
             successes = [each for peer in self.nodes for each in peer.checks if each.verdict == GOOD]
             assert any(first.started < each.started and each.ended <= last.started for each in successes)
             causes = {each.cause for each in node.failures}
@@ -170,6 +177,28 @@ def test_withdrawal_needs_a_second_of_failures_and_the_return_five_of_successes(
     assert [run(tracker, BAD, at) for at in (0, 0.5, 1)] == [False, False, True]
     assert all([run(tracker, GOOD, 2), run(tracker, GOOD, 6), run(tracker, BAD, 6.5)])
     assert [run(tracker, GOOD, at) for at in (7, 11.5, 12)] == [True, True, False]
+
+
+def test_cause_that_follows_the_clients_moves_them_ever_more_rarely() -> None:
+    """Regression: a full max_connections moved the active server every few seconds."""
+    tracker, returns = Tracker("galera"), []
+    for second in range(300):
+        has_clients = not tracker.report.withdrawn
+        if not run(tracker, BAD if has_clients else GOOD, second) and not has_clients:
+            returns.append(second)
+    assert [later - earlier - 3 for earlier, later in zip(returns, returns[1:], strict=False)] == [10, 20, 40, 80, 80]
+    for second in range(300, 500):
+        run(tracker, GOOD, second)
+    assert [run(tracker, BAD, at) for at in (500, 501)] == [False, True]
+    assert [run(tracker, GOOD, at) for at in (502, 507)] == [True, False]
+
+
+def test_last_member_to_leave_a_shared_stall_gets_time_to_catch_up() -> None:
+    """Regression: the server that ran a long DDL statement lost that session when a peer finished first."""
+    tracker, stalled = Tracker("galera"), [Report("galera", BAD)]
+    for second in range(41):
+        tracker.record(BAD, second, second, stalled, stalled)
+    assert [run(tracker, BAD, at) for at in (41, 49, 50)] == [False, False, True]
 
 
 def test_stall_of_the_sentinel_discards_failures_but_not_a_withdrawal() -> None:
