@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import pairwise
 
 import pytest
 from hypothesis import settings
@@ -186,7 +187,7 @@ def test_cause_that_follows_the_clients_moves_them_ever_more_rarely() -> None:
         has_clients = not tracker.report.withdrawn
         if not run(tracker, BAD if has_clients else GOOD, second) and not has_clients:
             returns.append(second)
-    assert [later - earlier - 3 for earlier, later in zip(returns, returns[1:], strict=False)] == [10, 20, 40, 80, 80]
+    assert [later - earlier - 3 for earlier, later in pairwise(returns)] == [10, 20, 40, 80, 80]
     for second in range(300, 500):
         run(tracker, GOOD, second)
     assert [run(tracker, BAD, at) for at in (500, 501)] == [False, True]
