@@ -202,7 +202,7 @@ def test_a_frozen_node_is_fenced(lab: Lab) -> None:
 
 @pytest.mark.core
 def test_status_as_json(lab: Lab) -> None:
-    result = cli("status", "--json")
+    result = CliRunner().invoke(quorate_command, ["status", "--lab", lab.name, "--json", "--timeout", "30"])
     assert result.exit_code == 0, result.output
     output = json.loads(result.output)
     assert output["verdict"] == "OK"
@@ -217,7 +217,7 @@ def test_status_is_unhealthy_if_only_clients_see_the_failure(lab: Lab) -> None:
     rule = ["INPUT", "!", "-i", "lo", "-p", "tcp", "--dport", "8774", "-j", "REJECT"]
     lab.exec("n2", ["iptables", "-I", *rule])
     try:
-        result = cli("status", "--json")
+        result = CliRunner().invoke(quorate_command, ["status", "--lab", lab.name, "--json", "--timeout", "30"])
         assert lab.health_problems() == ()
     finally:
         lab.exec("n2", ["iptables", "-D", *rule])
