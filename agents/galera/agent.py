@@ -31,7 +31,7 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, NOT_RUNNING, OcfError
 from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.process import Process, age
+from quorate.lib.system.process import SIGKILL, Process, age
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -52,6 +52,8 @@ LOGIN_SHARE = 0.1
 SYNC_TIMEOUT = 5.0
 # Seconds for the SST scripts to exit, and the lines of the error log that may explain a failed transfer.
 HELPER_TIMEOUT, LOG_LINES = 5.0, 500
+# Seconds in which a joiner that has given up exits.
+EXIT_TIME = 15.0
 
 
 class Galera(Clustered):
@@ -310,9 +312,14 @@ class Galera(Clustered):
     def before_stop(self) -> None:
         self.best_effort("saving the last primary view", self.datadir().save_view, 0.1)
         super().before_stop()
-        if self.datadir().joining and self.processes.record() and not self.processes.main():
+        if self.datadir().joining and self.processes.record():
             from quorate.agents.galera.transfer import record_failure
 
+            if main := self.processes.main():
+                if not self._has_left_while_joining(main):
+                    return
+                # It ignores SIGTERM, and has no data to flush.
+                self.host.kill(main.pid, SIGKILL)
             record_failure(self.store(), self.host.files.tail(self.params.text("log"), LOG_LINES))
 
     def terminate(self, deadline: Deadline) -> None:
@@ -486,14 +493,29 @@ class Galera(Clustered):
             return OcfError(DEGRADED, error.detail)
         return self._diagnose_transfer(error) or super().diagnose(error)
 
+    def _idle_time(self, main: Process) -> float:
+        """Return the seconds for which the joiner *main* has changed no file."""
+        return min(age(self.host, main), self.host.clock.time() - self.datadir().last_change())
+
+    def _has_left_while_joining(self, main: Process) -> bool:
+        """Return whether the joiner *main* has closed its connection to the cluster, and has failed to exit.
+
+        After a failed SST, two threads of Galera 26.4 can abort at once and wait for each other.
+        """
+        if self._idle_time(main) < EXIT_TIME or self.datadir().members():
+            return False
+        return self.store().group_port_refuses(self.node())
+
     def _diagnose_transfer(self, error: HealthCheckError) -> OcfError | None:
         """Return the monitor's result if the server is receiving a state transfer, and otherwise None."""
         from quorate.agents.galera.monitor import TRANSFER_IN_PROGRESS, follow_transfer
 
         datadir = self.datadir()
         if datadir.joining and (main := self.processes.main()):
-            idle = min(age(self.host, main), self.host.clock.time() - datadir.last_change())
-            return follow_transfer(self.store(), datadir, self.log, idle, self.params.seconds("transfer_stall_timeout"))
+            if self._has_left_while_joining(main):
+                return OcfError(ERR_GENERIC, "State transfer cannot finish: the server has left the cluster, but hangs")
+            timeout = self.params.seconds("transfer_stall_timeout")
+            return follow_transfer(self.store(), datadir, self.log, self._idle_time(main), timeout)
         # A server that this agent did not start has no marker.
         if error.refused and any(process.comm.startswith("wsrep_sst") for process in self.processes.members()):
             return OcfError(DEGRADED, TRANSFER_IN_PROGRESS)

@@ -51,7 +51,7 @@ def failed_start(lab: Lab, node: str) -> str:
     return next((each.reason for each in failures if "_start_" in each.operation), "")
 
 
-@pytest.mark.parametrize(("number", "mistake"), enumerate(MISTAKES), ids=[each.split()[0] for each in MISTAKES])
+@pytest.mark.parametrize(("number", "mistake"), list(enumerate(MISTAKES)), ids=[each.split()[0] for each in MISTAKES])
 def test_the_node_keeps_its_data_and_returns_once_corrected(lab: Lab, password: str, number: int, mistake: str) -> None:
     # Galera does not replicate this row, so an SST would remove it.
     sql(lab, "n3", "CREATE TABLE legacy (i INT) ENGINE=MyISAM; INSERT INTO legacy VALUES (1); FLUSH TABLES legacy")
@@ -69,6 +69,7 @@ def test_the_node_keeps_its_data_and_returns_once_corrected(lab: Lab, password: 
         lab.exec("n3", ["rm", OPTION_FILE])
     health.wait_serving(lab)
     assert (rows(lab, "n3", password), sql(lab, "n3", "SELECT COUNT(*) FROM legacy")) == (5, "1")
+    sql(lab, "n3", "DROP TABLE legacy")
 
 
 def ban(lab: Lab, node: str) -> float:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from signal import SIGKILL
+from signal import SIGKILL, SIGTERM
 
 import pytest
 
@@ -88,6 +88,23 @@ def test_stalled_sst_fails_although_write_sets_keep_arriving() -> None:
     node.host.files.times["/var/lib/mysql/galera.cache"] = node.host.clock.time()
     assert node.act("monitor", transfer_stall_timeout="1h")[0] == DEGRADED
     assert node.act("monitor")[0] == ERR_GENERIC
+
+
+def test_joiner_that_hangs_after_leaving_the_cluster_is_killed() -> None:
+    """Regression: after a failed SST, the server deadlocked in its abort, and the monitor waited ten minutes."""
+    node = transferring()
+    server = node.host.processes[int(node.host.files.read("/run/quorate/galera.pid").split()[0])]
+    server.ignores.add(SIGTERM)
+    node.host.files.remove("/var/lib/mysql/gvwstate.dat")
+    assert node.act("monitor")[0] == DEGRADED
+    node.host.clock.sleep(20)
+    assert node.act("monitor") == (
+        ERR_GENERIC,
+        "State transfer cannot finish: the server has left the cluster, but hangs",
+    )
+    before = node.host.clock.monotonic()
+    assert node.act("stop", timeout=120) == (SUCCESS, "")
+    assert node.host.clock.monotonic() - before < 10
 
 
 def test_joiner_fails_if_it_blocks_an_election() -> None:
