@@ -25,14 +25,14 @@ class Ctl:
         self._cluster = cluster
         self._timeout = timeout
 
-    def text(self, *args: str) -> str:
-        """Run a command and return its output. Raises Unavailable if rabbitmqctl is missing, Failed if it fails."""
-        argv = ["rabbitmqctl", "--quiet", "--timeout", f"{self._timeout:.0f}", *args]
+    def text(self, *args: str, tool: str = "rabbitmqctl") -> str:
+        """Run a command and return its output. Raises Unavailable if *tool* is missing, Failed if it fails."""
+        argv = [tool, "--quiet", "--timeout", f"{self._timeout:.0f}", *args]
         result = self._cluster.run(argv, timeout=self._timeout + 5)
         if result.rc == _COMMAND_NOT_FOUND:
-            raise Unavailable(f"cannot run rabbitmqctl on {self._cluster.node}; name a broker's node with --host")
+            raise Unavailable(f"cannot run {tool} on {self._cluster.node}; name a broker's node with --host")
         if result.rc:
-            raise Failed(f"rabbitmqctl {args[0]}: {_error_line(result)}")
+            raise Failed(f"{tool} {args[0]}: {_error_line(result)}")
         return result.out
 
     def rows(self, *args: str) -> list[dict[str, object]]:

@@ -167,7 +167,10 @@ def check_removal(gateway: Gateway, node: str) -> Decision:
 
 
 def remove_member(gateway: Gateway, decision: Decision) -> None:
-    """Run ``forget_cluster_node`` and verify the result. Raises Failed if removal was refused or is incomplete."""
+    """Run ``forget_cluster_node``, verify the result, and give quorum queues their third replica back.
+
+    Raises Failed if removal was refused or is incomplete.
+    """
     if decision.refusal:
         raise Failed(f"cannot remove {decision.member}: {decision.refusal}")
     ctl = Ctl(gateway)
@@ -181,6 +184,29 @@ def remove_member(gateway: Gateway, decision: Decision) -> None:
             f"{decision.member} was removed, but the {not_shrunk[0]} still has it as a member: "
             f"run rabbitmq-queues shrink {decision.member}"
         )
+    _restore_replicas(ctl, cluster.running, [queue for queue in queues if queue.label in decision.affected_queues])
+
+
+def _restore_replicas(ctl: Ctl, running: Sequence[str], affected: Sequence[QueueReplicas]) -> None:
+    """Add a third replica to the *affected* quorum queues that have two, and so would not survive another loss.
+
+    With five brokers, RabbitMQ puts a new queue on only three. ``grow NODE even`` adds a replica to every queue with an
+    even number of them, so one command per broker is enough. See
+    https://www.rabbitmq.com/docs/quorum-queues#replica-management.
+    """
+    short = [queue for queue in affected if queue.kind == "quorum" and len(queue.members) == 2]
+    grown: list[str] = []
+    for broker in running:
+        if any(broker not in queue.members for queue in short):
+            ctl.text("grow", broker, "even", tool="rabbitmq-queues")
+            short = [queue for queue in short if broker in queue.members]
+            grown.append(broker)
+    # The command succeeds even if it fails for some queues.
+    labels = {queue.label for queue in affected}
+    for queue in _read_cluster(ctl)[1] if grown else ():
+        spare = next((broker for broker in running if broker not in queue.members), "")
+        if spare and queue.label in labels and queue.kind == "quorum" and len(queue.members) == 2:
+            raise Failed(f"the {queue.label} has only two replicas left: run rabbitmq-queues grow {spare} even")
 
 
 def _pacemaker_node(status: PacemakerStatus, member: str) -> str:

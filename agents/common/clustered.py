@@ -18,14 +18,25 @@ if TYPE_CHECKING:
     from quorate.lib.rc import Rc
     from quorate.lib.system.deadline import Deadline
 
-PEERS = Parameter(
-    "peers",
-    required=True,
-    fill="peers",
-    shortdesc="Cluster nodes",
-    longdesc="All nodes that run the service, as name=address pairs separated by spaces, for example "
-    "'n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3'. Use the Pacemaker node names. The order breaks ties in elections and "
-    "determines NDB node ids. Addresses are all IPv4 or all IPv6, such as n1=fd00::1, and have no port.",
+
+def peers_parameter(order: str, *, reloadable: bool) -> Parameter:
+    """Declare the list of the service's nodes. *order* explains what their order means, and what a change does."""
+    return Parameter(
+        "peers",
+        required=True,
+        fill="peers",
+        shortdesc="Cluster nodes",
+        longdesc="All nodes that run the service, as name=address pairs separated by spaces, for example "
+        "'n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3'. Use the Pacemaker node names. Addresses are all IPv4 or all IPv6, such "
+        f"as n1=fd00::1, and have no port. {order}",
+        reloadable=reloadable,
+    )
+
+
+PEERS = peers_parameter(
+    "The order breaks ties in elections. Adding or removing a node restarts no other node. A node's own address "
+    "applies from its next start.",
+    reloadable=True,
 )
 
 # Seconds that a start waits for a peer that has crashed or must be stopped. It is short, because Pacemaker recovers
@@ -119,7 +130,11 @@ class Clustered(Daemon):
         peers = self.peers()
         if len({is_ipv6(address) for address in peers.values() if numeric(address)}) > 1:
             raise OcfError(ERR_CONFIGURED, "Parameter peers mixes IPv4 and IPv6 addresses: use one address family")
-        if self.context.action == "start" and self.node() not in peers:
+        if self.context.action == "start":
+            self._require_listed()
+
+    def _require_listed(self) -> None:
+        if self.node() not in self.peers():
             # Not ERR_CONFIGURED, which would make Pacemaker stop the service on every node.
             raise OcfError(ERR_ARGS, f"Parameter peers does not list this node ({self.node()})")
 
@@ -178,6 +193,11 @@ class Clustered(Daemon):
         return ""
 
     # --- actions
+
+    def reloaded(self) -> None:
+        # Elections ignore a node that is not listed, so it must stop. Otherwise a second cluster could form beside it.
+        self._require_listed()
+        super().reloaded()
 
     def may_delay_start(self) -> bool:
         # An election needs all nodes to start together.

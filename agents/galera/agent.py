@@ -285,6 +285,11 @@ class Galera(Clustered):
             except HealthCheckError as error:
                 self.log.warning(f"{self.context.action}: cannot set evs.suspect_timeout: {error}")
 
+    def reloaded(self) -> None:
+        super().reloaded()
+        # After an outage, quorate-recover takes the list of nodes from this report.
+        self.best_effort("publishing the peers", self.store().recovery().publish)
+
     # --- rebuild
 
     def replica(self) -> Replica:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import Clustered
+from quorate.agents.common.clustered import Clustered, peers_parameter
 from quorate.agents.common.parameters import port_parameter
 from quorate.agents.ndb import config
 from quorate.agents.ndb.client import ManagementClient
@@ -12,6 +12,10 @@ from quorate.lib.system.process import Process
 
 BIN_DIR = "/opt/mysql-cluster/bin"
 
+PEERS = peers_parameter(
+    "The order breaks ties in elections and determines the NDB node ids. A change restarts all nodes at once.",
+    reloadable=False,
+)
 MANAGEMENT_PORT = port_parameter(
     "management_port", config.MANAGEMENT_PORT, "Management port", "Must match parameter port of the ndb-mgmd resource."
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, PEERS, TRANSFER_WAIT, Diverged, Joining
+from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, TRANSFER_WAIT, Diverged, Joining
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
@@ -10,7 +10,7 @@ from quorate.agents.common.parameters import (
     supervision_parameters,
 )
 from quorate.agents.ndb import config
-from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, NdbNode
+from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, PEERS, NdbNode
 from quorate.agents.ndb.client import NOT_CONNECTED, STARTED, ManagementUnavailable
 from quorate.agents.ndb.state import RUN, DataNodeStore
 from quorate.agents.ndb.sysfile import GCI_TOLERANCE

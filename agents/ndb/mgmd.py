@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import PEERS
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
@@ -11,7 +10,7 @@ from quorate.agents.common.parameters import (
     supervision_parameters,
 )
 from quorate.agents.ndb import client, config
-from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, NdbNode
+from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, PEERS, NdbNode
 from quorate.agents.ndb.config import Settings
 from quorate.lib.ocf.declare import Action, Command, Parameter, ServiceFile
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError

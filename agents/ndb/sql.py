@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import PEERS, disconnection_timeout_parameter
+from quorate.agents.common.clustered import disconnection_timeout_parameter
 from quorate.agents.common.parameters import (
     MYSQL_CREDENTIALS,
     MYSQL_OPTIONS,
@@ -17,7 +17,7 @@ from quorate.agents.common.parameters import (
 )
 from quorate.agents.common.sql_monitor import SqlMonitor
 from quorate.agents.ndb import config
-from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, NdbNode
+from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, PEERS, NdbNode
 from quorate.agents.ndb.client import STARTED
 from quorate.agents.ndb.state import SqlNodeStore
 from quorate.lib.ocf.declare import Action, Command, Parameter

@@ -101,7 +101,9 @@ class DnsAlias(Agent):
             required=True,
             shortdesc="Addresses of the nodes",
             longdesc="The addresses to publish, as NODE=ADDRESS pairs separated by spaces. Repeat a node to give it "
-            "an IPv4 and an IPv6 address. The name's records with any other address are left alone.",
+            "an IPv4 and an IPv6 address. The name's records with any other address are left alone, so "
+            "remove a node from this list only after its records have been withdrawn.",
+            reloadable=True,
         ),
         Parameter(
             "server",
@@ -188,6 +190,21 @@ class DnsAlias(Agent):
         if self.host.files.exists(self._marker):
             self._best_effort(lambda: self.host.files.remove(self._marker))
             self._best_effort(lambda: self._synchronise(Alias(self), running=False))
+
+    def reload(self) -> None:
+        """Apply the parameters now, and withdraw this node's records whose addresses are no longer listed."""
+
+        def apply() -> None:
+            alias = Alias(self)
+            answering = self._answering(alias)
+            # Once this node has published its new addresses, the old ones look like somebody else's records.
+            for address in filter(None, self.host.attributes.all(self._attribute).get(self.node(), "").split(",")):
+                alias.owners.setdefault(address, self.node())
+            self._publish(answering)
+            self._converge(alias, answering)
+
+        if self.host.files.exists(self._marker):
+            self._best_effort(apply)
 
     def notify(self, event: str, nodes: tuple[str, ...]) -> None:
         """Withdraw the records of fenced nodes without waiting for a monitor."""

@@ -158,6 +158,8 @@ class RabbitMQ(Clustered):
         # Without the cache, the next depth-20 monitor retries whatever cannot be applied now.
         self.state.status_cache.remove()
         self._configure(with_policies=True)
+        # Learn the names of new peers, and drop the records of removed ones.
+        self.broker.try_synchronise_membership()
 
     def _configure(self, *, with_policies: bool) -> None:
         """Apply the definitions and policies. Only log errors: a failure would restart all brokers at once."""

@@ -1,4 +1,4 @@
-"""Remove absent members from the RabbitMQ cluster, and let a removed node join again.
+"""Remove absent members from the RabbitMQ cluster, and let a new or removed node join.
 
 These functions run during a start and raise OcfError if a command fails.
 """
@@ -92,8 +92,8 @@ def prepare_join_as_new(broker: Broker, peer: str) -> None:
     broker.state.last_database.remove()
 
 
-def finish_join_as_new(broker: Broker) -> None:
-    """Record that this node is a member again, and give it replicas of all quorum queues."""
+def finish_join(broker: Broker) -> None:
+    """Record that this node is a member, and give it replicas of all quorum queues, which RabbitMQ does not do."""
     # Record first: from now on the database belongs to the cluster and must not be moved aside.
     broker.membership().record_join()
     result = broker.control().run("rabbitmq-queues", "grow", broker.name(), "all")

@@ -459,8 +459,8 @@ class Start:
                 raise
         self._state.joining.remove()
         self._data.mark_separate(separate=False)
-        if self._coordinator.removed and action in (*JOINS, StartAction.FORM):
-            removal.finish_join_as_new(broker)
+        if action in JOINS or (self._coordinator.removed and action is StartAction.FORM):
+            removal.finish_join(broker)
         return True
 
     def _confirm(self, decision: Decision) -> bool:

@@ -59,6 +59,7 @@ class Sentinel(Daemon):
             shortdesc="Cluster nodes",
             longdesc="Pacemaker node names and addresses, as name=address pairs separated by spaces. When one of these "
             "nodes leaves the cluster, TCP connections to it are closed. If empty, no connections are closed.",
+            reloadable=True,
         ),
         Parameter(
             "readiness_port",
@@ -162,9 +163,23 @@ class Sentinel(Daemon):
         log = params.text("log") or next((environ[name] for name in NAMES if environ.get(name)), "")
         return Command(argv, env={NAMES[0]: log} if log else {})
 
+    def reload(self) -> None:
+        """Give the daemon the peers. If it cannot use them while it runs, restart it, which stops no service."""
+        pairs = (f"{node}={address}" for node, address in parse_peers(self.params.text("peers")).items())
+        try:
+            reply = self._ask(" ".join(("peers", *pairs)), self.check_deadline()).decode("ascii", "replace").strip()
+        except HealthCheckError as error:
+            reply = error.detail
+        if reply != "ok":
+            self.log.info(f"reload-agent: restarting the daemon, which has not accepted the peers: {reply}")
+            self.stop()
+            self.start()
+
     def check_health(self, deadline: Deadline) -> None:
-        with Connection(self.host, SOCKET, deadline) as connection:
-            connection.send(b"ping\n")
-            reply = connection.receive(64)
-        if reply != b"pong\n":
+        if self._ask("ping", deadline) != b"pong\n":
             raise HealthCheckError(f"Unexpected reply to ping on {SOCKET}")
+
+    def _ask(self, request: str, deadline: Deadline) -> bytes:
+        with Connection(self.host, SOCKET, deadline) as connection:
+            connection.send(f"{request}\n".encode())
+            return connection.receive(256)

@@ -547,7 +547,22 @@ class Sentinel:
             fault = self._readiness.fault(args[1])
             self._forget(args[1])
             return f"ok {fault}".strip().encode() + b"\n"
-        return b"error: expected ping, status, port PORT, watch INSTANCE or forget INSTANCE\n"
+        if args[:1] == ["peers"] and all(all(pair.partition("=")) for pair in args[1:]):
+            return self._set_peers(dict(pair.partition("=")[::2] for pair in args[1:]))
+        return b"error: expected ping, status, port PORT, peers NODE=ADDRESS..., watch INSTANCE or forget INSTANCE\n"
+
+    def _set_peers(self, peers: dict[str, str]) -> bytes:
+        """Replace the peers and return the reply. After an error, the agent restarts the daemon."""
+        if bool(peers) != (self._lost_nodes is not None):
+            return b"error: the options for peers apply only at a start\n"
+        try:
+            self._readiness.set_peers(peers)
+        except (OSError, ValueError) as error:
+            return f"error: {error}\n".encode()
+        if self._lost_nodes is not None:
+            self._lost_nodes.set_peers(peers)
+            self._log.info(f"The peers are now {', '.join(peers)}")
+        return b"ok\n"
 
     def _document(self) -> dict[str, Any]:
         # Include successful checks, which do not wake the event loop.

@@ -91,9 +91,10 @@ class Exchange:
         self._clock = clock
         self._key = key
         self._node = node
-        self._peers = {name: (address, port) for name, address in peers.items() if name != node}
+        self._address, self._port = peers[node], port
         # For each node: when its last datagram arrived, the time in it, and its reports.
         self._received: dict[str, tuple[float, float, dict[str, Report]]] = {}
+        self.set_peers(peers)
         self.socket = socket.socket(socket.AF_INET6 if is_ipv6(peers[node]) else socket.AF_INET, socket.SOCK_DGRAM)
         try:
             self.socket.setblocking(False)
@@ -101,6 +102,13 @@ class Exchange:
         except OSError:
             self.socket.close()
             raise
+
+    def set_peers(self, peers: Mapping[str, str]) -> None:
+        """Replace the peers, and keep the reports of those that stay. Raises ValueError if that needs a new socket."""
+        if peers.get(self._node) != self._address:
+            raise ValueError(f"the address of {self._node} is no longer {self._address}")
+        self._peers = {name: (address, self._port) for name, address in peers.items() if name != self._node}
+        self._received = {name: each for name, each in self._received.items() if name in peers}
 
     def send(self, reports: Mapping[str, Report]) -> None:
         """Send *reports* to every peer. A peer that misses them treats them as unknown, so errors are ignored."""

@@ -71,6 +71,10 @@ class LostNodeHandler:
         """Start following the membership in a background thread."""
         threading.Thread(target=self._run, name="lost-nodes", daemon=True).start()
 
+    def set_peers(self, peers: Mapping[str, str]) -> None:
+        """Replace the peers. This does not wait for the lock, which is held while commands run."""
+        self._peers = peers
+
     def _run(self) -> None:
         # Load ctypes and libquorum only if peers are configured.
         from quorate.agents.sentinel.membership import views
@@ -147,10 +151,12 @@ class LostNodeHandler:
             self._close_connections(node, address)
 
     def _addresses(self, node: str) -> list[str]:
+        # The peers may have been replaced since the caller looked.
+        address = self._peers.get(node)
         try:
-            return lookup(self._peers[node])
+            return lookup(address) if address else []
         except OSError as error:
-            self._log.warning(f"Cannot resolve {self._peers[node]}, the address of {node}: {error.strerror}")
+            self._log.warning(f"Cannot resolve {address}, the address of {node}: {error.strerror}")
             return []
 
     def _is_managed(self, cib: ElementTree.Element, lost: str) -> bool:

@@ -64,6 +64,10 @@ def assess(agent: Daemon) -> Verdict:
     return Verdict(READY)
 
 
+def _resolved(peers: Mapping[str, str]) -> dict[str, str]:
+    return {name: lookup(address)[0] for name, address in peers.items()}
+
+
 class Configuration:
     """The CIB, read again whenever its configuration has changed. Thread-safe."""
 
@@ -177,8 +181,7 @@ class Readiness:
             return None
         try:
             key = read_key(self._host.files)
-            addresses = {name: lookup(address)[0] for name, address in self._peers.items()}
-            self._exchange = Exchange(self._host.clock, key, node, addresses, self._port)
+            self._exchange = Exchange(self._host.clock, key, node, _resolved(self._peers), self._port)
         except OSError as error:
             if str(error) != self._exchange_error:
                 self._log.error(f"Readiness does not steer traffic: cannot use UDP port {self._port}: {error}")
@@ -188,6 +191,17 @@ class Readiness:
             # Then Corosync itself trusts the network, so this is no reason to do without steering.
             self._log.warning(f"Corosync has no key, so anyone who reaches UDP port {self._port} can forge readiness")
         return self._exchange.socket.fileno()
+
+    def set_peers(self, peers: Mapping[str, str]) -> None:
+        """Exchange reports with *peers* from now on. An instance that is withdrawn stays so.
+
+        Raises OSError if a name cannot be resolved, and ValueError if this node's address has changed.
+        """
+        if self._exchange:
+            addresses = _resolved(peers)
+            with self._lock:
+                self._exchange.set_peers(addresses)
+        self._peers = peers
 
     def watch(self, record: WatchRecord) -> None:
         """Begin to check the instance in *record*, if its agent has a readiness check."""

@@ -339,6 +339,31 @@ def test_queue_that_still_lists_the_member_is_reported(monkeypatch: pytest.Monke
     assert "run rabbitmq-queues shrink rabbit@n3" in str(result.exception)
 
 
+@pytest.mark.parametrize("grows", [True, False])
+def test_queues_get_their_third_replica_back(grows: bool) -> None:
+    left = ("rabbit@n1", "rabbit@n2", "rabbit@n4", "rabbit@n5")
+    queues = {"a": [left[0], left[3]], "b": [left[1], left[2]]}
+
+    def grow(argv: Sequence[str]) -> Result:
+        for members in queues.values():
+            if grows and len(members) % 2 == 0 and argv[-2] not in members:
+                members.append(argv[-2])
+        return Result(0, "", "")
+
+    def rows(argv: Sequence[str]) -> object:
+        return [{"name": name, "type": "quorum", "members": members} for name, members in queues.items()]
+
+    node = Brokers(**{"cluster_status": status(left, left), "list_queues": rows, "rabbitmq-queues": grow})
+    decision = forget.Decision(N3, "", tuple(f"quorum queue {name!r} in /" for name in queues))
+    if grows:
+        forget.remove_member(Gateway(node, "n1"), decision)
+        assert [len(members) for members in queues.values()] == [3, 3]
+    else:
+        with pytest.raises(Failed, match="two replicas left: run rabbitmq-queues grow rabbit@n2 even"):
+            forget.remove_member(Gateway(node, "n1"), decision)
+    assert node.calls_to("grow") == [["grow", left[0], "even"], ["grow", left[1], "even"]]
+
+
 def test_the_first_running_broker_is_used_and_a_lost_removal_is_not_repeated() -> None:
     node = cluster()
     node.on("rabbitmqctl", Result(69, "", "Error: unable to perform an operation"), node="n1")

@@ -8,10 +8,12 @@ from typing import NoReturn
 
 import pytest
 
+from quorate.agents.common.recovery import read_reports
 from quorate.agents.galera.agent import Galera
 from quorate.agents.galera.state import NO_UUID, WAIT, NodeState
 from quorate.agents.openstack.dashboard import Dashboard
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, SUCCESS
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
@@ -665,6 +667,23 @@ def test_suspect_timeout_is_applied_on_start_and_reload(cluster: FakeCluster) ->
     node.reject_queries()
     assert node.act("reload-agent", suspect_timeout="50ms") == (SUCCESS, ""), "the server still works"
     assert "cannot set evs.suspect_timeout" in str(node.log.lines)
+
+
+def test_new_peers_reach_the_sentinel_and_quorate_recover_without_a_restart(cluster: FakeCluster) -> None:
+    node = started(cluster)
+    node.set_status(wsrep_cluster_size="3")
+    five = f"{PEERS['peers']} n4=10.0.0.4 n5=10.0.0.5"
+    assert node.act("reload-agent", peers=five) == (SUCCESS, "")
+    assert read_reports(node.host, "galera")["n1"].peers == (*NAMES, "n4", "n5")
+    record = WatchRecord.decode(node.host.files.read("/run/quorate/sentinel/galera"), "galera")
+    assert record.parameters["peers"] == five
+    assert node.act("monitor", peers=five) == (SUCCESS, ""), "the new nodes need not have started"
+    assert len(node.host.spawned) == 1
+
+
+def test_running_node_that_is_removed_from_the_peers_fails_its_reload(cluster: FakeCluster) -> None:
+    """The others would bootstrap beside it, because their elections ignore it."""
+    assert started(cluster).act("reload-agent", peers="n2=10.0.0.2 n3=10.0.0.3")[0] == ERR_ARGS
 
 
 def test_suspect_timeout_falls_back_to_separate_variables(cluster: FakeCluster) -> None:

@@ -73,14 +73,8 @@ def test_malformed_key_is_not_quoted(text: str) -> None:
     assert "c2Vj" not in str(error.value)
 
 
-@pytest.mark.parametrize(
-    ("reply", "published"), [(b"withdrawn\n", False), (b"ok\n", True), (b"error: expected ping\n", True), (b"", True)]
-)
-def test_only_the_sentinels_withdrawal_removes_an_address_that_accepts_connections(
-    monkeypatch: pytest.MonkeyPatch, reply: bytes, published: bool
-) -> None:
-    host, records = FakeHost("n1", FakeCluster(("n1", "n2"))), {"192.0.2.2": 5}
-    given = GIVEN | {"addresses": "n1=192.0.2.1 n2=192.0.2.2", "service_port": "5000", "ttl": "5"}
+def serve_records(monkeypatch: pytest.MonkeyPatch, records: dict[str, int]) -> None:
+    """Answer the agent's queries from *records*, and apply its updates to them."""
 
     def send(agent: DnsAlias, alias: object, update: Update) -> None:
         records.update(dict.fromkeys(update.add, 5))
@@ -89,6 +83,25 @@ def test_only_the_sentinels_withdrawal_removes_an_address_that_accepts_connectio
 
     monkeypatch.setattr(DnsAlias, "_query", lambda agent, alias: dict(records))
     monkeypatch.setattr(DnsAlias, "_send", send)
+
+
+def test_reload_replaces_this_nodes_old_address_and_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
+    host, records = FakeHost("n1", FakeCluster(("n1", "n2"))), {"192.0.2.99": 5}
+    serve_records(monkeypatch, records)
+    assert run_action(DnsAlias, host, "start", GIVEN | {"addresses": "n1=192.0.2.1"})[0] == SUCCESS
+    assert run_action(DnsAlias, host, "reload-agent", GIVEN | {"addresses": "n1=192.0.2.7 n2=192.0.2.2"})[0] == SUCCESS
+    assert set(records) == {"192.0.2.7", "192.0.2.99"}
+
+
+@pytest.mark.parametrize(
+    ("reply", "published"), [(b"withdrawn\n", False), (b"ok\n", True), (b"error: expected ping\n", True), (b"", True)]
+)
+def test_only_the_sentinels_withdrawal_removes_an_address_that_accepts_connections(
+    monkeypatch: pytest.MonkeyPatch, reply: bytes, published: bool
+) -> None:
+    host, records = FakeHost("n1", FakeCluster(("n1", "n2"))), {"192.0.2.2": 5}
+    given = GIVEN | {"addresses": "n1=192.0.2.1 n2=192.0.2.2", "service_port": "5000", "ttl": "5"}
+    serve_records(monkeypatch, records)
     host.cluster.write("n2", "quorate-r1", "192.0.2.2")
     host.serve(("192.0.2.1", 5000))
     assert run_action(DnsAlias, host, "start", given)[0] == SUCCESS

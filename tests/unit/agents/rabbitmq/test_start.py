@@ -708,11 +708,23 @@ def test_member_with_an_empty_disk_gets_new_replicas(cluster: FakeCluster, relea
     assert not is_removed(node, "n1")
 
 
-def test_new_node_joins_without_shrink_or_grow(cluster: FakeCluster) -> None:
+def test_new_node_gets_replicas_of_the_quorum_queues(cluster: FakeCluster) -> None:
     node = with_running_peers(cluster)
     assert node.act("start") == (SUCCESS, "")
     assert not node.calls_to("shrink")
-    assert not node.calls_to("grow")
+    assert node.calls_to("grow") == [["rabbit@n1", "all"]]
+
+
+def test_reload_follows_the_peers_without_a_restart(cluster: FakeCluster) -> None:
+    node = with_running_peers(cluster)
+    assert node.act("start") == (SUCCESS, "")
+    cluster.write("n2", MEMBERSHIP_ATTRIBUTE, "rabbit@n2/n4:1")
+    three = "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3"
+    assert node.act("reload-agent", peers=f"{three} n4=10.0.0.4") == (SUCCESS, "")
+    assert node.host.attributes.all(MEMBERSHIP_ATTRIBUTE)["n1"] == "rabbit@n1/n4:1"
+    assert node.act("reload-agent", peers=three) == (SUCCESS, "")
+    assert node.host.attributes.all(MEMBERSHIP_ATTRIBUTE)["n1"] == "rabbit@n1/"
+    assert len(node.host.spawned) == 1
 
 
 def remove_manually(node: RabbitNode) -> None:

@@ -54,6 +54,23 @@ def test_isolated_ports_are_passed_with_peers(host: FakeHost, ports: str, expect
     assert host.spawned[0][6:] == ["--readiness", "5404", *expected]
 
 
+def test_reload_hands_the_peers_to_the_running_daemon(host: FakeHost) -> None:
+    process = started(host, peers="n1=10.0.0.1")
+    host.serve(SOCKET, b"ok\n", closes=True)
+    assert run(host, "reload-agent", peers="n1=10.0.0.1  n2=10.0.0.2") == (SUCCESS, "")
+    assert host.opened[-1].sent == b"peers n1=10.0.0.1 n2=10.0.0.2\n"
+    assert not process.gone
+
+
+@pytest.mark.parametrize("reply", [b"error: expected ping\n", b""])
+def test_reload_restarts_a_daemon_that_does_not_accept_the_peers(host: FakeHost, reply: bytes) -> None:
+    process = started(host)
+    host.serve(SOCKET, reply, closes=True)
+    assert run(host, "reload-agent", peers="n1=10.0.0.1") == (SUCCESS, "")
+    assert process.gone
+    assert "n1=10.0.0.1" in host.spawned[1]
+
+
 @pytest.mark.parametrize("ports", ["25672,4369", "70000", " ".join(["1"] * 16)])
 def test_malformed_ports_are_refused(host: FakeHost, ports: str) -> None:
     rc, reason = run(host, "validate-all", isolated_ports=ports)

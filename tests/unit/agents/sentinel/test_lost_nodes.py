@@ -106,6 +106,14 @@ def follow(cluster: FakeCluster, *memberships: View, peers: dict[str, str] = PEE
     return log.lines
 
 
+def test_peer_that_was_added_later_is_disconnected() -> None:
+    cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
+    handler = LostNodeHandler({"n1": PEERS["n1"]}, Isolation("", cluster, log), cluster, log)
+    handler.set_peers(PEERS)
+    handler.follow(lambda: iter((view(1, 2), view(1))))
+    assert cluster.ran[0] == [*SS, "--kill", "dst", "10.0.0.2"]
+
+
 def test_connections_stay_open_in_maintenance_mode() -> None:
     cluster = FakeCluster(cib_with_state(LOST, "maintenance-mode=true"))
     follow(cluster, view(1, 2), view(1), ports="25672")

@@ -286,3 +286,27 @@ def test_daemons_withdraw_and_report_a_hung_disk_and_tell_the_stop(tmp_path_fact
         until(lambda: n2.status()["readiness"].get("n1", {}).get("db", {}).get("withdrawn"), 60)
         assert (n1.reported(), n2.reported()) == (["--fail -r db -N n1"], [])
         assert (n1.request("forget db"), n2.request("forget db")) == ("ok disk\n", "ok\n")
+
+
+def test_withdrawal_outlasts_a_change_of_other_peers(site: Site) -> None:
+    site.withdraw_n1()
+    site.n2.readiness.set_peers(PEERS | {"n3": "127.0.0.3"})
+    assert site.n2.view("n1")["withdrawn"]
+    site.n2.readiness.set_peers({"n2": PEERS["n2"]})
+    site.until(lambda: site.n2.avoided == frozenset())
+
+
+def test_running_daemon_exchanges_reports_with_a_new_peer(tmp_path_factory: pytest.TempPathFactory) -> None:
+    alone = ["--readiness", str(free_port()), "--peer", "n1=127.0.0.1"]
+    with ExitStack() as stack:
+        n1, n2 = (stack.enter_context(closing(sentinel_node.Node(tmp_path_factory.mktemp(name)))) for name in PEERS)
+        n2.program("crm_node", "echo n2")
+        for node, options in ((n1, alone), (n2, [*alone, "--peer", "n2=127.0.0.2"])):
+            node.cluster("db")
+            node.start(*options)
+        assert n1.request("peers n1=127.0.0.1 n2=127.0.0.2") == "ok\n"
+        until(lambda: "n2" in n1.status()["readiness"] and "n1" in n2.status()["readiness"], 60)
+        for needs_restart in ("peers", "peers n1=127.0.0.9 n2=127.0.0.2", "peers n1"):
+            assert n1.request(needs_restart).startswith("error: ")
+        assert n1.request("peers n1=127.0.0.1") == "ok\n"
+        assert "n2" not in n1.status()["readiness"]
