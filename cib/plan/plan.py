@@ -21,7 +21,7 @@ from quorate.cib.plan.history_workarounds import (
 from quorate.cib.plan.merge import Version, merge_configuration, version
 from quorate.cib.plan.predict import Effect, Instance, Prediction, predict
 from quorate.cib.plan.reloading import Reloadable, annotate_reloadable, builtin_reloadable_parameters
-from quorate.cib.plan.risk import Risk, risks
+from quorate.cib.plan.risk import Risk, outage_risks, risks
 from quorate.cib.secret import Redactor
 from quorate.lib.errors import Problem
 
@@ -85,6 +85,26 @@ def make_plan(
             records_recur=probe_records_recur(current),
         ),
     )
+
+
+def outages(current: etree._Element, updated: etree._Element, now: str = "") -> dict[str, Risk]:
+    """Return the primitives, by id, whose active instances would all stop, restart or move at once.
+
+    This runs crm_simulate, unless nothing changes or nothing has run yet. Fencing devices are left out. Unlike
+    :func:`make_plan`, it assumes a plain load, which keeps the probe records that turn a reload into a restart.
+
+    Args:
+        current: The cluster's CIB, with its status section.
+        updated: The CIB to load. Only its configuration is used.
+        now: As for :func:`~quorate.cib.plan.predict.predict`, whose errors this raises.
+    """
+    target = merge_configuration(current, updated)
+    before, after = normalize(current), normalize(target)
+    if before == after or current.find("status//lrm_rsc_op") is None:
+        return {}
+    devices = set(current.xpath("configuration/resources//primitive[@class='stonith']/@id"))
+    found = outage_risks(predict(current, target, now), after)
+    return {resource: risk for resource, risk in found.items() if resource not in devices}
 
 
 def save(plan: Plan, file: str) -> None:

@@ -37,8 +37,7 @@ def risks(
     """
     found = [
         *_fencing(prediction),
-        *_last_instance_stops(prediction, new),
-        *_outages(prediction, new),
+        *outage_risks(prediction, new).values(),
         *_blocked(prediction),
         *_removed_resources(changes, old),
         *_disabled_safeguards(old, new),
@@ -56,15 +55,20 @@ def _fencing(prediction: Prediction) -> Iterator[Risk]:
         yield Risk("fencing", f"node {node} will be fenced, which interrupts every resource on it")
 
 
-def _last_instance_stops(prediction: Prediction, new: CanonicalConfig) -> Iterator[Risk]:
+def outage_risks(prediction: Prediction, new: CanonicalConfig) -> dict[str, Risk]:
+    """Return a risk for each primitive, by id, of which no instance would be active for a time or for good."""
+    return dict([*_last_instance_stops(prediction, new), *_outages(prediction, new)])
+
+
+def _last_instance_stops(prediction: Prediction, new: CanonicalConfig) -> Iterator[tuple[str, Risk]]:
     stopped = {each.resource for each in prediction.caused if each.kind == "stop"}
     after = {each.resource for each in prediction.after}
     for resource in sorted(stopped - after):
         reason = "will not run on any node" if ("resource", resource) in new.settings else "is removed while running"
-        yield Risk("last-instance", f"{resource} {reason}: its last active instance stops")
+        yield resource, Risk("last-instance", f"{resource} {reason}: its last active instance stops")
 
 
-def _outages(prediction: Prediction, new: CanonicalConfig) -> Iterator[Risk]:
+def _outages(prediction: Prediction, new: CanonicalConfig) -> Iterator[tuple[str, Risk]]:
     interrupted: dict[tuple[str, int], set[str]] = {}
     for effect in prediction.caused:
         if effect.kind in ("restart", "recover", "move", "stop") and not effect.blocked:
@@ -79,17 +83,15 @@ def _outages(prediction: Prediction, new: CanonicalConfig) -> Iterator[Risk]:
         if not active_nodes or not active_nodes <= nodes or fencing or resource not in after:
             continue  # A resource that stops everywhere is reported as "last-instance".
         if len(active_nodes) > 1:
-            yield Risk(
-                "restart-all",
-                f"all {len(active_nodes)} instances of {resource} stop or restart at once, causing an outage",
-            )
+            message = f"all {len(active_nodes)} instances of {resource} stop or restart at once, causing an outage"
+            yield resource, Risk("restart-all", message)
         else:
             action = next(
                 _describe_action(each)
                 for each in prediction.caused
                 if each.resource == resource and each.kind in _DISRUPTIVE_ACTIONS
             )
-            yield Risk("restart-only", f"the only instance of {resource} {action}, causing an outage")
+            yield resource, Risk("restart-only", f"the only instance of {resource} {action}, causing an outage")
 
 
 def _describe_action(effect: Effect) -> str:

@@ -99,7 +99,8 @@ def generate_command(
 
     With --against, the output changes only what the topology states, and is valid until the cluster's configuration
     changes. Without it, the output is a complete configuration: do not load that into a cluster that is in use.
-    A result with a new lint error, or in which a resource cannot start, is refused.
+    A result with a new lint error, or in which a resource cannot start, is refused. A warning names each resource
+    whose instances would all stop or restart at once.
 
     \b
     Examples:
@@ -143,6 +144,7 @@ def _render_update(topology: Topology, against: str, cluster: Gateway | None, al
     from quorate.cib.document import load_document
     from quorate.cib.generate.xml import configuration, new_cib
     from quorate.cib.plan.crmsh_update import render_update
+    from quorate.cib.plan.plan import outages
     from quorate.cib.plan.update import update
     from quorate.cib.topology.build import build
 
@@ -151,6 +153,10 @@ def _render_update(topology: Topology, against: str, cluster: Gateway | None, al
     text = render_update(current, updated.cib)
     _warn(updated.warnings)
     _warn(check_change(current, updated.cib, allowed))
+    try:
+        _warn(f"if you load this, {risk.message}" for risk in outages(current, updated.cib).values())
+    except (Unavailable, Failed) as error:
+        _warn([f"the update was not checked for outages: {error}"])
     return text
 
 
