@@ -1,29 +1,37 @@
-"""Collect logs and cluster state into a directory or tar archive, with secrets redacted."""
+"""Collect the logs and state of any cluster into a support bundle, with secrets redacted.
+
+A secret is removed if :mod:`quorate.lib.redact` recognises its context, or if it occurs in the configuration of any
+node that was reached. That configuration is only held in memory, and nothing is written before it is redacted.
+"""
 
 from __future__ import annotations
 
+import io
+import os
 import re
-import shutil
 import tarfile
-import tempfile
-from collections.abc import Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+import time
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
+from urllib.parse import unquote
 
+from quorate.admin import node_files
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.agents.registry import SERVICE_AGENTS
-from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.layout import GATEWAY
-from quorate.lab.logs import files
-from quorate.lab.logs.events import PACEMAKER
-from quorate.lab.paths import is_safe_path
-from quorate.lab.progress import Progress
-from quorate.lib.errors import Failed, Problem
-from quorate.lib.redact import REDACTED, redact
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import LocalRemote, Remote
+from quorate.lib.cluster.ssh import LoginFailed
+from quorate.lib.errors import Failed, Problem, Unavailable
+from quorate.lib.redact import REDACTED, find_secrets, redact
+from quorate.lib.untrusted import is_safe_path, printable
 
-_JOURNAL = "journalctl --quiet --merge --no-pager --output=short-iso-precise"
+_PROJECTS = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, (ApiService, RpcService))})
+JOURNAL = "journalctl --quiet --merge --no-pager --output=short-iso-precise"
 COMMANDS = {
+    "status.txt": "quorate-status --local",
+    "sentinel.txt": "quorate-sentinel status",
     "crm_mon.txt": "crm_mon -1 --inactive --show-detail --failcounts --operations",
     "cib.xml": "cibadmin --query",
     "corosync-quorumtool.txt": "corosync-quorumtool -s",
@@ -33,7 +41,7 @@ COMMANDS = {
     "sockets.txt": "ss -tanp",
     "iptables.txt": "iptables -S",
     "grastate.txt": "cat /var/lib/mysql/grastate.dat",
-    "journal.log": _JOURNAL,
+    "journal.log": f"{JOURNAL} --lines=50000",
     "units.txt": "systemctl list-units --type=service --all",
     "packages.txt": "dpkg-query -W",
 }
@@ -44,162 +52,148 @@ LOGS = (
     "/var/log/corosync",
     "/var/log/rabbitmq",
     "/var/log/mysql",
-    *sorted({f"/var/log/{agent.project}" for agent in SERVICE_AGENTS if issubclass(agent, (ApiService, RpcService))}),
+    *(f"/var/log/{project}" for project in _PROJECTS),
     "/var/log/apache2",
+    "/var/log/haproxy.log",
     "/var/log/quorate",
 )
 
-RUN_COMMANDS = ("crm_mon.txt", "corosync-quorumtool.txt", "stonith-history.txt", "processes.txt", "iptables.txt")
-"""The subset of :data:`COMMANDS` that is collected after each chaos run."""
-
-REMOVED = REDACTED.encode()
-_COMMAND_TIMEOUT = 20.0
-
-# Matches the lines in which Pacemaker and the agents log the start and result of a resource action.
-_ACTION = re.compile(
-    r"\S+ +\d+ [\d:.]+ (?:\S+ pacemaker-(?:execd|controld) .*(?:local execution|Result of|executing - |log_finished)"
-    r"|[\w-]+\([\w:-]+\)\[\d+\])"
+CONFIGURATION = (
+    "/etc/quorate",
+    "/etc/mysql",
+    "/etc/rabbitmq",
+    *(f"/etc/{project}" for project in _PROJECTS),
+    "/etc/openstack-dashboard",
+    "/etc/haproxy",
+    "/var/lib/rabbitmq/.erlang.cookie",
+    "/var/lib/openstack-dashboard/secret-key",
+    "/root/.my.cnf",
 )
+"""The files and directories from which the secrets are learned."""
+
+MIN_SECRET_LENGTH = 8
+"""A shorter secret is redacted only by its context. It is likely to be a word, and the gaps would reveal which."""
+# Bytes from the end of each log, and from each of LOGS. With JSON's escapes, they must fit into the output of ssh.
+MAX_FILE, MAX_DIRECTORY = 8 << 20, 24 << 20
+_COMMAND_TIMEOUT = 20.0
+_PRIVATE_KEY = re.compile(r"PRIVATE KEY-----(.*?)-----END", re.DOTALL)
+_TSIG_SECRET = re.compile(r'\bsecret\s+"([^"]+)"')
 
 
-def collect(cluster: ClusterUnderTest, target: Path, progress: Progress | None = None) -> Path:
-    """Collect into *target*: an archive if it ends in ``.tar``, ``.tar.gz`` or ``.tgz``, otherwise a new directory.
+@dataclass
+class _Collected:
+    """What one node has returned. *texts* are by file name, and not yet redacted."""
 
-    For an unreachable node, the error is saved instead of the output. Raises Problem if *target* exists or cannot be
-    written.
+    texts: dict[str, str] = field(default_factory=dict)
+    secrets: set[str] = field(default_factory=set)
+    problems: list[str] = field(default_factory=list)
+
+
+def collect(remote: Remote, target: Path) -> list[str]:
+    """Collect from all nodes of *remote* in parallel, and return a message for each node or part that is missing.
+
+    *target* is an archive if it ends in ``.tar``, ``.tar.gz`` or ``.tgz``, and otherwise a new directory. Only its
+    owner can read it. It has a directory for each node, and the returned messages in ``missing.txt``.
+
+    Raises:
+        Problem: *target* exists or cannot be written, or this machine is to be read without root (Unavailable).
+        Failed: Nothing could be collected from any node.
     """
-    progress = progress or Progress()
-    if target.exists() and (target.is_file() or any(target.iterdir())):
+    if os.path.lexists(target):
         raise Problem(f"{target} exists already: choose another output path")
-    packed = target.name.endswith((".tar", ".tar.gz", ".tgz"))
-    secrets = [secret.encode() for secret in cluster.secrets.values()]
+    if isinstance(remote, LocalRemote) and os.geteuid():
+        raise Unavailable("collecting from this node needs root; or name the cluster's nodes with --host")
+    nodes = call_each(lambda node: _collect_node(remote, node), remote.nodes)
+    secrets = {secret for each in nodes.values() for secret in each.secrets}
+    problems = [printable(mask(problem, secrets)) for each in nodes.values() for problem in each.problems]
+    texts = {f"{node}/{name}": mask(text, secrets) for node, each in nodes.items() for name, text in each.texts.items()}
+    if not texts:
+        raise Failed("; ".join(problems))
+    if problems:
+        texts["missing.txt"] = "".join(f"{problem}\n" for problem in problems)
     try:
-        with tempfile.TemporaryDirectory(prefix="quorate-collect-") as folder:
-            root = Path(folder) / f"quorate-{cluster.name}"
-            for node in cluster.nodes:
-                with progress.step(f"collecting from {node}"):
-                    _collect_node(cluster, node, root / node)
-            if cluster.machines:
-                (root / "gateway.log").write_text(cluster.machines.console(GATEWAY), encoding="utf-8")
-            clean(root, secrets)
-            target.parent.mkdir(parents=True, exist_ok=True)
-            if packed:
-                with tarfile.open(target, "w" if target.suffix == ".tar" else "w:gz") as archive:
-                    archive.add(root, root.name)
-            else:
-                shutil.copytree(root, target, dirs_exist_ok=True)
+        _write(target, texts)
     except OSError as error:
         raise Problem(f"cannot write {target}: {error.strerror or error}") from error
-    return target
+    return problems
 
 
-def mask(content: bytes, secrets: Iterable[bytes] = ()) -> bytes:
-    """Redact the given *secrets* (if at least 8 bytes long) and anything that looks like a secret."""
-    for secret in secrets:
-        if len(secret) >= 8:
-            content = content.replace(secret, REMOVED)
-    return redact(content.decode("utf-8", "surrogateescape")).encode("utf-8", "surrogateescape")
-
-
-def clean(root: Path, secrets: Iterable[bytes]) -> int:
-    """Apply :func:`mask` to every file below *root* in place, and return the number of files changed."""
-    changed = 0
-    known = list(secrets)
-    for path in root.rglob("*"):
-        if path.is_file() and not path.is_symlink():
-            before = path.read_bytes()
-            content = mask(before, known)
-            if content != before:
-                path.write_bytes(content)
-                changed += 1
-    return changed
-
-
-def _collect_node(cluster: ClusterUnderTest, node: str, folder: Path) -> None:
-    folder.mkdir(parents=True)
-    if cluster.machines:
-        (folder / "boot.log").write_text(cluster.machines.console(node), encoding="utf-8")
-    for name, command in COMMANDS.items():
-        (folder / name).write_text(_command_output(cluster, node, command), encoding="utf-8")
-    for path in LOGS:
+def _collect_node(remote: Remote, node: str) -> _Collected:
+    found = _Collected()
+    try:
+        # Without the node's secrets, its logs could not be redacted.
+        for path, text in node_files.read(remote, node, CONFIGURATION, each=MAX_FILE, follow_links=True).items():
+            # The names of policy rules, such as identity:validate_token, look like those of secrets.
+            found.secrets.update(() if "policy" in path else secrets_in(text))
+    except Failed as failure:
+        found.problems.append(f"nothing was collected from {node}: {failure}")
+        return found
+    for part in (*COMMANDS, *LOGS):
         try:
-            for name, content in files.download(cluster, node, path):
-                _write_below(folder / "log", name.removeprefix("/var/log/"), content)
+            if part in COMMANDS:
+                found.texts[part] = command_output(remote, node, COMMANDS[part])
+            else:
+                logs = node_files.read(remote, node, (part,), each=MAX_FILE, total=MAX_DIRECTORY)
+                found.texts |= {f"log/{path.removeprefix('/var/log/')}": text for path, text in logs.items()}
+        except LoginFailed as failure:
+            # Each further attempt would wait for the connection to time out.
+            found.problems.append(f"{part} and later parts were not collected from {node}: {failure}")
+            break
         except Failed as failure:
-            (folder / f"{Path(path).name}.missing").write_text(f"{failure}\n", encoding="utf-8")
+            found.problems.append(f"{part} was not collected from {node}: {failure}")
+    # Fence agents log the passwords that their resources have.
+    found.secrets.update(secret for _, secret in find_secrets(found.texts.get("cib.xml", "")))
+    return found
 
 
-def _write_below(folder: Path, name: str, content: bytes) -> None:
-    """Write a file whose *name* a node supplied, unless the name leads out of *folder*."""
+def secrets_in(text: str) -> Iterator[str]:
+    """Yield the passwords and keys in the *text* of a configuration file. A file with one word is a secret itself."""
+    if len(words := text.split()) == 1:
+        yield words[0]
+    # The comments have examples such as mysql://user:password@host.
+    settings = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith(("#", ";")))
+    # A URL may list several logins, which find_secrets() takes for one long password.
+    for _, secret in find_secrets(settings) + find_secrets(settings.replace(",", "\n://")):
+        yield from (secret, unquote(secret))
+    yield from _TSIG_SECRET.findall(settings)
+    for key in _PRIVATE_KEY.findall(settings):
+        yield from key.split()
+
+
+def mask(text: str, secrets: Collection[str] = ()) -> str:
+    """Redact anything that looks like a secret, and the *secrets* of at least MIN_SECRET_LENGTH characters."""
+    # The longest come first, because one secret may contain another.
+    for secret in sorted(secrets, key=len, reverse=True):
+        if len(secret) >= MIN_SECRET_LENGTH:
+            text = text.replace(secret, REDACTED)
+    return redact(text)
+
+
+def command_output(remote: Remote, node: str, command: str) -> str:
+    """Return what the shell *command* prints on *node*, including its errors. Raises Unreachable."""
+    return remote.run(node, ["sh", "-c", f"{command} 2>&1"], timeout=_COMMAND_TIMEOUT).out
+
+
+def write_below(folder: Path, name: str, text: str) -> None:
+    """Write a file whose *name* a node supplied, unless the name leads out of *folder*. Raises OSError."""
     if is_safe_path(name):
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
+        path.write_bytes(text.encode(errors="replace"))
 
 
-def _command_output(cluster: ClusterUnderTest, node: str, command: str) -> str:
-    try:
-        return cluster.exec(node, ["sh", "-c", f"{command} 2>&1"], timeout=_COMMAND_TIMEOUT, check=False).out
-    except Failed as failure:
-        return f"(not available: {failure})\n"
-
-
-def _node_state(cluster: ClusterUnderTest, node: str) -> dict[str, str]:
-    """Return the output of :data:`RUN_COMMANDS` by file name. Uses one exec, which costs more than most commands."""
-    mark = "=== quorate: "
-    script = "; ".join(f"echo '{mark}{name}'; {COMMANDS[name]} 2>&1" for name in RUN_COMMANDS)
-    output = _command_output(cluster, node, f"{{ {script}; }}")
-    if mark not in output:
-        return {"state.txt": output}
-    parts = (part.partition("\n") for part in output.split(mark) if part)
-    return {name: text for name, _, text in parts}
-
-
-# -- one run ---------------------------------------------------------------------------------------------------------
-
-
-def log_offsets(cluster: ClusterUnderTest) -> dict[str, dict[str, int]]:
-    """Return the current size in bytes of every log, by node and path."""
-    with ThreadPoolExecutor(len(cluster.nodes)) as pool:
-        return dict(
-            zip(cluster.nodes, pool.map(lambda node: files.sizes(cluster, node, LOGS), cluster.nodes), strict=True)
-        )
-
-
-def collect_run(
-    cluster: ClusterUnderTest, folder: Path, offsets: Mapping[str, Mapping[str, int]], since: float
-) -> list[str]:
-    """Write the redacted logs of one run to ``logs/NODE`` in *folder*, and return an error for each failed node.
-
-    *offsets* is the result of :func:`log_offsets` at Unix time *since*. Each node also gets its current state and
-    ``actions.log``, an extract of the resource actions. Empty files are skipped. Takes 1-2 s for three nodes.
-    """
-
-    def collect_node(node: str) -> list[str]:
-        try:
-            _collect_since(cluster, node, folder / "logs" / node, offsets.get(node, {}), since)
-        except Exception as error:  # whatever the error, still collect from the other nodes
-            return [f"the logs of {node} could not be collected: {str(error)[:300] or type(error).__name__}"]
-        return []
-
-    with ThreadPoolExecutor(len(cluster.nodes)) as pool:
-        return [message for errors in pool.map(collect_node, cluster.nodes) for message in errors]
-
-
-def _collect_since(
-    cluster: ClusterUnderTest, node: str, folder: Path, offsets: Mapping[str, int], since: float
-) -> None:
-    secrets = [secret.encode() for secret in cluster.secrets.values()]
-    texts = {
-        path.removeprefix("/var/log/"): text for path, text in files.read(cluster, node, LOGS, offsets).items() if text
-    }
-    pacemaker = texts.get(PACEMAKER.removeprefix("/var/log/"), "")
-    texts["actions.log"] = "".join(f"{line}\n" for line in pacemaker.splitlines() if _ACTION.match(line))
-    texts |= _node_state(cluster, node)
-    if cluster.has_systemd:
-        texts["journal.log"] = _command_output(cluster, node, f"{_JOURNAL} --since=@{int(since)}")
-    if cluster.machines:
-        texts["boot.log"] = cluster.machines.console(node, since=since)
-    for name, text in texts.items():
-        if text:
-            _write_below(folder, name, mask(text.encode(), secrets))
+def _write(target: Path, texts: Mapping[str, str]) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    if not target.name.endswith((".tar", ".tar.gz", ".tgz")):
+        target.mkdir(mode=0o700)
+        for name, text in texts.items():
+            write_below(target, name, text)
+        return
+    with (
+        open(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream,
+        tarfile.open(fileobj=stream, mode="w" if target.suffix == ".tar" else "w:gz") as archive,
+    ):
+        for name in filter(is_safe_path, texts):
+            content, entry = texts[name].encode(errors="replace"), tarfile.TarInfo(f"quorate-bundle/{name}")
+            entry.size, entry.mtime = len(content), int(time.time())
+            archive.addfile(entry, io.BytesIO(content))

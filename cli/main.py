@@ -22,7 +22,7 @@ Exit codes:
 
 
 COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "config", "doctor", "ndb", "rabbitmq", "status")}
-COMMANDS |= {"cib": "cib.generate:cib", "lab": "lab.cluster:lab"}
+COMMANDS |= {"cib": "cib.generate:cib", "collect": "collect:collect", "lab": "lab.cluster:lab"}
 
 
 @click.group(

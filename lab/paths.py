@@ -41,8 +41,3 @@ def logs() -> Path:
     folder = state() / "log"
     folder.mkdir(parents=True, exist_ok=True)
     return folder
-
-
-def is_safe_path(path: str) -> bool:
-    """Return whether *path*, which a node supplied, stays below the directory that it is joined to."""
-    return "\0" not in path and not {"", ".", ".."} & set(path.split("/"))

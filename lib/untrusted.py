@@ -15,6 +15,11 @@ def printable(text: str, keep: str = "") -> str:
     return "".join(each if each.isprintable() or each in keep else " " for each in text)
 
 
+def is_safe_path(path: str) -> bool:
+    """Return whether *path*, which a node supplied, stays below the directory that it is joined to."""
+    return "\0" not in path and not {"", ".", ".."} & set(path.split("/"))
+
+
 def decode_json(text: str, shape: object) -> Any:
     """Parse *text* as JSON of the given *shape*. Raises ValueError.
 

@@ -14,7 +14,6 @@ from quorate.lab.cluster import catalog, cloud
 from quorate.lab.docker import bringup, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt
-from quorate.lab.logs import collect
 from quorate.lab.progress import ConsoleProgress
 from quorate.lab.services import PROFILES
 
@@ -57,7 +56,7 @@ def lab() -> None:
       quorate status --lab quorate
       quorate lab exec n1 -- crm_mon -1
       quorate lab up --name second --subnet 172.30.78.0/24
-      quorate lab collect -o report.tar.gz
+      quorate collect --lab quorate -o report.tar.gz
       quorate lab down
     """
 
@@ -170,26 +169,6 @@ def shell(name: str, node: str) -> None:
 
     opened = _open(name)
     sys.exit(interactive(opened, node or opened.nodes[0], ["bash", "-l"]))
-
-
-@lab.command(name="collect")
-@NAME
-@click.option(
-    "-o",
-    "--output",
-    type=click.Path(path_type=Path),
-    default=None,
-    help="New directory or tar archive to write.  [default: quorate-NAME.tar.gz]",
-)
-def collect_(name: str, output: Path | None) -> None:
-    """Collect logs, the CIB and the state of every node, with secrets redacted.
-
-    \b
-    Examples:
-      quorate lab collect -o report.tar.gz
-    """
-    target = output or Path(f"quorate-{name}.tar.gz")
-    click.echo(collect.collect(_open(name), target, ConsoleProgress(Console())))
 
 
 def _open(name: str) -> Lab:

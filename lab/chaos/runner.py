@@ -32,7 +32,7 @@ from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
-from quorate.lab.logs import collect, events
+from quorate.lab.logs import events, run_logs
 from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from quorate.lab.workloads.endpoints import resolver
@@ -332,7 +332,7 @@ def _run(
         health.wait_serving(cluster)
     cib = cluster.cib()
     (folder / CIB_BEFORE).write_text(cib, encoding="utf-8")
-    log_offsets = collect.log_offsets(cluster)
+    log_offsets = run_logs.log_offsets(cluster)
     header = {
         "scenario": scenario.name,
         "seed": seed,
@@ -396,7 +396,7 @@ def _collect_evidence(
             (folder / "cib-after.xml").write_text(cluster.cib(), encoding="utf-8")
         except (Failed, OSError, Unavailable) as failure:
             log.mark(history.HARNESS_ERROR, message=f"cannot read the cluster's events and CIB: {failure}")
-        for error in collect.collect_run(cluster, folder, log_offsets, began):
+        for error in run_logs.collect_run(cluster, folder, log_offsets, began):
             log.mark(history.HARNESS_ERROR, message=error)
 
 

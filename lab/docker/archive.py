@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate.admin.cluster import File
-from quorate.lab.paths import is_safe_path
 from quorate.lib.errors import Failed
+from quorate.lib.untrusted import is_safe_path
 
 if TYPE_CHECKING:
     from docker.models.containers import Container

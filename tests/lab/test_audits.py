@@ -11,7 +11,7 @@ import pytest
 
 from quorate.lab.audits.runner import AUDITS, audit
 from quorate.lab.docker.lab import Lab
-from quorate.lab.logs import collect
+from quorate.lab.logs import run_logs
 from quorate.lab.logs.events import cluster_events
 
 NODE = "n3"
@@ -84,7 +84,7 @@ def healed(lab: Lab) -> Iterator[Lab]:
 def test_injected_defects_appear_in_audits_events_and_logs(healed: Lab, tmp_path: Path) -> None:
     lab = healed
     before = lab.cib()
-    offsets, began = collect.log_offsets(lab), time.time()
+    offsets, began = run_logs.log_offsets(lab), time.time()
     with ExitStack() as stack:
         for inject, heal in DEFECTS.values():
             stack.enter_context(injected(lab, inject, heal))
@@ -100,7 +100,7 @@ def test_injected_defects_appear_in_audits_events_and_logs(healed: Lab, tmp_path
     assert "maintenance-mode is true" in events
     assert f"the constraint cli-ban-power-on-{NODE} is set" in events
 
-    assert collect.collect_run(lab, tmp_path, offsets, began) == []
+    assert run_logs.collect_run(lab, tmp_path, offsets, began) == []
     secrets = [secret.encode() for secret in lab.secrets.values()]
     for node in lab.nodes:
         directory = tmp_path / "logs" / node

@@ -15,6 +15,7 @@ import docker.types
 import pytest
 from click.testing import CliRunner, Result
 
+from quorate.admin import bundle
 from quorate.admin.cluster import File
 from quorate.cli.main import quorate_command
 from quorate.lab import layout
@@ -23,7 +24,6 @@ from quorate.lab.docker import bringup, containers, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
 from quorate.lab.layout import state_dir
-from quorate.lab.logs import collect
 from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.errors import Failed, Problem, Unavailable
 from tests.support.lab.release import RELEASE, TOPOLOGY
@@ -235,10 +235,11 @@ def test_the_command_line_runs_commands(lab: Lab) -> None:
 
 @pytest.mark.core
 def test_collected_archive_has_all_logs_and_no_secrets(lab: Lab, tmp_path: Path) -> None:
-    target = collect.collect(lab, tmp_path / "report.tar.gz")
+    target = tmp_path / "report.tar.gz"
+    assert bundle.collect(lab.remote, target) == []
     with tarfile.open(target) as archive:
         names = set(archive.getnames())
-        root = f"quorate-{lab.name}"
+        root = "quorate-bundle"
         expected = ("cib.xml", "crm_mon.txt", "log/pacemaker/pacemaker.log", "log/corosync/corosync.log")
         assert {f"{root}/{node}/{name}" for node in lab.nodes for name in expected} <= names
         secrets = [secret.encode() for secret in lab.secrets.values()]
@@ -248,7 +249,7 @@ def test_collected_archive_has_all_logs_and_no_secrets(lab: Lab, tmp_path: Path)
                 data = content.read()
                 assert not [secret for secret in secrets if secret in data], member.name
     with pytest.raises(Problem, match="exists already"):
-        collect.collect(lab, target)
+        bundle.collect(lab.remote, target)
 
 
 # -- bad input -------------------------------------------------------------------------------------------------

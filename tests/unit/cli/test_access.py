@@ -31,7 +31,7 @@ CIB_COMMANDS = (
     "rollback",
     "verify",
 )
-COMMANDS = ("status", "doctor", "rabbitmq forget", "cib why", *(f"cib {name}" for name in CIB_COMMANDS))
+COMMANDS = ("status", "doctor", "collect", "rabbitmq forget", "cib why", *(f"cib {name}" for name in CIB_COMMANDS))
 
 
 @pytest.mark.parametrize("name", COMMANDS)

@@ -14,14 +14,13 @@ from quorate.cib.topology.model import Node
 from quorate.lab import paths
 from quorate.lab.docker.machines import DockerMachines
 from quorate.lab.layout import make_layout
-from quorate.lab.logs import collect, files
+from quorate.lab.logs import files, run_logs
 from tests.support.lab.fake_cluster import fake_cluster
 from tests.support.remote import FakeRemote
 
 
-def test_collect_takes_only_regular_files(tmp_path: Path) -> None:
+def test_only_regular_files_are_downloaded(tmp_path: Path) -> None:
     victim = tmp_path / "victim"
-    victim.write_text("password=original")
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w") as archive:
         for name, kind in (
@@ -37,21 +36,16 @@ def test_collect_takes_only_regular_files(tmp_path: Path) -> None:
             entry.type, entry.linkname, entry.mode = kind, str(victim), 0o4755
             archive.addfile(entry)
     client = MagicMock()
-    client.containers.get().logs.return_value = b""
     client.containers.get().get_archive.return_value = [packed.getvalue()], {}
     machines = DockerMachines(client, make_layout("test", [Node("n1", "172.30.77.11")]))
-    lab = fake_cluster(FakeRemote(("n1",), default=""), machines=machines)
-    (collected,) = (collect.collect(lab, tmp_path / "out") / "n1/log").iterdir()
-    assert collected.name == "good.log"
-    assert not collected.stat().st_mode & 0o4111
-    assert victim.read_text() == "password=original"
+    assert [Path(name).name for name, _ in machines.files("n1", "/var/log/mysql")] == ["good.log"]
 
 
 def test_run_logs_stay_in_their_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     names = (f"{tmp_path}/absolute", "/var/log/../relative", "/var/log/good.log")
     monkeypatch.setattr(files, "read", lambda *_: dict.fromkeys(names, "text"))
     lab = fake_cluster(FakeRemote(("n1",), default="=== quorate: ../state\ntext"))
-    assert collect.collect_run(lab, tmp_path, {}, 0) == []
+    assert run_logs.collect_run(lab, tmp_path, {}, 0) == []
     written = {path for path in tmp_path.rglob("*") if path.is_file()}
     assert written == {tmp_path / "logs/n1/good.log", tmp_path / "logs/n1/journal.log"}
 

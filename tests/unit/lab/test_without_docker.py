@@ -15,7 +15,7 @@ from quorate.lab.chaos import scenarios
 from quorate.lab.cluster.power import OFF, RUNNING
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
 from quorate.lab.faults.power import PowerFault
-from quorate.lab.logs import collect, files
+from quorate.lab.logs import files
 from quorate.lab.services import SERVICES
 from tests.support.lab.fake_cluster import answer_healthy, fake_cluster, run_here
 from tests.support.remote import FakeRemote
@@ -51,14 +51,6 @@ def test_reset_boots_the_node_again() -> None:
     with faults.find("reset-on-all").inject(cluster, random.Random(1)):
         assert cluster.power.state("n1").status == RUNNING
         assert cluster.power.state("n1").boot != before.boot
-
-
-def test_logs_are_collected_with_commands_alone(tmp_path: Path) -> None:
-    remote = FakeRemote(("n1", "n2"), default="state").on("/usr/bin/python3", '{"/var/log/mysql/error.log": "text"}')
-    remote.unreachable.add("n2")
-    folder = collect.collect(fake_cluster(remote), tmp_path / "out")
-    assert (folder / "n1/log/mysql/error.log").read_text() == "text"
-    assert "unreachable" in (folder / "n2/mysql.missing").read_text()
 
 
 def test_log_reader_skips_what_is_not_a_regular_file(tmp_path: Path) -> None:

@@ -11,7 +11,6 @@ import pytest
 from quorate.lab.cluster import secrets
 from quorate.lab.docker import bringup, state
 from quorate.lab.layout import state_dir
-from quorate.lab.logs import collect
 from quorate.lib.errors import Failed, Problem
 
 
@@ -73,12 +72,3 @@ def test_lock_excludes_a_second_command() -> None:
         state.locked("alpha"),
     ):
         pass
-
-
-def test_collected_files_are_redacted(tmp_path: Path) -> None:
-    root = tmp_path / "collection" / "n1"
-    root.mkdir(parents=True)
-    (root / "a.log").write_bytes(b"login with hunter2hunter2 ok\n\xff")
-    (root / "b.log").write_bytes(b"nothing here")
-    assert collect.clean(root.parent, [b"hunter2hunter2", b"short"]) == 1
-    assert (root / "a.log").read_bytes() == b"login with [redacted] ok\n\xff"
