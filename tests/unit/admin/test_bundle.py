@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import tarfile
 from dataclasses import replace
 from pathlib import Path
@@ -91,8 +92,8 @@ def test_every_rendered_secret_is_learned_from_the_nodes(tmp_path: Path, topolog
         line
         for name, value in secrets.generated.items()
         if name != "corosync-authkey" and b"CERTIFICATE" not in value
-        for line in value.splitlines()
-        if line in installed and len(line) >= 8 and not line.startswith(b"-----")
+        for line in re.findall(rb"[\w+/=-]{24,}", value)
+        if line in installed
     ]
     assert len(lines) > 10
     log = b"".join(b"saw %s here\n" % line for line in (*lines, b"s3cret+with@signs", b"s3cret%2Bwith%40signs"))
