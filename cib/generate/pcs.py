@@ -3,10 +3,14 @@
 The script edits a copy of the CIB and pushes it at the end. So no resource starts before its constraints exist, and a
 failed command leaves the cluster unchanged. Pacemaker's own tools set what pcs cannot (raw XML, the cluster name).
 ``--force`` is needed where agents are not installed; use ``quorate cib verify`` for validation.
+
+pcs 0.12 deprecates the only syntax that 0.11 has for clones, scores and rules, so those commands have two forms.
 """
 
 from __future__ import annotations
 
+import json
+import re
 import shlex
 from collections.abc import Iterable, Sequence
 
@@ -43,6 +47,7 @@ set -e
 CIB_file=$(mktemp)
 cibadmin --query > "$CIB_file"
 export CIB_file
+case $(pcs --version) in 0.10.* | 0.11.*) old_pcs=true ;; *) old_pcs=false ;; esac
 """
 _TAIL = """\
 file=$CIB_file
@@ -90,15 +95,21 @@ class _PcsRenderer:
     def primitive(self, primitive: Primitive) -> list[str]:
         return self._primitive(primitive)
 
-    def _primitive(self, primitive: Primitive, clone_args: Sequence[str] = ()) -> list[str]:
-        """Return the commands that create *primitive*, as a clone if *clone_args* are given."""
+    def _primitive(self, primitive: Primitive, clone: Clone | None = None) -> list[str]:
+        """Return the commands that create *primitive*, inside *clone* if that is given."""
         fencing = primitive.standard == "stonith"
         args = [primitive.id, primitive.type if fencing else primitive.agent, *_pairs(primitive.parameters)]
         if primitive.operations:
             args += ["op", *(arg for operation in primitive.operations for arg in _operation(primitive, operation))]
-        args += [*_meta(primitive.meta), *clone_args]
+        args += _meta(primitive.meta)
+        options = ["--force"] if fencing else ["--no-default-ops", "--force"]
         create = "stonith create" if fencing else "resource create"
-        lines = [_pcs(create, *args, *([] if fencing else ["--no-default-ops"]), "--force")]
+        if clone is None:
+            lines = [_pcs(create, *args, *options)]
+        else:
+            # Without --future, the words after `meta` would be the primitive's.
+            old, new = [*_pairs(clone.meta), *options], [*_meta(clone.meta), *options, "--future"]
+            lines = _by_version(create, [*args, "clone", clone.id], old, new)
         if primitive.utilization:
             lines.append(_pcs("resource utilization", primitive.id, *_pairs(primitive.utilization)))
         return lines
@@ -113,9 +124,10 @@ class _PcsRenderer:
     def clone(self, clone: Clone) -> list[str]:
         child = clone.child
         if isinstance(child, Primitive):
-            # Use a single command: a separate `pcs resource clone` requires the agent's metadata.
-            return self._primitive(child, ["clone", clone.id, *_pairs(clone.meta)])
-        return [*self.group(child), _pcs("resource clone", child.id, clone.id, *_pairs(clone.meta))]
+            # Use a single command: `pcs resource clone` and `pcs resource meta` require the agent's metadata.
+            return self._primitive(child, clone)
+        create = _by_version("resource clone", [child.id, clone.id], _pairs(clone.meta), _meta(clone.meta))
+        return [*self.group(child), *create]
 
     def order(self, order: Order) -> list[str]:
         first = [*([order.first_action] if order.first_action else []), order.first]
@@ -131,24 +143,28 @@ class _PcsRenderer:
     def location(self, location: Location) -> list[str]:
         discovery = [f"resource-discovery={location.discovery}"] if location.discovery else []
         if location.rule is None:
-            args = [location.id, location.resource, location.node, location.score, *discovery]
-            return [_pcs("constraint location add", *args)]
+            args = [location.id, location.resource, location.node]
+            old, new = ["--", location.score, *discovery], [f"score={location.score}", *discovery]
+            return _by_version("constraint location add", args, old, new)
         rule = location.rule
         identifiers = [f"id={location.id}-rule", f"constraint-id={location.id}", *discovery]
         score = f"score={rule.score or 'INFINITY'}"
-        args = [location.resource, "rule", *identifiers, score, *_conditions(rule.conditions, rule.any)]
-        return [_pcs("constraint location", *args)]
+        words = _conditions(rule.conditions, rule.any)
+        return _by_version(
+            "constraint location", [location.resource, "rule", *identifiers, score], words, [_rule(words)]
+        )
 
     def tag(self, tag: Tag) -> list[str]:
         return [_pcs("tag create", tag.id, *tag.resources)]
 
     def levels(self, levels: tuple[Level, ...]) -> list[str]:
-        return [_pcs("stonith level add", str(level.index), _target(level), *level.devices) for level in levels]
+        # pcs does not know the device "watchdog", which has no resource.
+        return [_pcs("stonith level add", str(each.index), _target(each), *each.devices, "--force") for each in levels]
 
     def alert(self, alert: Alert) -> list[str]:
         if alert.select:
             # pcs has no syntax for alert filters.
-            return [_cibadmin_create(walk.ALERTS, etree.tostring(raw_alert(alert), encoding="unicode"))]
+            return self.raw(walk.ALERTS, raw_alert(alert))
         args = [f"path={alert.path}", f"id={alert.id}"]
         if alert.parameters:
             args += ["options", *_pairs(alert.parameters)]
@@ -168,20 +184,35 @@ class _PcsRenderer:
 
     def defaults(self, section: str, defaults: Defaults) -> list[str]:
         args = [f"id={defaults.id}", *([f"score={defaults.score}"] if defaults.score else []), *_meta(defaults.pairs)]
-        if defaults.rule is not None:
-            args += ["rule", *_conditions(defaults.rule.conditions, defaults.rule.any)]
-        return [_pcs(f"{_DEFAULTS[section]} set create", *args, "--force")]
+        command = f"{_DEFAULTS[section]} set create"
+        if defaults.rule is None:
+            return [_pcs(command, *args, "--force")]
+        words = _conditions(defaults.rule.conditions, defaults.rule.any)
+        return _by_version(command, [*args, "rule"], [*words, "--force"], [_rule(words), "--force"])
 
     def raw(self, section: str, element: etree._Element) -> list[str]:
-        return [_cibadmin_create(section, etree.tostring(element, encoding="unicode"))]
+        # --create fails if the CIB has no such section yet.
+        empty, xml = f"<configuration><{section}/></configuration>", etree.tostring(element, encoding="unicode")
+        return [
+            f"cibadmin --modify --allow-create --scope configuration --xml-text {shlex.quote(empty)}",
+            f"cibadmin --create --scope {section} --xml-text {shlex.quote(xml)}",
+        ]
 
 
 def _pcs(command: str, *args: str) -> str:
     return f'pcs -f "$CIB_file" {command} {shlex.join(args)}'
 
 
-def _cibadmin_create(section: str, xml: str) -> str:
-    return f"cibadmin --create --scope {section} --xml-text {shlex.quote(xml)}"
+def _by_version(command: str, args: Sequence[str], old: Sequence[str], new: Sequence[str]) -> list[str]:
+    """Return the lines of a command whose *args* continue with *old* up to pcs 0.11, and with *new* from 0.12."""
+    return ["if $old_pcs; then", f"  {_pcs(command, *args, *old)}", "else", f"  {_pcs(command, *args, *new)}", "fi"]
+
+
+def _rule(words: Iterable[str]) -> str:
+    """Join the *words* of a rule, and quote those that its parser would split."""
+    return " ".join(
+        word if re.fullmatch(r"""[^\s()"']+""", word) else json.dumps(word, ensure_ascii=False) for word in words
+    )
 
 
 def _pairs(pairs: Iterable[tuple[str, str]]) -> list[str]:

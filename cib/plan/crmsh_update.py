@@ -31,9 +31,8 @@ def render_update(current: etree._Element, target: etree._Element) -> str:
     Raises:
         Problem: crmsh would not load the change correctly, or it gives an existing service another agent.
     """
+    refuse_replacements(current, target)
     old, changed = configuration(current), copy.deepcopy(configuration(target))
-    _refuse_replaced_resources(old, changed)
-    _refuse_second_resource(read_cib(current), read_cib(target))
     for section in changed.iterchildren(etree.Element):
         before = {_content(each) for each in old.iterfind(f"{section.tag!s}/*")}
         different = [each for each in section.iterchildren(etree.Element) if _content(each) not in before]
@@ -43,6 +42,12 @@ def render_update(current: etree._Element, target: etree._Element) -> str:
             for nvset in section:
                 _keep_changed_pairs(nvset, old)
     return crm_text(changed)
+
+
+def refuse_replacements(current: etree._Element, target: etree._Element) -> None:
+    """Raise Problem if *target* gives a service of *current* another agent, another parent or a second resource."""
+    _refuse_replaced_resources(configuration(current), configuration(target))
+    _refuse_second_resource(read_cib(current), read_cib(target))
 
 
 def _content(element: etree._Element) -> tuple[object, ...]:

@@ -75,7 +75,8 @@ def init_command() -> None:
 @click.option(
     "--against",
     metavar="live|CIB",
-    help="Output only the changes to this cluster ('-' reads its CIB), for `crm configure load update`.",
+    help="Output only the changes to this cluster ('-' reads its CIB), for `crm configure load update`. With "
+    "--format xml, output its whole CIB with the changes, for `pcs cluster cib-push NEW diff-against=OLD`.",
 )
 @click.option("--scope", type=click.Choice(SCOPES), help="Output only this XML section, for cibadmin --scope.")
 @click.option("--services", metavar="A,B", help="Include only these services (comma-separated).")
@@ -106,6 +107,7 @@ def generate_command(
     Examples:
       quorate cib generate topology.yaml --against live | crm configure load update -
       quorate cib generate topology.yaml --against live --host root@n1 -o update.crm
+      quorate cib generate topology.yaml --against old.xml --format xml -o new.xml
       quorate cib generate topology.yaml -o cib.xml
       quorate cib generate topology.yaml --format pcs -o cib.sh && sh cib.sh
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
@@ -117,8 +119,8 @@ def generate_command(
     from quorate.cib.topology.reader import read_topology
 
     refuse_overwriting(output, topology, against or topology, *overlays)
-    if against is not None and (scope is not None or output_format not in (None, "crm")):
-        raise click.UsageError("--against outputs crmsh text, and cannot be combined with --scope or another --format")
+    if against is not None and (scope is not None or output_format == "pcs"):
+        raise click.UsageError("--against cannot be combined with --scope or --format pcs; for pcs, use --format xml")
     if scope is not None and output_format not in (None, "xml"):
         raise click.UsageError("--scope requires --format xml")
     cluster = access.gateway_for(against)
@@ -131,7 +133,7 @@ def generate_command(
         text = _render(model, output_format, scope)
         _warn(check_change(None, new_cib(configuration(model)), allowed))
     else:
-        text = _render_update(parsed, against, cluster, allowed)
+        text = _render_update(parsed, against, cluster, allowed, as_xml=output_format == "xml")
     if output is None or output == "-":
         echo_data(text)
     else:
@@ -139,18 +141,26 @@ def generate_command(
         write_atomically(output, text, private=against is not None)
 
 
-def _render_update(topology: Topology, against: str, cluster: Gateway | None, allowed: tuple[str, ...]) -> str:
+def _render_update(
+    topology: Topology, against: str, cluster: Gateway | None, allowed: tuple[str, ...], *, as_xml: bool
+) -> str:
+    from lxml import etree
+
     from quorate.cib.check import check_change
     from quorate.cib.document import load_document
     from quorate.cib.generate.xml import configuration, new_cib
-    from quorate.cib.plan.crmsh_update import render_update
+    from quorate.cib.plan.crmsh_update import refuse_replacements, render_update
     from quorate.cib.plan.plan import outages
     from quorate.cib.plan.update import update
     from quorate.cib.topology.build import build
 
     current = load_document(against, cluster).root
     updated = update(current, new_cib(configuration(build(topology))), topology.implied)
-    text = render_update(current, updated.cib)
+    if as_xml:
+        refuse_replacements(current, updated.cib)
+        text = etree.tostring(updated.cib, encoding="unicode") + "\n"
+    else:
+        text = render_update(current, updated.cib)
     _warn(updated.warnings)
     _warn(check_change(current, updated.cib, allowed))
     try:

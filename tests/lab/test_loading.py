@@ -82,7 +82,8 @@ def test_load_crmsh_syntax(lab: Lab, topology: Topology) -> None:
 
 def test_load_pcs_commands(lab: Lab, topology: Topology) -> None:
     cib = build(topology)
-    lab.exec("n1", ["sh", upload(lab, render_pcs(cib))], timeout=600)
+    result = lab.exec("n1", ["sh", upload(lab, render_pcs(cib))], timeout=600)
+    assert "deprecat" not in (result.out + result.err).lower()
     # pcs generates its own property ids and writes the default actions of order constraints explicitly.
     assert normalize(live_cib(lab)) == normalize(render_cib(cib))
     checked = lab.exec("n2", ["crm_verify", "--live-check", "-V"], check=False)
