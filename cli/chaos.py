@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 from rich.console import Console
 
+from quorate.admin.progress import ConsoleProgress
 from quorate.cib.duration import milliseconds
 from quorate.cli import chaos_report
 from quorate.cli.lab.cluster import NAME, SUBNET, TOPOLOGY
@@ -20,7 +21,6 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.images import apt
 from quorate.lab.interrupt import terminable
-from quorate.lab.progress import ConsoleProgress
 from quorate.lab.report import comparison, html, write
 from quorate.lab.report.markdown import MARKDOWN, markdown
 from quorate.lab.report.model import read_report, write_atomically

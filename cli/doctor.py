@@ -6,12 +6,9 @@ from dataclasses import replace
 
 import click
 
+from quorate.admin.deploy.preflight import topology_requests
 from quorate.admin.doctor.command import CHECK_NAMES, DEFAULT_TIMEOUT, examine
 from quorate.admin.doctor.model import EXIT_CODES
-from quorate.admin.doctor.node import Request
-from quorate.admin.doctor.resources import QUORATE, REMOTE, Resource
-from quorate.cib.topology.model import Topology
-from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.reader import read_topology
 from quorate.cli.access import Access, cluster_options
 from quorate.lib.errors import Problem
@@ -47,27 +44,3 @@ def doctor(access: Access, topology: str | None, checks: tuple[str, ...], timeou
     report = examine(remote, requests, checks, timeout)
     click.echo(report.as_json() if as_json else report.as_text())
     return EXIT_CODES[report.verdict]
-
-
-def topology_requests(topology: Topology) -> dict[str, Request]:
-    """Return the resources of each node by its name. Only our agents' parameters are included: others may be secret."""
-    nodes: Nodes = (*topology.nodes, *topology.remotes)
-    placed = [
-        (each.placement, Resource(each.id, QUORATE + each.name, dict(each.parameters))) for each in topology.services
-    ]
-    for resource in topology.resources:
-        for each in resource.primitives:
-            parameters = dict(each.parameters) if each.agent.startswith(QUORATE) else {}
-            placed.append((resource.placement, Resource(each.id, each.agent, parameters)))
-    addresses = {node.name: [*filter(None, (node.address, node.ring1_address))] for node in topology.nodes}
-    requests = {}
-    for node in nodes:
-        resources = [resource for placement, resource in placed if node in allowed_nodes(placement, nodes)]
-        resources += (
-            Resource(device.name, f"stonith:{device.agent}")
-            for device in topology.fencing
-            if node.name in addresses and node.name != device.avoids
-        )
-        resources += (Resource(remote.name, REMOTE, optional=True) for remote in topology.remotes)
-        requests[node.name] = Request(node.name, resources, addresses)
-    return requests

@@ -22,6 +22,7 @@ Exit codes:
 
 
 COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "config", "doctor", "ndb", "rabbitmq", "status")}
+COMMANDS |= {name: f"deploy:{name}" for name in ("deploy", "restart", "rotate")}
 COMMANDS |= {"cib": "cib.generate:cib", "collect": "collect:collect", "lab": "lab.cluster:lab"}
 
 
@@ -35,7 +36,7 @@ def quorate_command() -> None:
     \b
     Examples:
       quorate cib init > topology.yaml
-      quorate cib generate topology.yaml -o cib.xml
+      quorate deploy topology.yaml
       quorate lab up
     """
 

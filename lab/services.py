@@ -26,8 +26,6 @@ class Service:
     Attributes:
         argument: Text in the command line that tells its processes from those of another service.
         profile: The first lab profile whose image has the service.
-        catalog_type, catalog_path: Its type and the path of its endpoints in Keystone's catalog, if it is listed there.
-        migrate: The command that creates its project's schema, without the configuration options.
     """
 
     name: str
@@ -39,9 +37,6 @@ class Service:
     disk: int = 0
     argument: str = ""
     profile: str = PROFILES[0]
-    catalog_type: str = ""
-    catalog_path: str = ""
-    migrate: str = ""
 
     @property
     def active_passive(self) -> bool:
@@ -89,10 +84,8 @@ _HTTP = b"GET / HTTP/1.0\r\n\r\n"
 _UWSGI = ("uwsgi", "uwsgi_python3", "uwsgi_python311", "uwsgi_python313", "uwsgi-core")
 _cloud, _full = partial(Service, profile="cloud"), partial(Service, profile="full")
 SERVICES = (
-    Service("keystone", _UWSGI, "keystone", 5000, _HTTP, catalog_type="identity", catalog_path="/v3"),
-    Service(
-        "nova-api", _UWSGI, "nova", 8774, _HTTP, argument="api-uwsgi", catalog_type="compute", catalog_path="/v2.1"
-    ),
+    Service("keystone", _UWSGI, "keystone", 5000, _HTTP),
+    Service("nova-api", _UWSGI, "nova", 8774, _HTTP, argument="api-uwsgi"),
     Service("dashboard", ("apache2",), "", 80, _HTTP),
     Service("rabbitmq", ("beam.smp",), "rabbitmq", 5672, b"AMQP\0\0\t\1", "/var/lib/rabbitmq", 1536 * _MIB),
     Service("galera", ("mariadbd", "mysqld"), "mysql", 3306, b"", "/var/lib/mysql", 1536 * _MIB),
@@ -100,39 +93,19 @@ SERVICES = (
     Service("ndb-mgmd", ("ndb_mgmd",), "mysql", 1186, b"get status\ntypes: NDB\n\n"),
     Service("ndb-data", ("ndbmtd",), "mysql", 2202),
     Service("ndb-sql", ("mysqld",), "mysql", 3306, b""),
-    _cloud("placement", _UWSGI, "placement", 8778, _HTTP, catalog_type="placement", migrate="placement-manage db sync"),
-    _cloud("glance-api", ("glance-api",), "glance", 9292, _HTTP, catalog_type="image", migrate="glance-manage db_sync"),
-    _cloud(
-        "neutron-api", _UWSGI, "neutron", 9696, _HTTP, catalog_type="network", migrate="neutron-db-manage upgrade heads"
-    ),
+    _cloud("placement", _UWSGI, "placement", 8778, _HTTP),
+    _cloud("glance-api", ("glance-api",), "glance", 9292, _HTTP),
+    _cloud("neutron-api", _UWSGI, "neutron", 9696, _HTTP),
     # Neutron renames its processes.
     _cloud("neutron-rpc-server", ("neutron-rpc-ser", "neutron-server:", "/usr/bin/python"), "neutron"),
     _cloud("nova-metadata", _UWSGI, "nova", 8775, _HTTP, argument="metadata-uwsgi"),
     _cloud("nova-conductor", ("nova-conductor",), "nova"),
     _cloud("nova-scheduler", ("nova-scheduler",), "nova"),
     _cloud("nova-novncproxy", ("nova-novncproxy",), "nova", 6080, _HTTP),
-    _full(
-        "cinder-api",
-        _UWSGI,
-        "cinder",
-        8776,
-        _HTTP,
-        catalog_type="volumev3",
-        catalog_path="/v3/%(project_id)s",
-        migrate="cinder-manage db sync",
-    ),
+    _full("cinder-api", _UWSGI, "cinder", 8776, _HTTP),
     _full("cinder-scheduler", ("cinder-schedule",), "cinder"),
     _full("cinder-volume", ("cinder-volume",), "cinder"),
-    _full(
-        "heat-api",
-        _UWSGI,
-        "heat",
-        8004,
-        _HTTP,
-        catalog_type="orchestration",
-        catalog_path="/v1/%(project_id)s",
-        migrate="heat-manage db_sync",
-    ),
+    _full("heat-api", _UWSGI, "heat", 8004, _HTTP),
     _full("heat-engine", ("heat-engine",), "heat"),
     _full("ceilometer-central", ("ceilometer-poll",), "ceilometer"),
     _full("ceilometer-notification", ("ceilometer-agen",), "ceilometer"),

@@ -36,7 +36,7 @@ def sources() -> Files:
 
 def code() -> Files:
     """Return the part of the ``quorate`` package that runs on nodes."""
-    workstation_only: tuple[str, ...] = ("admin/ndb_schema/", "admin/cluster.py", "admin/cluster_health.py")
+    workstation_only: tuple[str, ...] = ("admin/ndb_schema/", "admin/deploy/", "admin/cluster", "admin/progress.py")
     workstation_only += ("admin/bundle.py", "admin/node_files.py")
     excluded = (*workstation_only, "agents/launcher", "admin/node-command", "admin/installer/logrotate.conf")
     return {

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from functools import cache
 
 from quorate.agents.compute.setting import TIMER_SCRIPT
-from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.model import ConfigFile, read_by
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.nodeconfig.templating import render_template
 from quorate.cib.topology.model import Compute, ComputeSetting, Passthrough
@@ -80,7 +80,8 @@ def _nova(
     if devices or is_controller:
         aliases = [{"name": each.alias, **_ids(each), "device_type": "type-VF"} for each in offered]
         lines = [f"device_spec = {json.dumps(each)}" for each in devices]
-        yield _lines(NOVA_OPTIONS, ["[pci]", *lines, *(f"alias = {json.dumps(each)}" for each in aliases)])
+        options = _lines(NOVA_OPTIONS, ["[pci]", *lines, *(f"alias = {json.dumps(each)}" for each in aliases)])
+        yield from read_by(["nova-api"] if is_controller else [], [options])
     requests = defaultdict(list)
     for each in offered:
         for flavor, count in each.flavors:

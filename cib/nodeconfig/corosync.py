@@ -11,6 +11,8 @@ from quorate.cib.nodeconfig.templating import render_template
 from quorate.cib.topology.model import Node
 from quorate.lib.errors import Problem
 
+CONFIGURATION = "/etc/corosync/corosync.conf"
+AUTHKEY = "/etc/corosync/authkey"
 TOKEN_MS = 1000
 """The token timeout with which docs/results was measured. Corosync's default is 3000."""
 
@@ -33,6 +35,6 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "crypto_hash": "sha256",
         "token": TOKEN_MS,
     } | site.config.options("corosync")
-    yield ConfigFile("/etc/corosync/corosync.conf", render_template("corosync.conf", topology=topology, totem=totem))
-    path = "/etc/corosync/authkey"
-    yield ConfigFile(path, secrets.binary_key("corosync-authkey"), mode=0o400, key_store=path)
+    ids = secrets.node_ids([node.name for node in topology.nodes])
+    yield ConfigFile(CONFIGURATION, render_template("corosync.conf", topology=topology, totem=totem, ids=ids))
+    yield ConfigFile(AUTHKEY, secrets.binary_key("corosync-authkey"), mode=0o400, key_store=AUTHKEY)

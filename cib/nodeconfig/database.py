@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from quorate.agents.common import sql_readiness
 from quorate.cib.nodeconfig import durable, tls
 from quorate.cib.nodeconfig.certificates import Authority
-from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.model import ConfigFile, read_by
 from quorate.cib.nodeconfig.mysql_check import CHECK_CONNECTIONS, CHECK_USER
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Deployed, Host, Site
@@ -29,15 +29,16 @@ _UNCONFIGURED_DATABASES = {"nova": ("nova_cell0",)}
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield the files of *host*."""
     if galera := site.on(host, "galera"):
-        yield from _galera_files(site, galera, host, secrets)
+        yield from read_by(["galera"], _galera_files(site, galera, host, secrets))
     if site.database and host.name in site.database.hosts:
         yield ConfigFile(ACCOUNTS, _accounts(site, secrets), mode=0o600)
         login = f'[client]\nuser = {sql_readiness.ACCOUNT}\npassword = "{_readiness_password(secrets)}"\n'
         yield ConfigFile(site.database.parameters["readiness_file"], login.encode(), mode=0o400)
         if site.tls_everywhere:
-            yield from tls.server_files(site, host, secrets, MYSQL_DIRECTORY, site.database.parameters["user"])
+            keys = tls.server_files(site, host, secrets, MYSQL_DIRECTORY, site.database.parameters["user"])
+            yield from read_by([site.database.name], keys)
     if site.on(host, "ndb-sql"):
-        yield ConfigFile(DURABLE_COMMIT, durable.installation(databases(site)).encode())
+        yield ConfigFile(DURABLE_COMMIT, durable.installation(map(secrets.account, databases(site))).encode())
 
 
 def password(secrets: Secrets, project: str) -> str:
@@ -110,6 +111,7 @@ def _accounts(site: Site, secrets: Secrets) -> bytes:
         check_connections=CHECK_CONNECTIONS,
         proxies=site.proxy_hosts.values(),
         owned=owned,
+        users={project: secrets.account(project) for project in owned},
         passwords={project: password(secrets, project) for project in owned},
         readiness=sql_readiness,
         readiness_password=_readiness_password(secrets),

@@ -26,9 +26,11 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
             "memory-limit": "1024",
             "conn-limit": "8192",
         } | site.config.options("memcached")
-        yield ConfigFile("/etc/memcached.conf", render_template("memcached.conf", settings=settings))
+        content = render_template("memcached.conf", settings=settings)
+        yield ConfigFile("/etc/memcached.conf", content, read_by=("memcached",))
     if site.cache_hosts and site.on(host, "keystone"):
-        yield ConfigFile(f"/usr/lib/python3/dist-packages/{_KEYSTONE_MODULE}.py", render_template("keystone-cache.py"))
+        path = f"/usr/lib/python3/dist-packages/{_KEYSTONE_MODULE}.py"
+        yield ConfigFile(path, render_template("keystone-cache.py"), read_by=("keystone",))
 
 
 def keystone_options(site: Site, secrets: Secrets) -> dict[str, str]:

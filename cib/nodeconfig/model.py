@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
 
 
 @dataclass(frozen=True)
@@ -16,6 +17,8 @@ class ConfigFile:
 
     *overrides* is the path of a file over whose settings these take precedence. A file with a password must not be
     readable by others, because ``install.sh`` looks for passwords in use only in such files.
+
+    *read_by* names the agents of the services that must restart to see a change of the file.
     """
 
     path: str
@@ -27,3 +30,10 @@ class ConfigFile:
     log_directory: tuple[str, str] | None = None
     precondition: str = field(default="", repr=False)
     overrides: str = ""
+    read_by: tuple[str, ...] = ()
+
+
+def read_by(services: Iterable[str], files: Iterable[ConfigFile]) -> Iterator[ConfigFile]:
+    """Yield *files*, marked as read by *services* when these start."""
+    names = tuple(services)
+    return (replace(file, read_by=names) for file in files)

@@ -10,7 +10,7 @@ from urllib.parse import quote
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.cib.nodeconfig import database, memcached, rabbitmq, tls
-from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.model import ConfigFile, read_by
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import LOOPBACK, Deployed, Host, Location, Site
 from quorate.cib.nodeconfig.templating import render_template
@@ -22,7 +22,9 @@ Locate = Callable[[Deployed], Location]
 """Returns where one client reaches a service."""
 
 FRAGMENT = "60-quorate.conf"
-_KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
+KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
+TRUSTEES = ("heat",)
+"""The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
 _WITHOUT_BROKER = ("keystone", "placement")
 # A failover breaks the requests in progress, and Nova would put their servers in ERROR after one attempt.
 _RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
@@ -45,21 +47,29 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         if issubclass(service.agent, (ApiService, RpcService)) and host.name in service.hosts:
             projects[service.project].append(service)
             _warn_about_dependencies(site, service)
-            yield _default_file(site, host, service, service.agent)
+            yield from read_by([service.name], [_default_file(site, host, service, service.agent)])
     for project, services in projects.items():
         sections = _sections(site, host, services, secrets)
-        content = render_template("oslo.conf", sections=sections)
+        content, names = render_template("oslo.conf", sections=sections), tuple(each.name for each in services)
         for config, user in {each.parameters["config"]: each.parameters["user"] for each in services}.items():
-            yield ConfigFile(f"{config}.d/{FRAGMENT}", content, "root", user, 0o640, overrides=config)
+            yield ConfigFile(f"{config}.d/{FRAGMENT}", content, "root", user, 0o640, overrides=config, read_by=names)
         if site.tls_everywhere:
-            yield from _tls_files(site, host, services, secrets)
+            yield from read_by(names, _tls_files(site, host, services, secrets))
         if project == "keystone":
-            for section, name in _KEY_REPOSITORIES.items():
+            for section, name in KEY_REPOSITORIES.items():
                 directory, user = sections[section]["key_repository"].rstrip("/"), services[0].parameters["user"]
-                for index, key in secrets.key_repository(name).items():
-                    yield ConfigFile(f"{directory}/{index}", key, user, user, 0o600, key_store=directory)
+                yield from _key_repository(directory, user, secrets.key_repository(name))
     if dashboard := site.on(host, "dashboard"):
-        yield from _dashboard_files(site, host, dashboard, secrets)
+        yield from read_by(["dashboard"], _dashboard_files(site, host, dashboard, secrets))
+
+
+def _key_repository(directory: str, user: str, keys: dict[str, bytes]) -> Iterator[ConfigFile]:
+    """Keystone reads these for every request. A rotation adds a higher index, which tells newer keys from older."""
+    primary = max(keys, key=int)
+    check = render_template("newer-keys.sh", directory=directory, primary=int(primary)).decode()
+    for index, key in keys.items():
+        precondition = check if index == primary else ""
+        yield ConfigFile(f"{directory}/{index}", key, user, user, 0o600, directory, precondition=precondition)
 
 
 def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -142,7 +152,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
 
 
 def _keystone_sections(site: Site, secrets: Secrets) -> Sections:
-    sections = {section: {"key_repository": f"/etc/keystone/{name}"} for section, name in _KEY_REPOSITORIES.items()}
+    sections = {section: {"key_repository": f"/etc/keystone/{name}"} for section, name in KEY_REPOSITORIES.items()}
     cache = memcached.keystone_options(site, secrets) if site.cache_hosts else {}
     return {"token": {"provider": "fernet"}, **sections, "cache": cache}
 
@@ -213,7 +223,7 @@ def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets)
 def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secrets) -> dict[str, dict[str, str]]:
     if site.database is None or not service.databases:
         return {}
-    login = f"{service.project}:{quote(database.password(secrets, service.project), safe='')}"
+    login = f"{secrets.account(service.project)}:{quote(database.password(secrets, service.project), safe='')}"
     server = site.endpoint(site.database, host).server
     options = "&plugin=quorate_ndb_durable" if site.database.name == "ndb-sql" else ""
     if site.tls_everywhere:
@@ -247,10 +257,16 @@ def _keystone(site: Site, locate: Locate) -> tuple[str, str]:
     return f"{url}/v3", ca_file
 
 
+def service_login(secrets: Secrets, project: str) -> tuple[str, str]:
+    """Return the Keystone user of *project*, and its password."""
+    # oslo.config has no escape for a backslash before $, and removes quotes at either end.
+    password = secrets.password(f"{project}-service-password", forbidden="\\\"'")
+    return project if project in TRUSTEES else secrets.account(project), password
+
+
 def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[str, str]:
     url, ca_file = _keystone(site, locate)
-    # oslo.config substitutes $name, also after a backslash, and removes quotes at either end.
-    password = secrets.password(f"{project}-service-password", forbidden="\\\"'").replace("$", "$$")
+    user, password = service_login(secrets, project)
     return {
         "auth_url": url,
         **({"cafile": ca_file} if ca_file else {}),
@@ -258,8 +274,9 @@ def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[s
         "project_domain_name": "Default",
         "user_domain_name": "Default",
         "project_name": "service",
-        "username": project,
-        "password": password,
+        "username": user,
+        # oslo.config substitutes $name.
+        "password": password.replace("$", "$$"),
     }
 
 

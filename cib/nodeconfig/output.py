@@ -1,17 +1,17 @@
-"""Maintain the output directory: ``secrets/``, which only grows, and ``nodes/``, which each render replaces."""
+"""Maintain the output directory: ``secrets/``, which a render extends, and ``nodes/``, which it replaces."""
 
 from __future__ import annotations
 
 import fcntl
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from quorate.cib.nodeconfig.installer import install_script
 from quorate.cib.nodeconfig.render import Rendered, render
-from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.secrets import GENERATION, NODE_IDS, Secrets
 from quorate.cib.topology.model import Topology
 from quorate.lib.errors import Problem
 
@@ -34,7 +34,7 @@ def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]
             fcntl.flock(lock.enter_context(_opened(directory)), fcntl.LOCK_EX)
             nodes, store = directory / "nodes", directory / "secrets"
             _require_ours(nodes)
-            existing = _read_secrets(store)
+            existing = read_secrets(store)
             secrets = Secrets(existing, str(store))
             rendered = render(topology, secrets)
             with tempfile.TemporaryDirectory(prefix=".render-", dir=directory) as temporary:
@@ -49,7 +49,34 @@ def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]
     except OSError as error:
         path = error.filename2 or error.filename or directory
         raise Problem(f"cannot use {path} ({error.strerror or error})") from None
-    return rendered, sorted(secrets.generated)
+    return rendered, sorted(name for name in secrets.generated if not name.startswith(NODE_IDS))
+
+
+def replace_secrets(directory: Path, values: Mapping[str, bytes]) -> None:
+    """Make *values* the content of the secrets directory in *directory*, and flush it to disk. Raises OSError.
+
+    Each file is replaced atomically, in an order that leaves a usable directory after an interruption: new accounts
+    are named before their passwords change, a staged Fernet key becomes the primary before it is replaced, and no
+    certificate remains without its key.
+    """
+    store = directory / "secrets"
+    existing = read_secrets(store)
+    changed = [name for name, value in values.items() if existing.get(name) != value]
+    for name in changed:
+        if name.endswith(".crt"):
+            (store / name).unlink(missing_ok=True)
+    for name in sorted(changed, key=lambda name: (name != GENERATION, name.endswith(("/0", ".crt")), name)):
+        with ExitStack() as undo:
+            temporary = directory / ".new-secret"
+            temporary.unlink(missing_ok=True)
+            _make_directory((store / name).parent, undo)
+            _add_secret(temporary, values[name], undo)
+            temporary.rename(store / name)
+            undo.pop_all()
+        with _opened((store / name).parent) as descriptor:
+            os.fsync(descriptor)
+    for name in existing.keys() - values.keys():
+        (store / name).unlink()
 
 
 @contextmanager
@@ -74,7 +101,8 @@ def _require_ours(nodes: Path) -> None:
         raise Problem(f"{nodes} was not written by this command; move it away or choose another output directory")
 
 
-def _read_secrets(store: Path) -> dict[str, bytes]:
+def read_secrets(store: Path) -> dict[str, bytes]:
+    """Return the files in the secrets directory *store*, which need not exist, by relative name. Raises OSError."""
     entries = list(store.iterdir()) if store.exists() else []
     paths = [path for entry in entries for path in (entry.iterdir() if entry.is_dir() else [entry])]
     return {str(path.relative_to(store)): path.read_bytes() for path in paths if path.is_file()}

@@ -33,7 +33,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     if named := [name for name, each in broker.hosts.items() if not numeric(each.address)]:
         raise Problem(f"remotes: RabbitMQ listens on the address of {named[0]}, so that must be an IP address")
     parameters = broker.parameters
-    user, password, vhost = parameters["user"], _password(secrets), _vhost(broker)
+    user, vhost = parameters["user"], services_vhost(broker)
+    account, password = login(secrets)
     settings = {
         **_listeners(site, broker, host),
         "distribution.listener.interface": host.address,
@@ -44,7 +45,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "net_ticktime": "15",
         # A new database gets this user in place of guest.
         "default_vhost": vhost,
-        "default_user": AMQP_USER,
+        "default_user": account,
         "default_pass": password,
         "default_user_tags.administrator": "false",
     } | site.config.options("rabbitmq")
@@ -61,7 +62,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     # The CLI tools and the broker register with epmd on the loopback address.
     listen = dict.fromkeys((host.address, LOOPBACK, *(("::1",) if site.ipv6 else ())))
     yield ConfigFile(_EPMD_SOCKET, render_template("epmd.socket", addresses=listen))
-    content = render_template("settings.conf", settings={"username": AMQP_USER, "password": password, "vhost": vhost})
+    content = render_template("settings.conf", settings={"username": account, "password": password, "vhost": vhost})
     yield ConfigFile(parameters["credentials_file"] or _LOGIN, content, mode=0o400)
     cookie = f"{parameters['home']}/.erlang.cookie"
     yield ConfigFile(cookie, secrets.password("erlang-cookie").encode(), user, user, 0o400, key_store=cookie)
@@ -69,10 +70,11 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
 
 def transport_url(site: Site, broker: Deployed, secrets: Secrets) -> str:
     """Return the oslo.messaging URL, with the password. It lists every broker, because clients fail over themselves."""
-    login = f"{AMQP_USER}:{quote(_password(secrets), safe='')}"
+    account, password = login(secrets)
+    prefix = f"{account}:{quote(password, safe='')}"
     port = broker.parameters["tls_port" if site.tls_everywhere else "port"]
-    hosts = ",".join(f"{login}@{bracketed(host.address)}:{port}" for host in broker.hosts.values())
-    vhost = _vhost(broker)
+    hosts = ",".join(f"{prefix}@{bracketed(host.address)}:{port}" for host in broker.hosts.values())
+    vhost = services_vhost(broker)
     return f"rabbit://{hosts}/{'' if vhost == '/' else quote(vhost, safe='')}"
 
 
@@ -105,13 +107,15 @@ def _distribution_files(host: Host, secrets: Secrets, user: str) -> Iterator[Con
     yield ConfigFile(f"{_TLS}/erlang.config", render_template("erlang-tls.config", directory=_TLS))
 
 
-def _password(secrets: Secrets) -> str:
+def login(secrets: Secrets) -> tuple[str, str]:
+    """Return the user and the password of the services and the monitor."""
     # The rabbitmq.conf of RabbitMQ 3.10 cannot escape a comment, a quote or a $(substitution). oslo.messaging 14 passes
     # a slash to kombu without encoding it again.
-    return secrets.password("amqp-password", forbidden="#'(/")
+    return secrets.account(AMQP_USER), secrets.password("amqp-password", forbidden="#'(/")
 
 
-def _vhost(broker: Deployed) -> str:
+def services_vhost(broker: Deployed) -> str:
+    """Return the virtual host that the services use."""
     return next(iter(broker.parameters["vhosts"].split()), "/")
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from quorate.cib.nodeconfig import compute, corosync, database, dns, haproxy, memcached, openstack, rabbitmq, tls
-from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.model import ConfigFile, read_by
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.model import Topology
@@ -44,10 +44,10 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
         host.name: [
             *corosync.files(site, host, secrets),
             *tls.files(site, host, secrets),
-            *haproxy.files(site, host, secrets),
+            *read_by(["haproxy"], haproxy.files(site, host, secrets)),
             *dns.files(site, host, secrets),
             *database.files(site, host, secrets),
-            *rabbitmq.files(site, host, secrets),
+            *read_by(["rabbitmq"], rabbitmq.files(site, host, secrets)),
             *memcached.files(site, host),
             *openstack.files(site, host, secrets),
         ]

@@ -5,10 +5,16 @@ from __future__ import annotations
 import base64
 import re
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from itertools import count
 
 from quorate.agents.network.nsupdate import parse_key
 from quorate.lib.errors import Problem
+
+GENERATION = "account-generation"
+"""The file that counts the rotations of the services' passwords. It is absent until the first."""
+NODE_IDS = "node-ids"
+"""The directory that keeps each node's Corosync id, so that removing a node does not renumber the others."""
 
 _COROSYNC_KEY_SIZES = range(128, 4097)
 """Bytes, as accepted by ``corosync-keygen --size``."""
@@ -25,6 +31,42 @@ class Secrets:
         self._values = dict(existing)
         self._directory = directory
         self.generated: dict[str, bytes] = {}
+
+    @property
+    def values(self) -> dict[str, bytes]:
+        """The existing and the generated files, by name."""
+        return dict(self._values)
+
+    @property
+    def generation(self) -> int:
+        """The number of the services' accounts, from 1. Each rotation of the passwords creates new accounts."""
+        return self._number(GENERATION) if GENERATION in self._values else 1
+
+    def account(self, name: str) -> str:
+        """Return the current user name of the account *name*: at first ``nova``, and then ``nova_2`` and so on.
+
+        RabbitMQ and Keystone keep one password for each user, so only a second user lets both passwords work while
+        the services restart.
+        """
+        return name if self.generation == 1 else f"{name}_{self.generation}"
+
+    def old_accounts(self, name: str) -> list[str]:
+        """Return the user names that the account *name* has had before."""
+        return [name if number == 1 else f"{name}_{number}" for number in range(1, self.generation)]
+
+    def node_ids(self, nodes: Sequence[str]) -> dict[str, int]:
+        """Return the Corosync id of each of *nodes*. A new node gets the lowest id that no node has ever had."""
+        taken = {name: self._number(f"{NODE_IDS}/{name}") for name in self.names_in(NODE_IDS)}
+        for node in nodes:
+            if node not in taken:
+                taken[node] = next(number for number in count(1) if number not in taken.values())
+                self._get(f"{NODE_IDS}/{node}", b"%d\n" % taken[node])
+        return {node: taken[node] for node in nodes}
+
+    def _number(self, name: str) -> int:
+        if re.fullmatch(rb"[1-9]\d{0,9}\s*", self._values[name]) is None:
+            raise self.problem(name, "must contain a positive number")
+        return int(self._values[name])
 
     def password(self, name: str, *, forbidden: str = "") -> str:
         """Return one line of printable ASCII. *forbidden* are characters that its file format cannot represent."""

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 
 from quorate.cib.nodeconfig.certificates import Authority, Identity
-from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.model import ConfigFile, read_by
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import LOOPBACK, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
@@ -82,7 +82,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     if not site.tls_everywhere:
         return
     if host.name in site.proxy_hosts or any(host.name in each.hosts for each in site.services.values()):
-        yield ca_file(secrets)
+        clients = [each.name for each in site.services.values() if each.is_http or each.project]
+        yield from read_by(["haproxy", *clients], [ca_file(secrets)])
     deployed = [service for name in _NDB_NODES if (service := site.on(host, name))]
     if not deployed:
         return
@@ -95,8 +96,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         path = f"{directory}/{file}-cert"
         same_ca = render_template("ndb-tls.sh", path=path, user=user, certificate=certificate.decode()).decode()
         # NDB reads the trusted CAs from the end of the certificate's file.
-        yield ConfigFile(path, certificate + authority.trusted, precondition=same_ca)
-        yield ConfigFile(f"{directory}/{file}-private-key", key, "root", user, 0o640)
+        yield ConfigFile(path, certificate + authority.trusted, precondition=same_ca, read_by=(name,))
+        yield ConfigFile(f"{directory}/{file}-private-key", key, "root", user, 0o640, read_by=(name,))
 
 
 def ca_file(secrets: Secrets, path: str = CA_FILE) -> ConfigFile:

@@ -38,7 +38,15 @@ def probe_records_recur(cib: etree._Element) -> bool:
 
 def resources_with_probe_records(cib: etree._Element) -> frozenset[str]:
     """Return the ids of the primitives that have a probe record."""
-    return frozenset(base_id(record.getparent().get("id", "")) for record in cib.xpath(_DUPLICATE_RECORDS))
+    return frozenset(resource for resource, _ in probe_records(cib))
+
+
+def probe_records(cib: etree._Element) -> frozenset[tuple[str, str]]:
+    """Return the primitive's id and the node of each probe record."""
+    return frozenset(
+        (base_id(record.getparent().get("id", "")), record.xpath("string(ancestor::node_state/@uname)"))
+        for record in cib.xpath(_DUPLICATE_RECORDS)
+    )
 
 
 def without_probe_records(cib: etree._Element) -> etree._Element:

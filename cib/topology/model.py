@@ -36,7 +36,7 @@ def in_registry_order(names: Iterable[str]) -> tuple[str, ...]:
 
 @dataclass(frozen=True)
 class Node:
-    """A full cluster node. Its corosync node id is its 1-based position in :attr:`Topology.nodes`."""
+    """A full cluster node. In a new cluster, its Corosync id is its 1-based position in :attr:`Topology.nodes`."""
 
     name: str
     address: str

@@ -9,12 +9,12 @@ from pathlib import Path
 import click
 from rich.console import Console
 
+from quorate.admin.progress import ConsoleProgress
 from quorate.lab import layout, paths
 from quorate.lab.cluster import catalog, cloud
 from quorate.lab.docker import bringup, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt
-from quorate.lab.progress import ConsoleProgress
 from quorate.lab.services import PROFILES
 
 NAME = click.option(

@@ -15,6 +15,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from quorate.admin.progress import Progress
 from quorate.admin.status.command import collect as collect_status
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
@@ -27,13 +28,13 @@ from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Checker, Verdict,
 from quorate.lab.checkers.false_green import FalseGreen
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
-from quorate.lab.cluster import health, provision
+from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.cluster.users import ensure_amqp_user
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import events, run_logs
-from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
 from quorate.lab.workloads.endpoints import resolver
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
@@ -162,7 +163,7 @@ class _Run:
     def _restore_amqp_user(self) -> None:
         """Record the loss of the AMQP user and recreate it, so that the final reads can check for lost messages."""
         try:
-            if provision.ensure_amqp_user(self.cluster, self.cluster.nodes[0]):
+            if ensure_amqp_user(self.cluster, self.cluster.nodes[0]):
                 message = "the AMQP user of the services was missing after the recovery, so clients could not log in"
                 self.log.mark(history.AUDIT, name="rabbitmq users", value=INVALID, message=message)
         except Failed as failure:

@@ -7,13 +7,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
 
+from quorate.admin.progress import Progress
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
 
 OVERHEAD, UNAUDITED_OVERHEAD = 35.0, 5.0

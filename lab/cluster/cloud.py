@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from quorate.admin.deploy.projects import REGION
+from quorate.admin.progress import Progress
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lab.cluster import catalog
-from quorate.lab.cluster.config import REGION
-from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
 from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.cluster.users import DEMO_PROJECT, DEMO_USER
 from quorate.lab.layout import HYPERVISOR
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -85,7 +85,7 @@ def connection(cluster: ClusterUnderTest, *, admin: bool = False) -> Iterator[Co
         opened.close()
 
 
-def provision(cluster: ClusterUnderTest, progress: Progress) -> None:
+def populate(cluster: ClusterUnderTest, progress: Progress) -> None:
     """Start the hypervisor, and create what ``openstack server create`` needs. All services must be running."""
     cluster.power.on(HYPERVISOR)
     with progress.step("creating an image, a flavor and a network"):

@@ -1,127 +1,90 @@
-"""Generate a lab's secrets and store them in a directory that only its owner can read."""
+"""A lab's secrets. They are in its site directory, like those of any deployment."""
 
 from __future__ import annotations
 
 import base64
-import json
-import os
 import secrets
-from collections.abc import Callable
-from dataclasses import asdict, dataclass, field, fields, replace
+from collections.abc import Mapping
+from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.rpc import RpcService
-from quorate.agents.registry import SERVICE_AGENTS
+from quorate.admin.deploy.identity import ADMIN_PASSWORD
+from quorate.cib.nodeconfig import output
+from quorate.cib.nodeconfig.secrets import GENERATION, NODE_IDS
 from quorate.lib.errors import Failed
 
-FILE = "secrets.json"
-CERTIFICATES_FILE = "certificates.json"
-CA_FILE = "ca.pem"
+SITE = "site"
+CA_FILE = f"{SITE}/secrets/service-tls/ca.pem"
+"""Both are relative to the lab's directory."""
+_DEMO_PASSWORD, _FENCING_SECRET, _AMQP_PASSWORD = "demo-password", "fencing-secret", "amqp-password"
+_SUPPLIED = (ADMIN_PASSWORD, _AMQP_PASSWORD, _DEMO_PASSWORD, _FENCING_SECRET)
+"""The secrets that a lab has even before it is deployed."""
 
 
 @dataclass(frozen=True, repr=False)
 class Secrets:
-    """A lab's passwords and keys. They must not appear in ``repr``, logs or reports."""
+    """The *files* in a lab's secrets directory, by name. They must not appear in ``repr``, logs or reports."""
 
-    corosync_key: str  # base64 of 256 bytes
-    erlang_cookie: str
-    amqp_password: str
-    admin_password: str
-    demo_password: str
-    horizon_key: str
-    fencing_secret: str
-    fernet_keys: tuple[str, ...]
-    credential_keys: tuple[str, ...]
-    dns_key: str  # base64 of 32 bytes
-    services: dict[str, str]  # by the name that `quorate config render` uses
-    certificates: dict[str, str] = field(default_factory=dict)  # likewise, with their keys
+    files: Mapping[str, bytes]
 
     def __repr__(self) -> str:
         return "Secrets(...)"
 
-    def values(self) -> tuple[str, ...]:
-        """Return every secret, for redaction and leak checks."""
-        found: list[str] = []
-        keys = {name: pem for name, pem in self.certificates.items() if "PRIVATE KEY" in pem}
-        for value in asdict(replace(self, certificates=keys)).values():
-            found += [value] if isinstance(value, str) else value.values() if isinstance(value, dict) else value
-        return tuple(found)
+    @property
+    def admin_password(self) -> str:
+        """The password of Keystone's user ``admin``."""
+        return self._text(ADMIN_PASSWORD)
+
+    @property
+    def demo_password(self) -> str:
+        """The password of Keystone's user ``demo``."""
+        return self._text(_DEMO_PASSWORD)
+
+    @property
+    def amqp_password(self) -> str:
+        """The password of the services' user in the broker."""
+        return self._text(_AMQP_PASSWORD)
+
+    @property
+    def fencing_secret(self) -> str:
+        """The key with which the nodes sign their requests to the fencing gateway."""
+        return self._text(_FENCING_SECRET)
 
     def service_password(self, project: str) -> str:
         """Return the password of the Keystone user of *project*."""
-        return self.services[f"{project}-service-password"]
+        return self._text(f"{project}-service-password")
+
+    def values(self) -> tuple[str, ...]:
+        """Return every secret, for redaction and leak checks. A binary key is in base64."""
+        public = (
+            name for name in self.files if name.startswith((NODE_IDS, GENERATION)) or name.endswith(("ca.pem", ".crt"))
+        )
+        found = []
+        for name in sorted(self.files.keys() - set(public)):
+            text = base64.b64encode(self.files[name]).decode() if name.endswith("authkey") else self._text(name)
+            # A TSIG key is a statement for BIND.
+            found.append(text.partition('secret "')[2].partition('"')[0] or text)
+        return tuple(found)
+
+    def _text(self, name: str) -> str:
+        return self.files[name].decode().strip()
 
 
-def generate(random_bytes: Callable[[int], bytes] = secrets.token_bytes) -> Secrets:
-    """Generate new secrets from *random_bytes*, which takes a length."""
-
-    def fernet() -> str:
-        return base64.urlsafe_b64encode(random_bytes(32)).decode()
-
-    passwords = {
-        each.name: random_bytes(20).hex()
-        for each in fields(Secrets)
-        if each.name not in ("corosync_key", "fernet_keys", "credential_keys", "dns_key", "services", "certificates")
-    }
-    projects = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, (ApiService, RpcService))})
-    names = [
-        "keystone-cache-key",
-        "memcache-secret-key",
-        "metadata-proxy-secret",
-        "readiness-db-password",
-        *(f"{each}-{use}-password" for each in projects for use in ("db", "service")),
-    ]
-    return Secrets(
-        corosync_key=base64.b64encode(random_bytes(256)).decode(),
-        fernet_keys=(fernet(), fernet()),
-        credential_keys=(fernet(), fernet()),
-        dns_key=base64.b64encode(random_bytes(32)).decode(),
-        services={name: random_bytes(20).hex() for name in names},
-        certificates={},
-        **passwords,
-    )
-
-
-PLACEHOLDERS = generate(bytes)
-"""All zeros, for comparing configurations regardless of their secrets."""
+def generate() -> Secrets:
+    """Return the secrets of a lab that has not been deployed."""
+    return Secrets({name: secrets.token_hex(20).encode() for name in _SUPPLIED})
 
 
 def load_or_generate(folder: Path) -> Secrets:
-    """Load the secrets from *folder* (mode 0700), generating them on first use. Raises Failed if they are corrupt."""
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    folder.chmod(0o700)
-    path = folder / FILE
-    if path.exists():
-        return load(path)
-    created = generate()
-    _write(path, {name: value for name, value in asdict(created).items() if name != "certificates"})
-    return created
-
-
-def save_certificates(folder: Path, certificates: dict[str, str]) -> None:
-    """Replace the certificates in *folder*. Unlike the other secrets, they depend on the topology."""
-    _write(folder / CERTIFICATES_FILE, certificates)
-    (folder / CA_FILE).write_text(certificates.get("service-tls/ca.pem", ""), encoding="ascii")
-
-
-def _write(path: Path, data: object) -> None:
-    temporary = path.with_suffix(".new")
-    handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    with os.fdopen(handle, "w", encoding="utf-8") as file:
-        json.dump(data, file, indent=1)
-    temporary.replace(path)
-
-
-def load(path: Path) -> Secrets:
-    """Read secrets from *path*. Raises Failed if the file is unreadable or malformed."""
+    """Return the secrets of the lab in *folder*, generating the missing ones. Raises Failed if they are unreadable."""
     try:
-        data = json.loads(path.read_text(encoding="utf-8"))
-        lists = {name: tuple(value) for name, value in data.items() if isinstance(value, list)}
-        if (certificates := path.with_name(CERTIFICATES_FILE)).exists():
-            data["certificates"] = json.loads(certificates.read_text(encoding="utf-8"))
-        return Secrets(**{**data, **lists})
-    except (OSError, ValueError, TypeError) as error:
-        raise Failed(
-            f"{path} is not a valid lab secrets file ({error}): run `quorate lab down` and `up` again"
-        ) from None
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        folder.chmod(0o700)
+        existing = output.read_secrets(folder / SITE / "secrets")
+        files = {**generate().files, **existing}
+        if files != existing:
+            (folder / SITE).mkdir(mode=0o700, exist_ok=True)
+            output.replace_secrets(folder / SITE, files)
+    except OSError as error:
+        raise Failed(f"cannot use the lab's secrets ({error}): run `quorate lab down` and `up` again") from None
+    return Secrets(files)

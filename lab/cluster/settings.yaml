@@ -29,7 +29,6 @@ openstack:
     DEFAULT: {log_dir: /var/log/nova, enabled_apis: osapi_compute}
     api_database: {max_pool_size: 5, max_overflow: 10}
     database: {max_overflow: 10}
-    keystone_authtoken: {region_name: RegionOne}
     # Debian's default exists only while its unit runs.
     oslo_concurrency: {lock_path: /var/lib/nova/tmp}
 

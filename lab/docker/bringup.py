@@ -1,39 +1,39 @@
-"""Create and remove a lab. ``up`` is idempotent: it reaches a healthy lab from any previous state."""
+"""Create and remove a lab. ``up`` is idempotent: it reaches a healthy lab from any previous state.
+
+The lab supplies the machines, their fencing, and the servers around them. ``quorate deploy`` does everything else.
+"""
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
 import docker
-import docker.errors
-from lxml import etree
 
-from quorate.admin.cluster import File
+from quorate.admin.cluster import Cluster, File
 from quorate.admin.cluster_health import clones_of
+from quorate.admin.deploy.deployment import Deployment
+from quorate.admin.deploy.identity import User
+from quorate.admin.progress import Progress
 from quorate.cib.canonical.exact import difference
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.safe_xml import parse_xml
+from quorate.cib.nodeconfig.output import render_to
 from quorate.cib.topology.build import build
-from quorate.cib.topology.model import SENTINEL
+from quorate.cib.topology.model import Topology
 from quorate.lab import paths
-from quorate.lab.cluster import cloud, health, iptables, provision
-from quorate.lab.cluster.config import PEM, node_files, server_files, with_certificates
-from quorate.lab.cluster.secrets import PLACEHOLDERS, Secrets, save_certificates
+from quorate.lab.cluster import cloud, health, iptables
+from quorate.lab.cluster.config import FENCING_SECRET, server_files, with_lab_settings
+from quorate.lab.cluster.secrets import SITE, Secrets
+from quorate.lab.cluster.users import DEMO_PROJECT, DEMO_USER
 from quorate.lab.docker import archive, containers, disks, engine, state, systemd
 from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.state import Record
 from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.layout import DNS, HYPERVISOR, read_topology
-from quorate.lab.progress import Progress
-from quorate.lab.services import BASE_SERVICES, SERVICES, Service
-from quorate.lib.errors import Problem, Unavailable
-
-CODE_FILE = "/var/lib/quorate-lab.code"
-"""File on each node with the tag of the image that its agents came from."""
+from quorate.lib.errors import Failed, Problem, Unavailable
 
 _GATEWAY_SOURCE = Path(containers.__file__).with_name("fence_gateway.py")
 
@@ -64,21 +64,19 @@ def up(
     """
     progress = progress or Progress()
     image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb, profile=lab.profile)
-    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb, profile=lab.profile)} {_config_digest(lab)}"
+    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb, profile=lab.profile)} {_containers_digest()}"
     with state.locked(lab.name):
         record = state.read(lab.name)
-        fresh = not _is_reusable(lab, record, release, layer, bare)
-        fresh = fresh or with_systemd not in (None, lab.has_systemd)
-        if fresh:
-            record = Record(release, systemd=_use_systemd(lab, image, with_systemd, progress))
-            record = _create_cluster(lab, record, image, layer, topology_text, progress)
-        else:
-            _refresh(lab, image, progress)
-            state.save_topology(lab.name, topology_text)
-        assert record is not None
-        if not bare:
-            _provision_and_load(lab, record, progress)
-    return fresh
+        reusable = _is_reusable(lab, record, release, layer, bare) and with_systemd in (None, lab.has_systemd)
+        if record and reusable:
+            _refresh(lab, record, progress)
+            if _deploy(lab, record, progress, bare=bare, may_rewrite=False):
+                state.save_topology(lab.name, topology_text)
+                return False
+        record = Record(release, systemd=_use_systemd(lab, image, with_systemd, progress))
+        record = _create_machines(lab, record, image, layer, topology_text, progress)
+        _deploy(lab, record, progress, bare=bare, may_rewrite=True)
+    return True
 
 
 def down(
@@ -113,47 +111,33 @@ def _use_systemd(lab: Lab, image: str, requested: bool | None, progress: Progres
     return not reason
 
 
-def _config_digest(lab: Lab) -> str:
-    """Hash the containers' configuration. If the hash changes, the lab must be recreated."""
+def _containers_digest() -> str:
+    """Hash the code that configures the containers. If the hash changes, the lab must be recreated."""
     sources = (_GATEWAY_SOURCE, Path(containers.__file__), Path(disks.__file__))
-    files = [file for node in lab.topology.nodes for file in node_files(lab.topology, PLACEHOLDERS, node)]
-    files += [file for name in lab.layout.servers for file in server_files(lab.topology, PLACEHOLDERS, name)]
-    # Certificates are random.
-    files = [replace(file, content=b"") if file.content.startswith(PEM) else file for file in files]
-    return hashlib.sha256(repr(files).encode() + b"\0".join(path.read_bytes() for path in sources)).hexdigest()[:12]
+    return hashlib.sha256(b"\0".join(path.read_bytes() for path in sources)).hexdigest()[:12]
+
+
+def _deployed_topology(lab: Lab) -> Topology:
+    """Return the topology with the lab's sizes. Without systemd, ``systemd:`` resources use Debian's init scripts."""
+    topology = with_lab_settings(lab.topology)
+    if lab.has_systemd:
+        return topology
+    resources = []
+    for resource in topology.resources:
+        primitives = (replace(each, standard=each.standard.replace("systemd", "lsb")) for each in resource.primitives)
+        resources.append(replace(resource, primitives=tuple(primitives)))
+    return replace(topology, resources=tuple(resources))
 
 
 def cib_xml(lab: Lab) -> str:
-    """Render the CIB for the lab's topology. Without systemd, ``systemd:`` resources use Debian's init scripts."""
-    xml = render_cib(build(lab.topology))
-    return xml if lab.has_systemd else xml.replace(' class="systemd"', ' class="lsb"')
-
-
-def remove_clones(xml: str, clones: Collection[str]) -> str:
-    """Return the CIB *xml* without *clones* and the constraints that refer to them."""
-    root = parse_xml(xml)
-    removed_ids = set()
-    for clone in [clone for clone in root.iterfind("configuration/resources/clone") if clone.get("id") in clones]:
-        removed_ids |= {element.get("id") for element in clone.iter("clone", "group", "primitive")}
-        _remove(clone)
-    for constraint in root.findall("configuration/constraints/*"):
-        referenced = {element.get(key) for element in constraint.iter() for key in ("rsc", "with-rsc", "first", "then")}
-        referenced |= {element.get("id") for element in constraint.iter("resource_ref")}
-        if referenced & removed_ids:
-            _remove(constraint)
-    return etree.tostring(root, encoding="unicode")
-
-
-def _remove(element: etree._Element) -> None:
-    parent = element.getparent()
-    assert parent is not None, "the root element is never removed"
-    parent.remove(element)
+    """Render the CIB for the lab's topology."""
+    return render_cib(build(_deployed_topology(lab)))
 
 
 def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare: bool) -> bool:
     """Return whether the existing lab is complete and matches the current release, image and addresses."""
     if record is None or record.release != release or not (record.provisioned or bare):
-        return False  # an interrupted schema migration cannot be resumed
+        return False
     found = containers.of_lab(lab.client, lab.name)
     if sorted(container.id or "" for container in found) != sorted(record.containers):
         return False
@@ -171,14 +155,7 @@ def _provisioned_for(lab: Lab) -> bool:
         before = read_topology(state.topology_file(lab.name))
     except Problem:
         return False
-    return {service.name for service in _services_in(cib_xml(lab))} <= {
-        service.name for service in _services_in(render_cib(build(before)))
-    }
-
-
-def _services_in(xml: str) -> list[Service]:
-    """Return the services in the CIB *xml*, identified by clone id so that any provider's agents match."""
-    return [service for service in SERVICES if service.clone in clones_of(xml)]
+    return clones_of(cib_xml(lab)).keys() - {"sentinel-clone"} <= clones_of(render_cib(build(before))).keys()
 
 
 def _address(lab: Lab, attributes: dict[str, dict[str, dict[str, dict[str, dict[str, str]]]]]) -> str:
@@ -187,8 +164,10 @@ def _address(lab: Lab, attributes: dict[str, dict[str, dict[str, dict[str, dict[
     return (endpoint.get("IPAMConfig") or {}).get("IPv4Address", "")
 
 
-def _create_cluster(lab: Lab, record: Record, image: str, layer: str, topology_text: str, progress: Progress) -> Record:
-    """Create and start the nodes and the fencing gateway, and wait for a cluster with an empty CIB."""
+def _create_machines(
+    lab: Lab, record: Record, image: str, layer: str, topology_text: str, progress: Progress
+) -> Record:
+    """Create and start the nodes and the fencing gateway, and wait until they have booted."""
     has_leftovers = bool(containers.of_lab(lab.client, lab.name) or containers.networks_of(lab.client, lab.name))
     try:
         _check_conflicts(lab)
@@ -213,8 +192,8 @@ def _create_cluster(lab: Lab, record: Record, image: str, layer: str, topology_t
             raise
         with ThreadPoolExecutor(len(lab.nodes)) as pool:
             list(pool.map(lab.power.on, lab.nodes))
-    with progress.step("forming the cluster"):
-        lab.wait_online(MEMBERSHIP_TIMEOUT)
+        for node in lab.nodes if record.systemd else ():
+            systemd.wait_booted(lab.client, lab.container(node))
     record = replace(record, containers=created)
     state.write(lab.name, record)
     return record
@@ -238,8 +217,10 @@ def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> 
     """Create the network and the containers, and return their ids. Only the gateway and the DNS server are started."""
     containers.create_network(lab.client, lab.layout)
     state.save_topology(lab.name, topology_text)
-    secrets = with_certificates(lab.topology, lab.secrets)
-    save_certificates(lab.folder, secrets.certificates)
+    shutil.rmtree(lab.folder / SITE, ignore_errors=True)
+    secrets = lab.secrets
+    # As an operator would, render first to get the key of the DNS server and the files of the hypervisor.
+    rendered, _ = render_to(_deployed_topology(lab), lab.folder / SITE)
     gateway = containers.create_gateway(lab.client, lab.layout, image, layer)
     accounts = archive.read_accounts(gateway)
     archive.put_files(gateway, gateway_files(secrets, _GATEWAY_SOURCE.read_bytes()), accounts)
@@ -247,13 +228,12 @@ def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> 
     created = [gateway]
     for name in lab.layout.servers:
         created.append(server := containers.create_server(lab.client, lab.layout, name, image, layer))
-        archive.put_files(server, server_files(lab.topology, secrets, name), accounts)
+        archive.put_files(server, server_files(lab.topology, rendered, name), accounts)
         if name == DNS:
             server.start()
     for node in lab.topology.nodes:
         container = containers.create_node(lab.client, lab.layout, node, image, layer, with_systemd=lab.has_systemd)
-        files = (*node_files(lab.topology, secrets, node), File(CODE_FILE, image.encode()))
-        archive.put_files(container, files, accounts)
+        archive.put_files(container, [File(FENCING_SECRET, secrets.fencing_secret.encode(), mode=0o400)], accounts)
         created.append(container)
     return tuple(container.id or "" for container in created)
 
@@ -266,8 +246,8 @@ def gateway_files(secrets: Secrets, program: bytes) -> tuple[File, ...]:
     )
 
 
-def _refresh(lab: Lab, image: str, progress: Progress) -> None:
-    """Power on stopped nodes, undo leftover faults, and update outdated agents to those of *image*."""
+def _refresh(lab: Lab, record: Record, progress: Progress) -> None:
+    """Power on stopped nodes, and undo what tests and faults have left behind."""
     disks.attach(lab.layout)
     gateway = lab.client.containers.get(lab.layout.gateway_container)
     if gateway.status != "running":
@@ -285,74 +265,41 @@ def _refresh(lab: Lab, image: str, progress: Progress) -> None:
     for node in iptables.nodes_with_rules(lab):
         with progress.step(f"{node}: removing firewall rules left by an aborted run"):
             lab.exec(node, ["sh", "-s"], stdin=iptables.REMOVE)
-    outdated = [node for node in lab.nodes if _installed_image(lab, node) != image]
-    if outdated:
-        with progress.step(f"updating the agents on {', '.join(outdated)}"):
-            package = File(layers.PACKAGE_FILE, _package_of(lab.client, image))
-            for node in outdated:
-                lab.put(node, [package])
-                lab.exec(node, ["dpkg", "--install", package.path], timeout=START_TIMEOUT)
-                lab.put(node, [File(CODE_FILE, image.encode())])
-        sentinel_clones = [service.clone_id for service in lab.topology.services if service.name == SENTINEL]
-        for clone in set(sentinel_clones) & set(lab.clones()):
-            with progress.step("restarting the sentinel to load the new code"):
-                lab.exec(lab.nodes[0], ["crm_resource", "--restart", "--resource", clone], timeout=START_TIMEOUT)
-
-
-def _package_of(client: docker.DockerClient, image: str) -> bytes:
-    """Return the node package that is installed in the node image *image*."""
-    container = client.containers.create(image, ["true"], labels={layers.IMAGE_LABEL: "package"})
-    try:
-        return archive.get_file(container, layers.PACKAGE_FILE)
-    finally:
-        container.remove(v=True)
-
-
-def _installed_image(lab: Lab, node: str) -> str:
-    try:
-        return archive.get_file(lab.container(node), CODE_FILE).decode()
-    except docker.errors.NotFound:
-        return ""
-
-
-def _provision_and_load(lab: Lab, record: Record, progress: Progress) -> None:
-    """Create the databases and Keystone identities if necessary, and load the topology's CIB."""
-    xml = cib_xml(lab)
-    present = _services_in(xml)
-    names = [service.name for service in present]
-    aliases = [resource.top_id for resource in lab.topology.resources if resource.alias_of]
     if not record.provisioned:
-        stateful = [name for name in names if name in provision.STATEFUL]
-        loaded = provision.prepare_ndb_tables(lab, names, progress)
-        with progress.step(f"starting {' and '.join(stateful) or 'the cluster'}"):
-            stateless = [service.clone for service in present if service.name not in stateful]
-            lab.load_cib(remove_clones(xml, [*stateless, *aliases]))
-            lab.wait_healthy(START_TIMEOUT)
-            if not lab.on_ndb:
-                # An SST may outlast its start. NDB's check needs a table that does not exist yet.
-                health.wait_serving(lab, START_TIMEOUT)
-        provision.create_databases(lab, names, progress, loaded)
-        if "keystone" in names:
-            # The services of a profile log in to Keystone when they start.
-            later = [service.clone for service in present if service not in BASE_SERVICES]
-            with progress.step("starting the APIs"):
-                lab.load_cib(remove_clones(xml, [*later, *aliases]))
-                lab.cleanup()
-                lab.wait_healthy(START_TIMEOUT)
-            provision.create_identities(lab, progress)
-            # nova-api was degraded until its account existed.
-            lab.cleanup()
-        with progress.step("loading the CIB"):
-            lab.load_cib(xml)
-            lab.settle(START_TIMEOUT)
-    elif difference(xml, lab.cib()) or lab.health_problems():
+        return
+    xml = cib_xml(lab)
+    if difference(xml, lab.cib()) or lab.health_problems():
         with progress.step("resetting the CIB"):
             lab.reset_cib(xml)  # reverts changes left by tests, such as a node in standby
             lab.cleanup()  # resources that reached migration-threshold are not retried otherwise
-    if lab.health_problems():
-        with progress.step("waiting for all resources to start"):
+
+
+def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rewrite: bool) -> bool:
+    """Deploy the lab's topology. Unless it *may_rewrite* the nodes' files, return False instead of doing that.
+
+    Creating a lab again is about as fast as restarting its services in turn, and it leaves nothing behind.
+    """
+    cluster = Cluster(_deployed_topology(lab), lab.remote, lab.name)
+    deployment = Deployment(cluster, lab.folder / SITE, progress, START_TIMEOUT)
+    with deployment.locked():
+        try:
+            plan = deployment.plan()
+        except Problem as problem:
+            if may_rewrite or isinstance(problem, (Failed, Unavailable)):
+                raise
+            return False
+        if not may_rewrite and (plan.outages or any(node.files for node in plan.nodes)):
+            return False
+        deployment.apply(plan, bare=bare)
+        if bare:
+            return True
+        if record.provisioned:
             health.wait_serving(lab, START_TIMEOUT)
-    if not record.provisioned:
-        if HYPERVISOR in lab.layout.servers:
-            cloud.provision(lab, progress)
-        state.write(lab.name, replace(record, provisioned=True))
+            return True
+        deployment.verify()
+        if "keystone-clone" in lab.clones():
+            deployment.identity.add_users([User(DEMO_USER, lab.secrets.demo_password, DEMO_PROJECT, ["member"])])
+    if HYPERVISOR in lab.layout.servers:
+        cloud.populate(lab, progress)
+    state.write(lab.name, replace(record, provisioned=True))
+    return True

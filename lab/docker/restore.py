@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from quorate.admin.progress import Progress
 from quorate.lab.audits import runner
 from quorate.lab.checkers.base import INVALID
-from quorate.lab.cluster import health, provision
+from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.progress import Progress
+from quorate.lab.cluster.users import ensure_amqp_user
 from quorate.lab.services import service
 from quorate.lab.workloads.queue import delete_old_queues
 from quorate.lib.errors import Failed, Unavailable
@@ -46,7 +47,7 @@ def reset_brokers(lab: ClusterUnderTest, *, users: bool = True) -> None:
     if service("rabbitmq").clone in lab.clones():
         delete_old_queues(lab)
         if users:
-            provision.ensure_amqp_user(lab, lab.nodes[0])
+            ensure_amqp_user(lab, lab.nodes[0])
 
 
 class LabRestorer:

@@ -13,10 +13,10 @@ import docker
 import docker.errors
 import requests.exceptions
 
+from quorate.admin.progress import Progress
 from quorate.lab import paths
 from quorate.lab.images import apt
 from quorate.lab.images.buildlog import BuildLog
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, Unavailable
 
 REGISTRY_TIMEOUT = 10

@@ -18,11 +18,11 @@ import docker.errors
 
 from quorate.admin.installer import deb
 from quorate.admin.installer.tree import Files, digest, read_tree
+from quorate.admin.progress import Progress
 from quorate.lab import paths
 from quorate.lab.images import apt, mysql_cluster
 from quorate.lab.images.base import make_base
 from quorate.lab.images.buildlog import BuildLog
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 
 IMAGE_LABEL = "quorate.image"

@@ -14,9 +14,9 @@ import docker
 import docker.errors
 import requests.exceptions
 
+from quorate.admin.progress import Progress
 from quorate.lab import paths
 from quorate.lab.images.buildlog import BuildLog
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 
 PREFIX_LABEL = "quorate.prefix"

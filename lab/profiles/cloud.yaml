@@ -40,13 +40,8 @@ config:
     nova:
       conductor: {workers: 1}
       scheduler: {workers: 1}
-      placement: {region_name: RegionOne}
       quota: {instances: 100, cores: 100}
-    placement:
-      keystone_authtoken: {region_name: RegionOne}
     glance:
       DEFAULT: {workers: 1}
-      keystone_authtoken: {region_name: RegionOne}
     neutron:
       DEFAULT: {rpc_workers: 1, rpc_state_report_workers: 0, service_plugins: router}
-      keystone_authtoken: {region_name: RegionOne}

@@ -10,7 +10,7 @@ from collections.abc import Generator, Iterator
 from http.cookies import CookieError, SimpleCookie
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.cluster.provision import DEMO_USER
+from quorate.lab.cluster.users import DEMO_USER
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
 from quorate.lab.workloads.http import Http, Reply
 

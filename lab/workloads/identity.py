@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
+from quorate.lab.cluster.users import DEMO_PROJECT, DEMO_USER
 from quorate.lab.workloads.base import Endpoint, Refused
 from quorate.lab.workloads.http import Http, UnexpectedStatus
 from quorate.lib.errors import Failed

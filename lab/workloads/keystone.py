@@ -11,7 +11,7 @@ from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.checkers.tokens import TokenChecker
-from quorate.lab.cluster.provision import DEMO_PROJECT, DEMO_USER
+from quorate.lab.cluster.users import DEMO_PROJECT, DEMO_USER
 from quorate.lab.history import OK
 from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Rejected
 from quorate.lab.workloads.http import Http

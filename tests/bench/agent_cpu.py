@@ -10,9 +10,9 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
+from quorate.admin.progress import Progress
 from quorate.agents.registry import AGENTS
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 from tests.bench.results import Table
 from tests.support.lab import sentinels

@@ -14,10 +14,10 @@ import click
 import rich.table
 from rich.console import Console
 
+from quorate.admin.progress import ConsoleProgress
 from quorate.cli.lab.cluster import NAME
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
-from quorate.lab.progress import ConsoleProgress
 from quorate.lab.services import service
 from quorate.lib.errors import Problem
 from tests.bench import (

@@ -17,12 +17,12 @@ from pathlib import Path
 
 import msgspec
 
+from quorate.admin.progress import Progress
 from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by
-from quorate.lab.progress import Progress
 from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed, Problem
 from tests.bench.availability import Availability, poll_service

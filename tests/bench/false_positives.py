@@ -22,6 +22,7 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
+from quorate.admin.progress import Progress
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import health
@@ -32,7 +33,6 @@ from quorate.lab.healing import healed_by, retry
 from quorate.lab.history import OK, HistoryLog
 from quorate.lab.logs import files
 from quorate.lab.logs.events import PACEMAKER, Event
-from quorate.lab.progress import Progress
 from quorate.lab.workloads.base import Endpoint, LoadProfile
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lib.errors import Failed

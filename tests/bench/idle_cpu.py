@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
+from quorate.admin.progress import Progress
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.daemons import DAEMONS
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 from tests.bench.processes import Process, Sample, sample
 from tests.bench.results import MIB, Table

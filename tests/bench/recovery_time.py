@@ -13,24 +13,24 @@ from functools import partial
 from pathlib import Path
 
 from quorate.admin.cluster_health import clones_of
+from quorate.admin.progress import Progress
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.lab import paths
 from quorate.lab.cluster import health, ndb
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.docker.bringup import remove_clones
 from quorate.lab.docker.restore import reset_brokers
 from quorate.lab.faults import helpers
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.layout import read_topology, subnet_of
-from quorate.lab.progress import Progress
 from quorate.lab.services import Service
 from quorate.lib.errors import Failed, Problem
 from tests.bench.availability import poll_service
 from tests.bench.results import Stats, Table
 from tests.support.lab import actions, sentinels
+from tests.support.lab.cib import remove_clones
 
 START, KILL, RESTART, POWER_OFF, OUTAGE = "first-start", "kill", "restart", "power-off", "total-outage"
 CASES = (START, KILL, RESTART, POWER_OFF, OUTAGE)

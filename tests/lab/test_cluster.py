@@ -17,6 +17,8 @@ from click.testing import CliRunner, Result
 
 from quorate.admin import bundle
 from quorate.admin.cluster import File
+from quorate.cib.nodeconfig.render import render
+from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cli.main import quorate_command
 from quorate.lab import layout
 from quorate.lab.cluster import config
@@ -73,7 +75,7 @@ def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
 
 @pytest.mark.core
 def test_secrets_have_strict_permissions_and_are_not_in_container_metadata(lab: Lab) -> None:
-    for file in config.node_files(lab.topology, lab.secrets, lab.topology.nodes[0]):
+    for file in render(config.with_lab_settings(lab.topology), Secrets(lab.secrets.files)).files["n1"]:
         if file.mode & 0o004 == 0:
             actual = lab.exec("n1", ["stat", "-c", "%a %U %G", file.path]).out.split()
             assert actual == [f"{file.mode:o}", file.owner, file.group], file.path

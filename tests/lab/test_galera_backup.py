@@ -7,9 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from quorate.admin.progress import Progress
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
-from quorate.lab.progress import Progress
 from tests.support.lab import downtime, sentinels
 from tests.support.lab.tables import (
     DATABASE,

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.cluster import File
+from quorate.admin.deploy.ndb import Tables, load
 from quorate.admin.ndb_schema.convert import Conversion, convert
 from quorate.admin.ndb_schema.live import alters
 from quorate.admin.ndb_schema.loading import portable
@@ -258,7 +259,7 @@ def test_the_tables_of_other_services_load(cluster: Lab, innodb_server: migratio
     node = cluster.nodes[0]
     cluster.exec(node, ["mariadb", "--execute", f"CREATE DATABASE {database} CHARACTER SET utf8"])
     try:
-        ndb.load(cluster, node, {database: ndb.Tables(conversion, rows="")})
+        load(cluster, node, {database: Tables(conversion, rows="")})
         assert_schema_matches(cluster, database, conversion)
     finally:
         cluster.exec(node, ["mariadb", "--execute", f"DROP DATABASE {database}"], timeout=600)

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.progress import Progress
 from quorate.lab import layout
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
 from quorate.lab.docker import bringup, engine, systemd
 from quorate.lab.docker.lab import Lab, open_lab
-from quorate.lab.progress import Progress
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
 UNITS = {"mariadb": "mariadbd", "rabbitmq-server": "beam.smp", "apache2": "apache2", "haproxy": "haproxy"}

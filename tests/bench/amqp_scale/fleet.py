@@ -8,7 +8,7 @@ import secrets
 import time
 from collections.abc import Callable, Sequence
 
-from quorate.lab.progress import Progress
+from quorate.admin.progress import Progress
 from quorate.lib.errors import Problem
 from tests.bench.amqp_scale.connection import ConnectionLost, Login
 from tests.bench.amqp_scale.counters import OK, TO_CONDUCTOR, TO_HYPERVISOR, EventLog, all_connected_at

@@ -10,11 +10,11 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
+from quorate.admin.progress import Progress
 from quorate.admin.rabbitmq.ctl import Ctl, Row, text
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.process import Processes
-from quorate.lab.progress import Progress
 from quorate.lab.services import service
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.version import version_tuple

@@ -38,7 +38,7 @@ admin_project_name = admin
 admin_domain_name = Default
 [identity]
 uri_v3 = {url}
-region = RegionOne
+region = regionOne
 v3_endpoint_type = public
 [identity-feature-enabled]
 api_v2 = false

@@ -12,12 +12,14 @@ from lxml import etree
 
 from quorate.cib.topology.model import Node, Topology
 from quorate.lab import paths
+from quorate.lab.cluster import secrets
 from quorate.lab.cluster.power import OFF, RUNNING, BootState, Machines
-from quorate.lab.cluster.secrets import PLACEHOLDERS
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.layout import read_topology
 from quorate.lib.system.host import Result
 from tests.support.remote import Call, FakeRemote
+
+PLACEHOLDERS = secrets.Secrets({**secrets.generate().files, "nova-service-password": b"0" * 40})
 
 
 class FakePower:

@@ -14,10 +14,11 @@ from docker.models.containers import Container
 
 from quorate.admin.cluster import File
 from quorate.cib.nodeconfig.database import GALERA_OPTIONS
+from quorate.cib.nodeconfig.render import render
+from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
-from quorate.lab.cluster.config import node_files
-from quorate.lab.cluster.secrets import PLACEHOLDERS
+from quorate.lab.cluster.config import host_files, with_lab_settings
 from quorate.lab.docker import archive
 from quorate.lab.docker.exec import attach
 from quorate.lab.docker.systemd import BASIC_BOOT, container_options, wait_booted
@@ -77,7 +78,7 @@ class Sandbox:
 def _galera_files() -> tuple[File, ...]:
     """Render once, so that all sandboxes of a test run have the same CA."""
     topology = parse_topology(f"{{nodes: [{{name: {NODE}, address: 127.0.0.1}}], fencing: none, services: {{}}}}")
-    files = node_files(topology, PLACEHOLDERS, topology.nodes[0])
+    files = host_files(render(with_lab_settings(topology), Secrets({})), NODE)
     (options,) = (each.content for each in files if each.path == GALERA_OPTIONS)
     options = re.sub(rb"(?m)^(wsrep_node_|wsrep_cluster_address|sockopt).*\n|gmcast.listen_addr=[^;]*;", b"", options)
     options = options.replace(b"bind-address = 127.0.0.1", b"bind-address = 0.0.0.0")

@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from quorate.admin.cluster_health import clones_of
+from quorate.admin.progress import Progress
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
@@ -18,7 +19,6 @@ from quorate.lab import layout, paths
 from quorate.lab.cluster import health
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import terminable
-from quorate.lab.progress import Progress
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed, Problem
 

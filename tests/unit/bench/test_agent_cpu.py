@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from quorate.admin.progress import Progress
 from quorate.lab import paths
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed
 from tests.bench import agent_cpu
 from tests.support.lab.fake_cluster import answer_healthy, fake_cluster

@@ -1,7 +1,7 @@
 # Configuration shared by all nodes of all labs. Secrets are added when a lab is created.
 ARG BASE
 FROM ${BASE}
-# Pacemaker starts the managed services, as the deployment guide says. The lab does not use the other units.
+# `quorate deploy` would disable the first of these units too, but only after three nodes have started them in vain.
 RUN systemctl disable apache2 haproxy keystone mariadb memcached nova-api rabbitmq-server \
  && for unit in cron logd nova-api-metadata pcsd pcsd-ruby; do systemctl disable $unit || true; done
 COPY files/ /
@@ -20,4 +20,4 @@ RUN sed -i -e '/^apparmor-profile/d' -e 's/^plugins = python3,apparmor/plugins =
  && install -d -m 0755 /etc/quorate \
  && install -d -o mysql -g adm -m 0750 /var/log/mysql \
  && install -d -o keystone -g keystone -m 0700 /etc/keystone/fernet-keys /etc/keystone/credential-keys \
- && chmod 0755 /usr/lib/quorate-lab/boot /usr/lib/quorate-lab/identity /usr/sbin/fence_quorate_lab
+ && chmod 0755 /usr/lib/quorate-lab/boot /usr/sbin/fence_quorate_lab

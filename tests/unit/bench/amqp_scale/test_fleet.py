@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
+from quorate.admin.progress import Progress
 from quorate.lab.faults.process import Processes, SignalResult
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Problem
 from tests.bench.amqp_scale import run, usage
 from tests.bench.amqp_scale.connection import ConnectionLost, Login, connect

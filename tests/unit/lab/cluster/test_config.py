@@ -8,67 +8,61 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.cluster import File
-from quorate.lab import layout, paths
+from quorate.cib.nodeconfig.render import render
+from quorate.cib.nodeconfig.secrets import Secrets as NodeSecrets
+from quorate.cib.topology.model import Topology
+from quorate.lab import paths
 from quorate.lab.cluster import config, secrets
 from quorate.lab.docker import archive
 from quorate.lab.layout import read_topology
-from quorate.lab.services import PROFILES
 
 TOPOLOGY = read_topology(paths.DEFAULT_TOPOLOGY)
 NODES = TOPOLOGY.nodes
-SECRETS = config.with_certificates(TOPOLOGY, secrets.generate())
-FILES = {file.path: file for file in config.node_files(TOPOLOGY, SECRETS, NODES[0])}
+STORE = NodeSecrets(secrets.generate().files)
+
+
+def node_files(topology: Topology) -> tuple[File, ...]:
+    return config.host_files(render(config.with_lab_settings(topology), STORE), NODES[0].name)
+
+
+FILES = {file.path: file for file in node_files(TOPOLOGY)}
+SECRETS = secrets.Secrets(STORE.values)
 
 NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
 KEYSTONE = "/etc/keystone/keystone.conf.d/60-quorate.conf"
 ALLOWED_FILES = {
-    "corosync_key": {"/etc/corosync/authkey"},
-    "erlang_cookie": {"/var/lib/rabbitmq/.erlang.cookie"},
-    "amqp_password": {NOVA, "/etc/quorate/rabbitmq.login", "/etc/rabbitmq/conf.d/60-quorate.conf"},
+    "corosync-authkey": {"/etc/corosync/authkey"},
+    "erlang-cookie": {"/var/lib/rabbitmq/.erlang.cookie"},
+    "amqp-password": {NOVA, "/etc/quorate/rabbitmq.login", "/etc/rabbitmq/conf.d/60-quorate.conf"},
     "keystone-db-password": {"/etc/quorate/accounts.sql", KEYSTONE},
     "nova-db-password": {"/etc/quorate/accounts.sql", NOVA},
     "nova-service-password": {NOVA},
     "keystone-cache-key": {KEYSTONE},
     "memcache-secret-key": {NOVA},
     "readiness-db-password": {"/etc/quorate/accounts.sql", "/etc/quorate/readiness.cnf"},
-    "dns_key": {"/etc/quorate/dns-alias.key"},
+    "dns-alias.key": {"/etc/quorate/dns-alias.key"},
     "galera-tls/n1.key": {"/etc/mysql/quorate-tls/galera.key"},
     "galera-tls/n2.key": set(),
     "galera-tls/n3.key": set(),
     "galera-tls/ca-key.pem": set(),
-    "admin_password": set(),
-    "demo_password": set(),
-    "horizon_key": {"/etc/openstack-dashboard/local_settings.d/_6000_quorate.py"},
-    "fencing_secret": {"/etc/quorate/fencing.secret"},
-    "fernet_keys": {"/etc/keystone/fernet-keys/0", "/etc/keystone/fernet-keys/1"},
-    "credential_keys": {"/etc/keystone/credential-keys/0", "/etc/keystone/credential-keys/1"},
+    "admin-password": set(),
+    "demo-password": set(),
+    "horizon-secret-key": {"/etc/openstack-dashboard/local_settings.d/_6000_quorate.py"},
+    "fencing-secret": set(),
+    **{f"{kind}-keys/{n}": {f"/etc/keystone/{kind}-keys/{n}"} for kind in ("fernet", "credential") for n in "01"},
 }
 
 
-def values(name: str) -> tuple[bytes, ...]:
-    value = SECRETS.services.get(name) or SECRETS.certificates.get(name) or getattr(SECRETS, name)
-    if name == "corosync_key":
-        return (FILES["/etc/corosync/authkey"].content,)
-    return tuple(text.encode() for text in ((value,) if isinstance(value, str) else value))
-
-
-def test_every_secret_has_a_rule() -> None:
-    names = {field.name for field in dataclasses.fields(secrets.Secrets)} - {"services", "certificates"}
-    names |= {name for name, pem in SECRETS.certificates.items() if pem in SECRETS.values()}
-    used = {name for name in SECRETS.services if any(values(name)[0] in file.content for file in FILES.values())}
-    assert names | used == set(ALLOWED_FILES)
-
-
-@pytest.mark.parametrize("profile", PROFILES)
-def test_rendering_generates_no_secret_of_its_own(profile: str) -> None:
-    """It would differ between the nodes, and would not be redacted."""
-    topology = layout.read_topology(paths.DEFAULT_TOPOLOGY, profile=profile)
-    assert config.node_files(topology, SECRETS, NODES[0]) == config.node_files(topology, SECRETS, NODES[0])
+def test_every_secret_has_a_rule_and_is_redacted() -> None:
+    public = {name for name in SECRETS.files if name.startswith("node-ids/") or name.endswith((".crt", "/ca.pem"))}
+    assert SECRETS.files.keys() - public == ALLOWED_FILES.keys()
+    assert len(SECRETS.values()) == len(ALLOWED_FILES)
+    assert min(map(len, SECRETS.values())) >= 40
 
 
 @pytest.mark.parametrize("name", ALLOWED_FILES)
 def test_secret_appears_only_in_its_allowed_files(name: str) -> None:
-    found = {path for path, file in FILES.items() if any(value in file.content for value in values(name))}
+    found = {path for path, file in FILES.items() if SECRETS.files[name].strip() in file.content}
     assert found == ALLOWED_FILES[name]
 
 
@@ -106,7 +100,7 @@ def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
     # Only the ocf:quorate topologies have DNS aliases.
     topology = dataclasses.replace(read_topology(path), frontend=TOPOLOGY.frontend, resources=TOPOLOGY.resources)
     assert {"haproxy", "memcached"} <= {each.name for each in read_topology(path).resources}
-    assert config.node_files(topology, SECRETS, NODES[0]) == tuple(FILES.values())
+    assert node_files(topology) == tuple(FILES.values())
 
 
 def test_archive_uses_the_uids_and_gids_of_the_image() -> None:

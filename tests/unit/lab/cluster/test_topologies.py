@@ -17,11 +17,10 @@ from quorate.cib.verify import verify
 from quorate.lab import layout, paths
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import adapt_to_topology
-from quorate.lab.cluster.provision import STATEFUL
-from quorate.lab.docker.bringup import remove_clones
 from quorate.lab.profiles import profile_of
 from quorate.lab.services import BASE_SERVICES, PROFILES, SERVICES
 from tests.support.lab import sentinels
+from tests.support.lab.cib import remove_clones
 
 TOPOLOGIES = (
     paths.POLLING_TOPOLOGY,
@@ -88,7 +87,11 @@ def test_readdressing_replaces_every_address(path: Path) -> None:
 
 def test_cib_with_only_the_stateful_services_is_valid(path: Path) -> None:
     full = cib(path)
-    later = [service.clone for service in SERVICES if service.name not in STATEFUL]
+    later = [
+        service.clone
+        for service in SERVICES
+        if service.name not in ("galera", "ndb-mgmd", "ndb-data", "ndb-sql", "rabbitmq")
+    ]
     first = remove_clones(full, later)
     verify(first, "the first step")
     assert set(clones_of(first)) == set(clones_of(full)) - set(later)

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from quorate.admin.progress import Progress
 from quorate.lab import services
 from quorate.lab.audits import runner
 from quorate.lab.audits.runner import Finding
@@ -23,7 +24,6 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import restore
 from quorate.lab.faults.base import Injected
-from quorate.lab.progress import Progress
 from quorate.lib.errors import Failed, Problem
 from tests.support import chaos_runs as runs
 from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_cluster

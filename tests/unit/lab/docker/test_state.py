@@ -24,14 +24,14 @@ def test_secrets_are_generated_once_with_private_permissions() -> None:
     first = secrets.load_or_generate(directory)
     assert secrets.load_or_generate(directory).values() == first.values()
     assert directory.stat().st_mode & 0o777 == 0o700
-    assert (directory / secrets.FILE).stat().st_mode & 0o777 == 0o600
+    assert (directory / "site/secrets/admin-password").stat().st_mode & 0o777 == 0o600
 
 
-def test_corrupt_secrets_file_raises() -> None:
+def test_unusable_site_directory_raises() -> None:
     directory = state_dir("alpha")
-    secrets.load_or_generate(directory)
-    (directory / secrets.FILE).write_text("{}")
-    with pytest.raises(Failed, match="is not a valid lab secrets file"):
+    directory.mkdir(parents=True)
+    (directory / secrets.SITE).touch()
+    with pytest.raises(Failed, match="cannot use the lab's secrets"):
         secrets.load_or_generate(directory)
 
 

@@ -75,7 +75,7 @@ def test_bytecode_does_not_affect_the_tag(copied: Path) -> None:
 
 def test_configuration_change_keeps_the_package_layers(copied: Path) -> None:
     before = tags()
-    (copied / "image/config/files/usr/lib/quorate-lab/seed.xml").write_text("<cib/>\n")
+    (copied / "image/config/files/usr/lib/quorate-lab/boot").write_text("#!/bin/sh\n")
     assert changed(before) == ["config", "node"]
 
 

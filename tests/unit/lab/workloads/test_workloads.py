@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import itertools
 import socket
 import ssl
@@ -19,7 +18,6 @@ from pika.exceptions import ChannelClosedByBroker
 from quorate.lab import workloads
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, SERVER_WORKLOADS
-from quorate.lab.cluster import provision
 from quorate.lab.history import FAIL, INFO, OK, HistoryLog, Op, read_history
 from quorate.lab.services import SERVICES
 from quorate.lab.workloads import amqp, dashboard, identity, keystone, nova_api, sql
@@ -28,8 +26,7 @@ from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.queue import queue_quorum
 from quorate.lab.workloads.sql_register import SqlRegister
-from quorate.lib.errors import Failed, Problem
-from quorate.lib.system.host import Result
+from quorate.lib.errors import Problem
 
 NAMES = [kind().name for kind in workloads.WORKLOADS]
 
@@ -239,47 +236,6 @@ def test_a_connection_to_the_database_builds_no_tls_context(monkeypatch: pytest.
         with pytest.raises(Refused):
             sql.ConnectionPool("chaos", "secret").get(Endpoint("here", "127.0.0.1"), 0.2)
     assert contexts == []
-
-
-def test_provisioning_connects_to_the_database_without_tls_unless_its_url_has_a_ca() -> None:
-    calls: list[str] = []
-
-    class Fake:
-        def exec(self, node: str, argv: list[str], *, stdin: str, timeout: float, check: bool) -> Result:
-            calls.append(stdin)
-            return Result(0, "", "")
-
-    provision._await_database(Fake(), "n1")  # type: ignore[arg-type]
-    (script,) = calls
-    (call,) = (
-        node for node in ast.walk(ast.parse(script)) if getattr(getattr(node, "func", 0), "attr", "") == "connect"
-    )
-    assert isinstance(call, ast.Call)
-    assert {key.arg: ast.unparse(key.value) for key in call.keywords}["ssl_disabled"] == "not ca"
-
-
-DENIED = "ALTER USER 'x' IDENTIFIED BY 'sesame'\nERROR 1227 (42000) at line 2: Access denied"
-NOT_READY = "CREATE DATABASE x\nERROR 1047 (08S01) at line 1: WSREP has not yet prepared node for application use"
-
-
-@pytest.mark.parametrize(
-    ("errors", "message"), [([NOT_READY, ""], ""), ([DENIED], "Access denied"), ([NOT_READY] * 9, "WSREP")]
-)
-def test_database_creation_is_retried_until_galera_is_ready(errors: list[str], message: str) -> None:
-    left = list(errors)
-
-    class Fake:
-        def exec(self, node: str, argv: list[str], *, timeout: float, check: bool) -> Result:
-            error = left.pop(0)
-            return Result(int(bool(error)), "", error)
-
-    if not message:
-        provision._make_databases(Fake(), "n1")  # type: ignore[arg-type]
-        assert left == []
-        return
-    with pytest.raises(Failed, match=message) as failed:
-        provision._make_databases(Fake(), "n1", timeout=0.6)  # type: ignore[arg-type]
-    assert "sesame" not in str(failed.value)
 
 
 def clients(name: str) -> list[str]:

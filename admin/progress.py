@@ -1,6 +1,6 @@
 """Progress reporting for long operations.
 
-Lab modules never print. They report to a :class:`Progress`, which is silent by default.
+Library modules never print. They report to a :class:`Progress`, which is silent by default.
 """
 
 from __future__ import annotations

@@ -1,0 +1,117 @@
+"""The services' accounts in the database and the broker. Passwords travel on standard input."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate.admin.cluster import Cluster
+from quorate.admin.deploy import configuration
+from quorate.admin.deploy.pacemaker import Pacemaker
+from quorate.admin.rabbitmq.ctl import Ctl, text
+from quorate.cib.nodeconfig import database, rabbitmq
+from quorate.cib.nodeconfig.mysql_check import CHECK_USER
+from quorate.cib.nodeconfig.render import Rendered
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import Site
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.errors import Failed
+
+
+def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str) -> str:
+    """Run *statements* as root through the socket on *node*, and return the rows. Raises Failed."""
+    argv = ["mariadb", "--batch", "--skip-column-names", *options]
+    result = cluster.exec(node, argv, stdin=statements, timeout=300, check=False)
+    if result.rc:
+        # The lines above the last one quote the statement, which may contain a password.
+        raise Failed(f"{node}: the database answered: {result.last_line()}")
+    return result.out
+
+
+def add_broker_user(cluster: Cluster, node: str, user: str, password: str, vhost: str = "/") -> bool:
+    """Create *user* with all permissions in *vhost*, delete ``guest``, and return whether the user was missing."""
+    ctl = Ctl(Gateway(cluster.remote, node))
+    users = {text(row, "user") for row in ctl.rows("list_users")}
+    if user not in users:
+        # Pass no further argument: RabbitMQ 4 would take it as the password.
+        cluster.exec(node, ["rabbitmqctl", "add_user", user], stdin=f"{password}\n")
+    ctl.text("set_permissions", "--vhost", vhost, user, ".*", ".*", ".*")
+    if "guest" in users:
+        ctl.text("delete_user", "guest")
+    return user not in users
+
+
+class Accounts:
+    """The accounts that the *rendered* files of *site* use. A server that is not in the CIB is skipped."""
+
+    def __init__(self, pacemaker: Pacemaker, site: Site, secrets: Secrets, rendered: Rendered) -> None:
+        self._pacemaker = pacemaker
+        self._cluster = pacemaker.cluster
+        self._site = site
+        self._secrets = secrets
+        self._rendered = rendered
+
+    def create(self) -> None:
+        """Create the missing databases and accounts. No password of an existing account is changed."""
+        # A server that has started may still be joining, or be waiting for its promotion.
+        self._pacemaker.wait("the database to accept the accounts", self._create_in_database)
+        if hosts := self._hosts("rabbitmq"):
+            vhost = rabbitmq.services_vhost(self._site.services["rabbitmq"])
+            add_broker_user(self._cluster, hosts[0], *rabbitmq.login(self._secrets), vhost)
+
+    def _create_in_database(self) -> list[str]:
+        for node in self._independent_servers():
+            scripts = {file.path: file.content for file in self._rendered.files[node]}
+            sql(self._cluster, node, scripts[database.ACCOUNTS] + scripts.get(database.DURABLE_COMMIT, b""))
+        return []
+
+    def clients_of_old(self) -> list[str]:
+        """Return the addresses that are still connected with an account from before the last rotation."""
+        found = set()
+        if users := self._old_database_users():
+            query = f"SELECT host FROM information_schema.processlist WHERE user IN ({_quoted(users)})"
+            for node in self._database_hosts():
+                found |= {host.rpartition(":")[0] or host for host in sql(self._cluster, node, query).split()}
+        for node in self._hosts("rabbitmq")[:1]:
+            rows = Ctl(Gateway(self._cluster.remote, node)).rows("list_connections", "user", "name")
+            old = self._secrets.old_accounts(rabbitmq.AMQP_USER)
+            # A connection is named "CLIENT:PORT -> SERVER:PORT".
+            found |= {text(row, "name").split(" ")[0].rpartition(":")[0] for row in rows if text(row, "user") in old}
+        return sorted(found)
+
+    def remove_old(self) -> None:
+        """Delete the accounts from before the last rotation."""
+        for node in self._independent_servers():
+            sql(
+                self._cluster,
+                node,
+                "".join(f"DROP USER IF EXISTS '{each}'@'%';" for each in self._old_database_users()),
+            )
+        for node in self._hosts("rabbitmq")[:1]:
+            ctl = Ctl(Gateway(self._cluster.remote, node))
+            existing = {text(row, "user") for row in ctl.rows("list_users")}
+            for user in existing.intersection(self._secrets.old_accounts(rabbitmq.AMQP_USER)):
+                ctl.text("delete_user", user)
+
+    def remove_proxies(self, addresses: Sequence[str]) -> None:
+        """Delete the health check's account, which has no password, for *addresses* that have left the cluster."""
+        for node in self._independent_servers() if addresses else ():
+            sql(self._cluster, node, "".join(f"DROP USER IF EXISTS '{CHECK_USER}'@'{each}';" for each in addresses))
+
+    def _old_database_users(self) -> list[str]:
+        return [name for project in database.databases(self._site) for name in self._secrets.old_accounts(project)]
+
+    def _hosts(self, service: str) -> list[str]:
+        is_managed = service in self._site.services and configuration.primitive_of(self._pacemaker.cib(), service)
+        return self._pacemaker.hosts_of(service) if is_managed else []
+
+    def _database_hosts(self) -> list[str]:
+        return self._hosts(self._site.database.name) if self._site.database else []
+
+    def _independent_servers(self) -> list[str]:
+        """Galera replicates accounts. Each SQL node of NDB has its own, which so survive an initial restart."""
+        hosts = self._database_hosts()
+        return list(self._site.services["ndb-sql"].hosts) if hosts and "ndb-sql" in self._site.services else hosts[:1]
+
+
+def _quoted(names: Sequence[str]) -> str:
+    return ", ".join(f"'{name}'" for name in names)

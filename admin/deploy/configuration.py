@@ -1,0 +1,103 @@
+"""Derive the CIB that each stage of a deployment loads. There is no I/O here."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Collection
+
+from lxml import etree
+
+from quorate.cib.plan.update import update
+
+HOLD = "quorate-deploy-hold"
+"""The id of the location constraint that keeps instances stopped during a change. Its rule ends by itself."""
+
+_REFERENCES = ("rsc", "with-rsc", "first", "then")
+_OBJECTS = "configuration/*[self::resources or self::constraints or self::tags or self::alerts]/*"
+_LEVELS = "configuration/fencing-topology/*"
+
+
+def primitives(cib: etree._Element) -> dict[str, str]:
+    """Map the id of each primitive in *cib* to that of its outermost clone or group, or to itself."""
+    return {
+        each.get("id", ""): top.get("id", "")
+        for top in cib.iterfind("configuration/resources/*")
+        for each in top.iter("primitive")
+    }
+
+
+def primitive_of(cib: etree._Element, service: str) -> str:
+    """Return the id of the primitive that runs *service*, which is the name of an ocf:quorate agent, or "".
+
+    A primitive with another agent counts if it has that id, or a unit of that name.
+    """
+    candidates = cib.findall("configuration/resources//primitive")
+    by_agent = (each for each in candidates if each.get("type", "").removesuffix(".service") == service)
+    by_id = (each for each in candidates if each.get("id") == service)
+    return next((each.get("id", "") for found in (by_agent, by_id) for each in found), "")
+
+
+def without(cib: etree._Element, resources: Collection[str]) -> etree._Element:
+    """Return a copy of *cib* without the top-level *resources*, and without everything that refers to them."""
+    result = copy.deepcopy(cib)
+    removed: set[str | None] = set()
+    for top in result.findall("configuration/resources/*"):
+        if top.get("id") in resources:
+            removed |= {each.get("id") for each in top.iter("clone", "group", "primitive")}
+            _remove(top)
+    for tag in result.findall("configuration/tags/tag"):
+        for reference in tag.findall("obj_ref"):
+            if reference.get("id") in removed:
+                tag.remove(reference)
+        if not len(tag):
+            removed.add(tag.get("id"))
+            _remove(tag)
+    for constraint in result.findall("configuration/constraints/*"):
+        referenced = {constraint.get(key) for key in _REFERENCES}
+        if removed & (referenced | {each.get("id") for each in constraint.iter("resource_ref")}):
+            _remove(constraint)
+    return result
+
+
+def without_hold(cib: etree._Element) -> etree._Element:
+    """Return a copy of *cib* without the constraint :data:`HOLD`."""
+    result = copy.deepcopy(cib)
+    for constraint in result.findall(f"configuration/constraints/*[@id='{HOLD}']"):
+        _remove(constraint)
+    return result
+
+
+def is_address(cib: etree._Element, primitive: str) -> bool:
+    """Return whether *primitive* is a floating address or a DNS alias, which moves or ends with its node."""
+    types = cib.xpath("configuration/resources//primitive[@id=$id]/@type", id=primitive)
+    return types in (["IPaddr2"], ["dns-alias"])
+
+
+def target(
+    live: etree._Element,
+    wanted: etree._Element,
+    deployed: etree._Element | None,
+    implied: Collection[str],
+    postponed: Collection[str] = (),
+) -> etree._Element:
+    """Return the CIB *live* with what *wanted* states, except for the top-level resources in *postponed*.
+
+    What the last run has *deployed* and is no longer wanted is removed. Everything that an operator has added stays.
+    """
+    stale: set[str] = set()
+    if deployed is not None:
+        objects = f"({_OBJECTS} | {_LEVELS})/@id"
+        stale = set(map(str, deployed.xpath(objects))) - set(wanted.xpath("configuration//@id"))
+    pruned = without(live, stale)
+    for element in pruned.xpath(f"{_OBJECTS} | {_LEVELS}"):
+        if element.get("id") in stale:
+            _remove(element)
+    for section in pruned.xpath("configuration/*[self::tags or self::alerts or self::fencing-topology][not(*)]"):
+        _remove(section)
+    return update(pruned, without(wanted, postponed), implied).cib
+
+
+def _remove(element: etree._Element) -> None:
+    parent = element.getparent()
+    assert parent is not None, "the root element is never removed"
+    parent.remove(element)

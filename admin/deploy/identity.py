@@ -1,0 +1,110 @@
+"""Keystone's users and catalog, and the ``clouds.yaml`` with which an operator reaches them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import yaml
+
+from quorate.admin.cluster import Cluster
+from quorate.admin.deploy import identity_program, projects
+from quorate.cib.nodeconfig import openstack
+from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.nodeconfig.site import Site
+from quorate.lib.errors import Failed, Problem
+
+ADMIN_PASSWORD = "admin-password"
+"""The name of the secret."""
+
+
+class User(NamedTuple):
+    """A Keystone user with its *roles* in one *project*."""
+
+    name: str
+    password: str
+    project: str
+    roles: Sequence[str]
+
+
+class Identity:
+    """The Keystone of *site*, reached from a node of *cluster*. The methods raise Failed if it does not answer."""
+
+    def __init__(self, cluster: Cluster, site: Site, secrets: Secrets) -> None:
+        self._cluster = cluster
+        self._site = site
+        self._secrets = secrets
+
+    def service_users(self) -> list[User]:
+        """Return the users with which the services log in."""
+        logins = (openstack.service_login(self._secrets, project) for project in self._projects())
+        return [User(name, password, "service", ("admin", "service")) for name, password in logins]
+
+    def _projects(self) -> list[str]:
+        return sorted({service.project for service in self._site.services.values()} - {"", "keystone"})
+
+    def add_users(self, users: Sequence[User]) -> None:
+        """Create those of *users*, their projects and their roles that are missing."""
+        self._run(applies=True, users=[each._asdict() for each in users])
+
+    def register(self, *, applies: bool) -> list[str]:
+        """Return the changes that give Keystone the services' users and endpoints, and make them if it *applies*."""
+        services = [
+            {"name": self._site.services[name].project, "kind": projects.APIS[name].type, "urls": urls}
+            for name, urls in projects.catalog(self._site).items()
+        ]
+        return self._run(applies=applies, users=[each._asdict() for each in self.service_users()], services=services)
+
+    def disable_old_users(self) -> None:
+        """Disable the services' users from before the last rotation of their passwords."""
+        rotated = [project for project in self._projects() if project not in openstack.TRUSTEES]
+        self._run(applies=True, disable=[name for each in rotated for name in self._secrets.old_accounts(each)])
+
+    def use_endpoints(self, services: Sequence[str]) -> list[str]:
+        """Log in, send a request through each registered endpoint of *services*, and return those URLs."""
+        return self._run(requests={api.type: api.request for name, api in projects.APIS.items() if name in services})
+
+    def _run(self, **request: Any) -> list[str]:
+        keystone = self._site.services["keystone"]
+        node = next(
+            (
+                each
+                for each in self._site.topology.nodes
+                if each.name in keystone.hosts and each.name in self._cluster.nodes
+            ),
+            self._site.topology.nodes[0],
+        )
+        request |= {
+            "url": f"{self._site.endpoint(keystone, node).url}/v3",
+            "ca_file": projects.ca_file(self._site),
+            "password": self._secrets.password(ADMIN_PASSWORD),
+            "region": projects.REGION,
+        }
+        argv = ["python3", "-I", "-c", Path(identity_program.__file__).read_text(encoding="utf-8")]
+        result = self._cluster.exec(node.name, argv, stdin=json.dumps(request), timeout=300, check=False)
+        if result.rc == identity_program.WRONG_PASSWORD:
+            raise Problem(
+                f"Keystone refuses the user admin: put its password into secrets/{ADMIN_PASSWORD} of the site"
+            )
+        try:
+            return [str(each) for each in json.loads(result.out)]
+        except (ValueError, TypeError):
+            raise Failed(f"{node.name}: {result.last_line()}") from None
+
+
+def clouds_yaml(site: Site, secrets: Secrets, directory: Path) -> bytes:
+    """Return a ``clouds.yaml`` with the cloud ``admin`` and its password, for the site in *directory*."""
+    auth = {
+        "auth_url": projects.catalog(site)["keystone"]["public"],
+        "username": "admin",
+        "password": secrets.password(ADMIN_PASSWORD),
+        "project_name": "admin",
+        "user_domain_id": "default",
+        "project_domain_id": "default",
+    }
+    cloud: dict[str, Any] = {"auth": auth, "region_name": projects.REGION}
+    if site.tls_everywhere and not site.frontend.certificate:
+        cloud["cacert"] = str(directory.absolute() / "secrets/service-tls/ca.pem")
+    return yaml.safe_dump({"clouds": {"admin": cloud}}).encode()

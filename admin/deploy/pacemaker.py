@@ -1,0 +1,228 @@
+"""Control Pacemaker during a change: load configurations, stop instances for a time, and wait for readiness."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
+
+from lxml import etree
+from lxml.builder import E
+
+from quorate.admin.cluster import Cluster
+from quorate.admin.cluster_health import membership_problems
+from quorate.admin.deploy import configuration
+from quorate.admin.deploy.configuration import HOLD
+from quorate.admin.progress import Progress
+from quorate.admin.status.command import collect
+from quorate.admin.status.model import Report, Row
+from quorate.cib.canonical.normalize import configuration as configuration_of
+from quorate.cib.canonical.normalize import normalize
+from quorate.cib.plan import push
+from quorate.cib.plan.errors import StalePlan
+from quorate.cib.plan.history_workarounds import delete_probe_records, probe_records
+from quorate.cib.scheduler.runner import parse
+from quorate.lib.cluster.crm_mon import ClusterStatus, Instance
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.errors import Failed
+
+_HOLD_LIFETIME = "20 minutes"
+_POLL_INTERVAL = 1.0
+_STATUS_TIMEOUT = 60
+_LOAD_ATTEMPTS = 5
+
+
+class StartFailed(Failed):
+    """An instance does not start, so waiting longer would not help."""
+
+
+class Pacemaker:
+    """The Pacemaker of *cluster*, of which only some nodes may be running. Each wait lasts at most *timeout* seconds.
+
+    Resources are given as the ids of primitives. Every method raises Failed.
+    """
+
+    def __init__(self, cluster: Cluster, progress: Progress, timeout: float) -> None:
+        self.cluster = cluster
+        self.progress = progress
+        self.timeout = timeout
+
+    def gateway(self) -> Gateway:
+        """Return a node that is online."""
+        online = {each.name for each in self.status().nodes if each.online and not each.pending}
+        nodes = [node for node in self.cluster.nodes if node in online]
+        if not nodes:
+            raise Failed(f"no node of {self.cluster} is online; see crm_mon")
+        return Gateway(self.cluster.remote, nodes[0])
+
+    def status(self) -> ClusterStatus:
+        """Return the status, waiting for the end of a DC election."""
+        found: list[ClusterStatus] = []
+
+        def problems() -> list[str]:
+            found[:] = [self.cluster.health(timeout=30)]
+            return [] if found[0].dc else ["no DC"]
+
+        self.wait("Pacemaker to elect a DC", problems, min(self.timeout, 120))
+        return found[0]
+
+    def run(self, *argv: str) -> str:
+        """Run a command on a node that is online, and return its output."""
+        return self.cluster.exec(self.gateway().node, argv, timeout=240).out
+
+    def cib(self) -> etree._Element:
+        """Return the live CIB."""
+        return parse(self.run("cibadmin", "--query"))
+
+    def hosts_of(self, service: str) -> list[str]:
+        """Return the nodes on which *service*, the name of an agent, has started. Waits until there is one."""
+        resource = configuration.primitive_of(self.cib(), service)
+        hosts: list[str] = []
+
+        def problems() -> list[str]:
+            started = {each.node for each in self.status().instances if each.resource == resource and each.healthy}
+            hosts[:] = [node for node in self.cluster.nodes if node in started]
+            return [] if hosts else [f"{service} runs on no node"]
+
+        self.wait(f"{service} to start", problems)
+        return hosts
+
+    def load(self, change: Callable[[etree._Element], etree._Element]) -> None:
+        """Replace the configuration by what *change* makes of the live CIB, in one atomic step."""
+        for attempt in range(1, _LOAD_ATTEMPTS + 1):
+            gateway, live = self.gateway(), self.cib()
+            target = change(live)
+            if normalize(target) == normalize(live):
+                return
+            delete_probe_records(gateway, live)
+            section = etree.tostring(configuration_of(target), encoding="unicode", with_tail=False)
+            try:
+                return push.load(gateway, live, section, target.get("validate-with", ""), "cibadmin")
+            except StalePlan:
+                # Pacemaker itself changes the configuration when a node joins.
+                if attempt == _LOAD_ATTEMPTS:
+                    raise
+
+    def hold(self, resources: Collection[str], node: str = "") -> None:
+        """Stop *resources* on *node*, or everywhere, and keep them stopped until :meth:`release`."""
+        tops = configuration.primitives(self.cib())
+        end = self.run("date", "--utc", f"--date={_HOLD_LIFETIME}", "+%Y-%m-%d %H:%M:%SZ").strip()
+        rule = E.rule(
+            E.date_expression(id=f"{HOLD}-end", operation="lt", end=end), id=f"{HOLD}-rule", score="-INFINITY"
+        )
+        if node:
+            rule.append(E.expression(id=f"{HOLD}-node", attribute="#uname", operation="eq", value=node))
+        references = (E.resource_ref(id=top) for top in sorted({tops[each] for each in resources}))
+        constraint = E.rsc_location(E.resource_set(*references, id=f"{HOLD}-set"), rule, id=HOLD)
+
+        def change(live: etree._Element) -> etree._Element:
+            target = configuration.without_hold(live)
+            target.xpath("configuration/constraints")[0].append(constraint)
+            return target
+
+        self.load(change)
+        self.wait(f"{', '.join(sorted(resources))} to stop", lambda: self._active(resources, node))
+
+    def _active(self, resources: Collection[str], node: str) -> list[str]:
+        instances = [each for each in self.status().instances if each.resource in resources and each.node]
+        return [_state(each) for each in instances if node in ("", each.node)]
+
+    def release(self) -> None:
+        """Let the instances start again that :meth:`hold` has stopped, in this run or in an interrupted one."""
+        self.load(configuration.without_hold)
+
+    def forget_failures(self, resources: Collection[str], node: str) -> None:
+        """Erase the history of stopped instances that have any failure, which could delay or forbid their start."""
+
+        def failed() -> set[str]:
+            status = self.status()
+            found = {each.resource for each in status.failures if each.node == node}
+            found |= {each.resource for each in status.fail_counts if each.node == node}
+            return found.intersection(resources)
+
+        probed = {resource for resource, where in probe_records(self.cib()) if where == node}
+        for resource in sorted(failed() | probed.intersection(resources)):
+            self.run("crm_resource", "--refresh", "--resource", resource, "--node", node)
+        self.wait("the failures to be cleared", lambda: sorted(failed()))
+
+    def wait_online(self, nodes: Iterable[str]) -> None:
+        """Wait until *nodes* are members that can run resources."""
+        self.wait("the nodes to join", lambda: membership_problems(self.cluster.health(timeout=30), nodes))
+
+    def wait_started(self, resources: Collection[str], node: str = "", attempts: int = 5) -> None:
+        """Wait until Pacemaker has started *resources* on *node*, or everywhere.
+
+        Raises StartFailed, with the agent's reason, as soon as the start of an instance has failed *attempts* times.
+        The agents of Galera and RabbitMQ fail a start on purpose while they wait for a peer.
+        """
+
+        def problems() -> list[str]:
+            status = self.status()
+            instances = [each for each in status.instances if each.resource in resources and not each.disabled]
+            here = {each.resource for each in instances if node and each.node == node}
+            waiting = [
+                each
+                for each in instances
+                if not each.healthy and (node in ("", each.node) or (not each.node and each.resource not in here))
+            ]
+            _raise_failed_start(status, {each.resource for each in waiting}, node, attempts)
+            unknown = set(resources) - {each.resource for each in status.instances}
+            return [*map(_state, waiting), *(f"{name} is not configured" for name in sorted(unknown))]
+
+        self.wait(f"the services to start{f' on {node}' if node else ''}", problems)
+
+    def report(self) -> Report:
+        """Return what ``quorate status`` prints."""
+        return collect(self.cluster.remote, None, _STATUS_TIMEOUT)
+
+    def wait_ready(self, what: str, matters: Callable[[Row], bool], timeout: float = 0) -> Report:
+        """Wait until every row of the status that *matters* is OK, and return that status."""
+        reports: list[Report] = []
+
+        def problems() -> list[str]:
+            reports[:] = [self.report()]
+            disabled = {each.resource for each in self.status().instances if each.disabled}
+            rows = [row for row in reports[0].problems if matters(row) and row.resource not in disabled]
+            return [f"{row.label}: {row.cause}" for row in rows]
+
+        self.wait(what, problems, timeout)
+        return reports[0]
+
+    def wait(self, what: str, problems: Callable[[], Sequence[str]], timeout: float = 0) -> None:
+        """Wait for *what*, which has happened when there are no *problems*. Their Failed counts as a problem."""
+        seconds = timeout or self.timeout
+        deadline = time.monotonic() + seconds
+        while True:
+            try:
+                remaining = problems()
+            except StartFailed:
+                raise
+            except Failed as failure:
+                remaining = [str(failure)]
+            if not remaining:
+                return
+            if time.monotonic() > deadline:
+                raise Failed(f"waited {seconds:.0f} s for {what}: {'; '.join(remaining[:4])}{self._reasons()}")
+            self.progress.detail(remaining[0][:100])
+            time.sleep(_POLL_INTERVAL)
+
+    def _reasons(self) -> str:
+        with suppress(Failed):
+            return "".join(f"\n  failed: {failure}" for failure in self.cluster.health().failures)
+        return ""
+
+
+def _state(instance: Instance) -> str:
+    state = "blocked" if instance.blocked else "FAILED" if instance.failed else instance.pending or instance.role
+    return f"{instance.resource} is {state}{f' on {instance.node}' if instance.node else ''}"
+
+
+def _raise_failed_start(status: ClusterStatus, resources: Collection[str], node: str, attempts: int) -> None:
+    running = {(each.resource, each.node) for each in status.instances if each.healthy}
+    for count in status.fail_counts:
+        place = (count.resource, count.node)
+        has_given_up = count.count >= min(attempts, count.threshold or attempts)
+        if count.resource in resources and node in ("", count.node) and has_given_up and place not in running:
+            for failure in status.failures:
+                if (failure.resource, failure.node) == place and failure.operation.endswith("_start_0"):
+                    raise StartFailed(f"{count.resource} does not start on {count.node}: {failure.reason or failure}")

@@ -1,0 +1,279 @@
+"""Examine the machines of a cluster, and compare them with its topology and its site directory."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from lxml import etree
+
+from quorate.admin.cluster import Cluster
+from quorate.admin.deploy import configuration, identity, machines, plan, preflight, projects, rotation
+from quorate.admin.deploy.machines import Facts
+from quorate.admin.deploy.pacemaker import Pacemaker
+from quorate.admin.deploy.plan import NodePlan, Plan
+from quorate.admin.progress import Progress
+from quorate.cib.canonical.normalize import normalize
+from quorate.cib.check import check_change
+from quorate.cib.files import write_atomically
+from quorate.cib.generate.xml import render_cib
+from quorate.cib.nodeconfig import corosync, output
+from quorate.cib.nodeconfig.installer import install_script
+from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.cib.nodeconfig.openstack import KEY_REPOSITORIES
+from quorate.cib.nodeconfig.render import Rendered, render
+from quorate.cib.nodeconfig.secrets import NODE_IDS, Secrets
+from quorate.cib.nodeconfig.site import Site
+from quorate.cib.plan import history_workarounds, push
+from quorate.cib.plan.diff import differences
+from quorate.cib.plan.plan import outages
+from quorate.cib.scheduler.runner import parse
+from quorate.cib.topology.build import build
+from quorate.cib.topology.model import SENTINEL
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.errors import Failed, Problem
+
+DEPLOYED_CIB, CLOUDS = "deployed-cib.xml", "clouds.yaml"
+"""Files in the site directory. The first tells the next run which objects of the live CIB came from the topology."""
+
+
+class Planner:
+    """What the topology of *cluster* and the site *directory* ask for, and how the machines differ from it.
+
+    Attributes:
+        wanted: The topology's CIB.
+        secrets, rendered: The secrets and files to install. Like *facts*, they are set by :meth:`plan`.
+        facts: What each machine had when it was examined.
+        rotates_passwords: Whether this run has replaced the services' passwords.
+    """
+
+    def __init__(self, cluster: Cluster, directory: Path, progress: Progress, timeout: float) -> None:
+        self.cluster = cluster
+        self.directory = directory
+        self.site = Site(cluster.topology)
+        self.wanted = parse(render_cib(build(cluster.topology)))
+        self.secrets = Secrets({})
+        self.rendered = Rendered({}, ())
+        self.facts: dict[str, Facts] = {}
+        self.rotates_passwords = False
+        self._deployed: etree._Element | None = None
+        self._progress = progress
+        self._timeout = timeout
+
+    def plan(self, rotate: Collection[str] = (), allowed: Collection[str] = ()) -> Plan:
+        """Compare the machines with the topology, after replacing the kinds of secret in *rotate*. Changes nothing.
+
+        *allowed* names the lint rules whose errors the operator accepts.
+        """
+        push.require_tools()
+        preflight.require_supported(self.site)
+        with self._progress.step("examining the machines"):
+            files = self._read_site()
+            self._render({name: value for name, value in files.items() if not _is_reissued(name, files, rotate)})
+            self.facts = call_each(self._survey, self.cluster.nodes)
+            for node in self.cluster.topology.nodes:
+                plan.require_usable(node, self.facts[node.name], self.rendered.files[node.name])
+            members = {name: each for name, each in self.facts.items() if plan.is_member(each, self.files(name))}
+            files = self._with_members_state(files, members)
+            rotated = self._rotate(files, rotate, members)
+            self._render(files)
+            agents = machines.agents_digest()
+            nodes = tuple(
+                plan.plan_node(self.site, node, self.facts[node.name], self.files(node.name), agents)
+                for node in self.cluster.topology.nodes
+            )
+            found = self._plan_cluster(Plan(nodes, rotation=rotated, warnings=self.rendered.warnings), members, allowed)
+            # install.sh refuses other passwords, and changes of TLS after which a node could not rejoin.
+            changed = [each for each in nodes if each.name in members and each.files and not found.outages]
+            call_each(partial(self.install, dry_run=True), changed)
+        return found
+
+    def _read_site(self) -> dict[str, bytes]:
+        try:
+            if (path := self.directory / DEPLOYED_CIB).exists():
+                self._deployed = parse(path.read_text(encoding="utf-8"))
+            return output.read_secrets(self.directory / "secrets")
+        except OSError as error:
+            raise Problem(f"cannot use {error.filename or self.directory} ({error.strerror})") from None
+
+    def _render(self, files: dict[str, bytes]) -> None:
+        self.secrets = Secrets(files, str(self.directory / "secrets"))
+        self.rendered = render(self.cluster.topology, self.secrets)
+        if "keystone" in self.site.services:
+            self.secrets.password(identity.ADMIN_PASSWORD)
+
+    def files(self, node: str) -> Sequence[ConfigFile]:
+        """Return the rendered files of *node*."""
+        return self.rendered.files[node]
+
+    def _survey(self, node: str) -> Facts:
+        agents = {each.agent for each in self.cluster.topology.fencing}
+        return machines.survey(self.cluster, node, self.files(node), projects.packages(self.site, node), agents)
+
+    def _with_members_state(self, files: dict[str, bytes], members: dict[str, Facts]) -> dict[str, bytes]:
+        """Return the site's *files* with the node ids in use, and with any keys that were rotated on a node."""
+        for facts in members.values():
+            for name, settings in plan.corosync_nodes(facts.corosync).items():
+                if name in self.cluster.nodes and settings.get("nodeid", "").isdecimal():
+                    files.setdefault(f"{NODE_IDS}/{name}", f"{settings['nodeid']}\n".encode())
+        for name in KEY_REPOSITORIES.values():
+            own = {index: files.pop(f"{name}/{index}") for index in Secrets(files).names_in(name)}
+            theirs = {node: facts.keys[name] for node, facts in members.items() if facts.keys.get(name)}
+            files |= {f"{name}/{index}": key for index, key in plan.newest_keys(name, own, theirs).items()}
+        return files
+
+    def _rotate(self, files: dict[str, bytes], kinds: Collection[str], members: dict[str, Facts]) -> tuple[str, ...]:
+        if kinds and not members:
+            raise Problem("there is nothing to rotate yet: run `quorate deploy` first")
+        described = []
+        if rotation.FERNET_KEYS in kinds:
+            versions = [facts.keys[rotation.FERNET_KEYS] for facts in members.values() if facts.keys]
+            staged = files.get(f"{rotation.FERNET_KEYS}/0", b"").strip()
+            if any(keys.get("0") != staged for keys in versions):
+                raise Problem(
+                    "a node lacks the staged Fernet key, and would reject new tokens: run `quorate deploy` first"
+                )
+            paths = {name: self.directory / "secrets" / name for name in files}
+            ages = {name: time.time() - path.stat().st_mtime for name, path in paths.items() if path.exists()}
+            described.append(rotation.rotate_fernet_keys(self.site, files, ages))
+        if rotation.PASSWORDS in kinds:
+            self.rotates_passwords = True
+            described.append(rotation.rotate_passwords(files))
+        if rotation.CERTIFICATES in kinds:
+            described.append(rotation.rotate_certificates(files))
+        return tuple(described)
+
+    def _plan_cluster(self, found: Plan, members: dict[str, Facts], allowed: Collection[str]) -> Plan:
+        """Add what concerns the whole cluster to the plans of its nodes."""
+        running = [each for each in found.nodes if each.is_running]
+        if not running:
+            for facts in members.values():
+                if plan.corosync_nodes(facts.corosync).keys() != set(self.cluster.nodes):
+                    raise Problem("nodes: the cluster is down, so its members cannot change. Start it, and try again")
+            check_change(None, self.wanted, allowed)
+            return replace(found, new_services=() if members else self.services_missing_in(None))
+        # A new machine may be running the one-node cluster of Debian's packages.
+        nodes = tuple(node for node in self.cluster.topology.nodes if any(each.name == node.name for each in running))
+        ours = Cluster(replace(self.cluster.topology, nodes=nodes), self.cluster.remote, self.cluster.name)
+        pacemaker = Pacemaker(ours, self._progress, self._timeout)
+        live, status = pacemaker.cib(), pacemaker.status()
+        known = [each.name for each in status.nodes if not each.remote]
+        if configuration.primitives(live):
+            plan.require_quorum(self.site, known)
+        conf = next(file for file in self.files(running[0].name) if file.path == corosync.CONFIGURATION).content
+        changed = [members[each.name] for each in running if corosync.CONFIGURATION in each.files]
+        restarts = any(plan.needs_corosync_restart(each.corosync, conf.decode()) for each in changed)
+        target = self.target(live)
+        changes = differences(
+            normalize(configuration.without_hold(live)), normalize(configuration.without_hold(target))
+        )
+        found = replace(
+            found,
+            adding=tuple(name for name in self.cluster.nodes if name not in known),
+            leaving=tuple(name for name in known if name not in self.cluster.nodes),
+            restarts_corosync=restarts or found.owes(plan.RESTART_COROSYNC),
+            reloads_corosync=(bool(changed) or found.owes(plan.RELOAD_COROSYNC)) and not restarts,
+            new_services=self.services_missing_in(live),
+            cib=tuple(f"{change.label} is {change.action}" for change in changes),
+        )
+        found = replace(found, outages=self._outages(found, live, target))
+        keystone = configuration.primitive_of(live, "keystone")
+        if "keystone" in self.site.services and any(
+            each.resource == keystone and each.healthy for each in status.instances
+        ):
+            # A Keystone that does not work must not prevent the change that repairs it.
+            with suppress(Failed):
+                changes_in_keystone = identity.Identity(ours, self.site, self.secrets).register(applies=False)
+                found = replace(found, catalog=tuple(changes_in_keystone))
+        if found.steps():
+            preflight.require_managed(status, self.cluster.nodes)
+            found = replace(found, warnings=(*found.warnings, *check_change(live, target, allowed)))
+        return found
+
+    def _outages(self, found: Plan, live: etree._Element, target: etree._Element) -> dict[str, str]:
+        present = configuration.primitives(live)
+        if found.restarts_corosync:
+            devices = live.xpath("configuration/resources//primitive[@class='stonith']/@id")
+            return {name: "Corosync must restart" for name in present if name not in devices}
+        # apply() avoids the restarts that only a probe record would cause, and moves the resources of leaving nodes.
+        before, after = (
+            history_workarounds.clear_stale_history(configuration.without_hold(each)) for each in (live, target)
+        )
+        causes = {
+            name: "the topology no longer has it"
+            if risk.code == "last-instance"
+            else "Pacemaker cannot reload the change"
+            for name, risk in outages(before, after).items()
+            if not configuration.is_address(live, name)
+        }
+        for node in (each for each in found.nodes if each.is_running):
+            for marker in node.pending:
+                if marker.startswith(plan.STOP_EVERYWHERE):
+                    causes[marker.removeprefix(plan.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"
+            if cause := plan.broker_outage(self.site, node, self.facts[node.name]):
+                causes[configuration.primitive_of(live, "rabbitmq")] = cause
+            for name in node.restarts & self.site.services.keys() - {SENTINEL}:
+                if len(self.site.services[name].hosts) == 1:
+                    causes[configuration.primitive_of(live, name)] = "it runs on only one node"
+        return {name: cause for name, cause in causes.items() if name in present}
+
+    def services_missing_in(self, live: etree._Element | None) -> tuple[str, ...]:
+        """Return the names of the topology's services that the CIB *live* lacks, which is all without one."""
+        wanted = (name for name in self.site.services if configuration.primitive_of(self.wanted, name))
+        return tuple(name for name in wanted if live is None or not configuration.primitive_of(live, name))
+
+    def target(self, live: etree._Element, postponed: Collection[str] = ()) -> etree._Element:
+        """Return the CIB *live* with what the topology states, except for the top-level resources in *postponed*."""
+        return configuration.target(live, self.wanted, self._deployed, self.cluster.topology.implied, postponed)
+
+    def install(self, node: NodePlan, *, dry_run: bool = False) -> None:
+        """Install the files of *node*. Its restarts are recorded first, so that an interruption cannot lose them."""
+        # A machine that has not been serving may have old passwords. On any other, they show that the site is outdated.
+        has_newer_passwords = self.rotates_passwords or plan.PASSWORDS in node.pending or self._is_joining(node)
+        options = ["--replace-keys"] * (node.replaces_keys or node.is_new) + [
+            "--replace-passwords"
+        ] * has_newer_passwords
+        script = install_script(node.name, self.files(node.name))
+        if dry_run:
+            machines.install_files(self.cluster, node.name, script, [*options, "--dry-run"])
+            return
+        if node.restarts and node.is_running:
+            machines.mark(self.cluster, node.name, [plan.RESTART + name for name in node.restarts])
+        machines.install_files(self.cluster, node.name, script, options)
+        machines.unmark(self.cluster, node.name, [plan.PASSWORDS])
+        if not node.is_running or any(path.startswith("/etc/systemd/") for path in node.files):
+            machines.reload_units(self.cluster, node.name, epmd="rabbitmq" in node.restarts)
+
+    def _is_joining(self, node: NodePlan) -> bool:
+        """Return whether *node* is new, or was once removed and is unknown to the nodes that are running."""
+        lists = [plan.corosync_nodes(each.corosync) for each in self.facts.values() if each.runs_pacemaker]
+        return node.is_new or (not node.is_running and bool(lists) and all(node.name not in each for each in lists))
+
+    def save_site(self) -> None:
+        """Write the secrets, the rendered files and clouds.yaml to the site directory."""
+        try:
+            output.replace_secrets(self.directory, self.secrets.values)
+        except OSError as error:
+            raise Problem(f"cannot use {error.filename or self.directory} ({error.strerror})") from None
+        output.render_to(self.cluster.topology, self.directory)
+        if "keystone" in self.site.services:
+            clouds = identity.clouds_yaml(self.site, self.secrets, self.directory)
+            write_atomically(self.directory / CLOUDS, clouds.decode(), private=True)
+
+    def save_cib(self) -> None:
+        """Record in the site directory that the CIB has been deployed."""
+        write_atomically(self.directory / DEPLOYED_CIB, etree.tostring(self.wanted, encoding="unicode"), private=True)
+
+    def is_managed(self, service: str) -> bool:
+        """Return whether the topology's CIB has *service*, with any agent."""
+        return service in self.site.services and bool(configuration.primitive_of(self.wanted, service))
+
+
+def _is_reissued(name: str, files: Collection[str], rotate: Collection[str]) -> bool:
+    """Return whether *name* is a certificate that is about to be replaced, and so need not be valid."""
+    has_authority = f"{name.partition('/')[0]}/ca-key.pem" in files
+    return rotation.CERTIFICATES in rotate and has_authority and name.endswith(".crt")

@@ -1,0 +1,97 @@
+"""The checks that keep a deployment from beginning, or a new node from joining."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from quorate.admin.cluster import Cluster
+from quorate.admin.doctor.command import examine
+from quorate.admin.doctor.model import ERROR
+from quorate.admin.doctor.node import Request
+from quorate.admin.doctor.resources import QUORATE, REMOTE, Resource
+from quorate.cib.nodeconfig.site import Site
+from quorate.cib.topology.model import Topology
+from quorate.cib.topology.placement import Nodes, allowed_nodes
+from quorate.lib.cluster.crm_mon import ClusterStatus
+from quorate.lib.cluster.remote import Remote
+from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.host import Result
+
+
+def require_supported(site: Site) -> None:
+    """Raise Problem for a topology that needs more than the cluster nodes, or whose endpoints could not fail over."""
+    nodes = {node.name for node in site.topology.nodes}
+    for service in site.services.values():
+        if remotes := sorted(service.hosts.keys() - nodes):
+            raise Problem(
+                f"services.{service.name}: runs on the remote node {remotes[0]}, but only cluster nodes are deployed. "
+                "Use `quorate config render` and `quorate cib generate` for this topology"
+            )
+    if "keystone" in site.services and len(nodes) > 1 and not site.proxy_hosts:
+        raise Problem(
+            "frontend: without HAProxy, the services would depend on one database server. "
+            "Add a front end, such as 'frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10/24}}'"
+        )
+
+
+def require_managed(status: ClusterStatus, nodes: Collection[str]) -> None:
+    """Raise Problem if an operator has taken one of *nodes* or a resource out of Pacemaker's hands."""
+    for node in status.nodes:
+        if node.name in nodes and (node.standby or node.maintenance):
+            state, command = ("standby", "online") if node.standby else ("maintenance", "ready")
+            raise Problem(
+                f"{node.name} is in {state}, so nothing was changed. End that with: crm node {command} {node.name}"
+            )
+    if unmanaged := sorted({each.resource for each in status.instances if not each.managed}):
+        raise Problem(
+            f"Pacemaker does not manage {', '.join(unmanaged)}, so nothing was changed. End the maintenance first"
+        )
+
+
+@dataclass(frozen=True)
+class _Some:
+    """Some of the nodes of a Remote."""
+
+    remote: Remote
+    nodes: tuple[str, ...]
+
+    def run(
+        self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
+    ) -> Result:
+        return self.remote.run(node, argv, timeout=timeout, stdin=stdin, user=user)
+
+
+def examine_nodes(cluster: Cluster, nodes: Sequence[str]) -> list[str]:
+    """Run the doctor on *nodes*, and return its warnings. Raises Failed with its errors."""
+    report = examine(_Some(cluster.remote, tuple(nodes)), topology_requests(cluster.topology))
+    lines: dict[str, list[str]] = {}
+    for each in report.findings:
+        lines.setdefault(each.severity, []).append(f"{each.node or 'cluster'}: {each.message}. Fix: {each.fix}")
+    if errors := lines.pop(ERROR, []):
+        raise Failed("\n  ".join(["the doctor has found errors. Correct them, and run this command again:", *errors]))
+    return [f"warning: {line}" for found in lines.values() for line in found]
+
+
+def topology_requests(topology: Topology) -> dict[str, Request]:
+    """Return the resources of each node by its name. Only our agents' parameters are included: others may be secret."""
+    nodes: Nodes = (*topology.nodes, *topology.remotes)
+    placed = [
+        (each.placement, Resource(each.id, QUORATE + each.name, dict(each.parameters))) for each in topology.services
+    ]
+    for resource in topology.resources:
+        for each in resource.primitives:
+            parameters = dict(each.parameters) if each.agent.startswith(QUORATE) else {}
+            placed.append((resource.placement, Resource(each.id, each.agent, parameters)))
+    addresses = {node.name: [*filter(None, (node.address, node.ring1_address))] for node in topology.nodes}
+    requests = {}
+    for node in nodes:
+        resources = [resource for placement, resource in placed if node in allowed_nodes(placement, nodes)]
+        resources += (
+            Resource(device.name, f"stonith:{device.agent}")
+            for device in topology.fencing
+            if node.name in addresses and node.name != device.avoids
+        )
+        resources += (Resource(remote.name, REMOTE, optional=True) for remote in topology.remotes)
+        requests[node.name] = Request(node.name, resources, addresses)
+    return requests

@@ -1,0 +1,203 @@
+"""Take one node out of service at a time: to restart its services, to reboot it, or to remove it."""
+
+from __future__ import annotations
+
+import csv
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
+
+from quorate.admin.deploy import configuration, machines, projects
+from quorate.admin.deploy.pacemaker import Pacemaker
+from quorate.admin.rabbitmq import forget
+from quorate.admin.rabbitmq.ctl import Ctl
+from quorate.admin.status.model import Row
+from quorate.cib.nodeconfig.site import Site
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import Unreachable
+from quorate.lib.errors import Failed
+
+PEER_TIMEOUT = 120.0
+"""Seconds for the other nodes to become ready, before one is taken out."""
+DRAIN_TIMEOUT = 30.0
+"""Seconds for the requests in progress to end. An upload or a console can last much longer."""
+
+_HAPROXY = "socat - UNIX-CONNECT:/run/haproxy/admin.sock"
+_UNDRAIN_FILE = "/run/quorate-deploy.undrain"
+# Arguments: BACKEND/SERVER... The timer does nothing if its own commands have already been sent.
+_DRAIN = f"""
+printf 'set server %s state ready;' "$@" >{_UNDRAIN_FILE}.$$; echo >>{_UNDRAIN_FILE}.$$
+setsid sh -c 'sleep 600; {_HAPROXY} <$0; rm $0' {_UNDRAIN_FILE}.$$ </dev/null >/dev/null 2>&1 &
+{{ printf 'set server %s state drain;' "$@"; echo; }} | {_HAPROXY}
+"""
+_UNDRAIN = f"""
+for file in {_UNDRAIN_FILE}.*; do
+    [ -e "$file" ] || continue
+    {_HAPROXY} <"$file"; rm -f "$file"
+done 2>/dev/null; exit 0
+"""
+# The new worker takes over the listeners, and the old one finishes its sessions.
+_RELOAD_HAPROXY = """
+haproxy -c -q -f /etc/haproxy/haproxy.cfg || exec haproxy -c -f /etc/haproxy/haproxy.cfg
+pkill -USR2 -o -x haproxy || true
+"""
+# RabbitMQ 4 has no mirrors, and answers that command with 64 (EX_USAGE).
+_AWAIT_REPLICAS = """
+rabbitmq-upgrade --quiet --timeout "$1" await_online_quorum_plus_one || exit
+rabbitmq-upgrade --quiet --timeout "$1" await_online_synchronized_mirror || [ $? = 64 ]
+"""
+_BOOT_MARKER = "/run/quorate-deploy.boot"
+
+
+class Rollout:
+    """Changes that affect the clients of one node of *site*. Services are given by the names of their agents.
+
+    Every method raises Failed at the first problem. The other nodes have then not been touched.
+    """
+
+    def __init__(self, pacemaker: Pacemaker, site: Site) -> None:
+        self._pacemaker = pacemaker
+        self._cluster = pacemaker.cluster
+        self._site = site
+
+    def order(self, nodes: Collection[str]) -> list[str]:
+        """Return *nodes* with the failed ones first, and otherwise backwards, because the first has the SQL clients."""
+        status = self._pacemaker.status()
+        working = [each.node for each in status.instances if each.healthy and each.clone]
+        failed = {each.node for each in status.failures if each.operation.endswith("_start_0")}
+        most = max(map(working.count, nodes), default=0)
+        backwards = [node for node in reversed(self._cluster.nodes) if node in nodes]
+        return sorted(backwards, key=lambda node: not (node in failed and working.count(node) < most))
+
+    def restart(self, node: str, services: Collection[str], while_stopped: Callable[[], None] = lambda: None) -> None:
+        """Restart those of *services* that are in the CIB on *node*, and wait until they are ready."""
+        live = self._pacemaker.cib()
+        resources = {configuration.primitive_of(live, name) for name in services} - {""}
+        if not resources:
+            while_stopped()
+            return
+        self._require_peers(node, resources)
+        try:
+            # The services of a node reach the database only through its HAProxy.
+            with self._drained(node, self._site.services if "haproxy" in services else services):
+                self._pacemaker.hold(resources, node)
+            while_stopped()
+            self._pacemaker.forget_failures(resources, node)
+        finally:
+            self._pacemaker.release()
+        self._pacemaker.wait_started(resources, node, attempts=1)
+        self._wait_ready(node, resources)
+
+    def reload_proxy(self, node: str) -> None:
+        """Make the HAProxy on *node* read its configuration again. No connection is lost."""
+        result = self._cluster.exec(node, ["sh", "-c", _RELOAD_HAPROXY], check=False)
+        if result.rc:
+            raise Failed(f"HAProxy on {node} rejects its configuration, and still runs the old one: {result.summary()}")
+
+    def reboot(self, node: str, *, upgrade: bool) -> None:
+        """Reboot *node*, and wait until its services are ready. With *upgrade*, upgrade its packages first."""
+        resources = self._resources_on(node)
+        self._require_peers(node, resources)
+        with self._drained(node, self._site.services):
+            machines.systemctl(self._cluster, node, "stop", "pacemaker")
+        if upgrade:
+            machines.upgrade_packages(self._cluster, node, projects.units(self._site, node))
+        self._cluster.exec(node, ["touch", _BOOT_MARKER])
+        with suppress(Unreachable):
+            machines.systemctl(self._cluster, node, "reboot")
+
+        def problems() -> list[str]:
+            is_back = self._cluster.exec(node, ["test", "-e", _BOOT_MARKER], timeout=10, check=False).rc == 1
+            return [] if is_back else [f"{node} is shutting down"]
+
+        self._pacemaker.wait(f"{node} to boot", problems)
+        self._pacemaker.wait_online([node])
+        self._pacemaker.wait_started(resources, node)
+        self._wait_ready(node, resources)
+
+    def remove(self, node: str) -> None:
+        """Stop the cluster on *node* for good, and remove its broker. A dead node must have been fenced.
+
+        A node that is offline is not touched. If it returns, Corosync rejects it, and it has no quorum by itself.
+        """
+        state = next(each for each in self._pacemaker.status().nodes if each.name == node)
+        if state.unclean:
+            raise Failed(
+                f"{node} is lost and not fenced. Make sure that it is off, and run: stonith_admin --confirm {node}"
+            )
+        if state.online:
+            self._require_peers(node, self._resources_on(node))
+            with self._drained(node, self._site.services):
+                machines.systemctl(self._cluster, node, "disable", "--now", "pacemaker", "corosync")
+        self._pacemaker.wait(
+            f"{node} to leave",
+            lambda: [
+                f"{node} is online" for each in self._pacemaker.status().nodes if each.name == node and each.online
+            ],
+        )
+        if configuration.primitive_of(self._pacemaker.cib(), "rabbitmq"):
+            gateway = Gateway(self._cluster.remote, self._pacemaker.hosts_of("rabbitmq")[0])
+            members = forget.parse_members(Ctl(gateway).mapping("cluster_status")).nodes
+            if any(member.partition("@")[2] == node for member in members):
+                forget.remove_member(gateway, forget.check_removal(gateway, node))
+
+    def _resources_on(self, node: str) -> set[str]:
+        return {each.resource for each in self._pacemaker.status().instances if each.node == node and each.clone}
+
+    def _require_peers(self, node: str, resources: Collection[str]) -> None:
+        """Wait until the other nodes can do without those of *resources* that run on *node*."""
+        running = self._resources_on(node).intersection(resources)
+
+        def matters(row: Row) -> bool:
+            return row.resource in running and row.node != node and row.node in self._cluster.nodes
+
+        if running:
+            self._pacemaker.wait_ready(f"the other nodes to be ready to replace {node}", matters, PEER_TIMEOUT)
+        if configuration.primitive_of(self._pacemaker.cib(), "rabbitmq") in running:
+            seconds = self._pacemaker.timeout
+            argv = ["sh", "-c", _AWAIT_REPLICAS, "sh", f"{seconds:.0f}"]
+            result = self._cluster.remote.run(node, argv, timeout=2 * seconds + 60)
+            if result.rc:
+                raise Failed(f"a queue has too few replicas to do without the broker on {node}: {result.last_line()}")
+
+    def _wait_ready(self, node: str, resources: Collection[str]) -> None:
+        self._pacemaker.wait_ready(f"{node} to be ready", lambda row: row.resource in resources and row.node == node)
+
+    @contextmanager
+    def _drained(self, node: str, services: Collection[str]) -> Iterator[None]:
+        """Send no new request to the HTTP *services* on *node*, and let those in progress end."""
+        backends = [name for name in services if name in self._site.proxied and self._site.services[name].is_http]
+        proxies = [name for name in self._cluster.nodes if name in self._site.proxy_hosts and backends]
+
+        def servers(proxy: str) -> list[dict[str, str]]:
+            with suppress(Failed):
+                text = self._cluster.exec(proxy, ["sh", "-c", _HAPROXY], stdin="show stat\n", timeout=10).out
+                rows = csv.DictReader(text.splitlines())
+                return [row for row in rows if row.get("# pxname") in backends and row.get("svname") == node]
+            return []
+
+        def drain(proxy: str) -> None:
+            # A server that the operator has drained stays so afterwards.
+            if names := [f"{row['# pxname']}/{node}" for row in servers(proxy) if str(row.get("status"))[:2] == "UP"]:
+                self._cluster.exec(proxy, ["sh", "-c", _DRAIN, "sh", *names])
+
+        def busy() -> list[str]:
+            rows = [row for found in call_each(servers, proxies).values() for row in found]
+            return [f"{row['# pxname']} has requests in progress" for row in rows if row.get("scur") != "0"]
+
+        try:
+            call_each(drain, proxies)
+            with suppress(Failed):
+                self._pacemaker.wait("the requests to end", busy, DRAIN_TIMEOUT)
+            yield
+        finally:
+            self.undrain(proxies)
+
+    def undrain(self, nodes: Collection[str]) -> None:
+        """Return the servers that this run or an interrupted one has drained in the HAProxy of *nodes*."""
+
+        def undrain(node: str) -> None:
+            with suppress(Unreachable):
+                self._cluster.exec(node, ["sh", "-c", _UNDRAIN], timeout=20)
+
+        call_each(undrain, nodes)
