@@ -83,7 +83,7 @@ test-heartbeat: engine lab-down ## Remove the default lab and run the tests on t
 	$(ON_LAB) -m heartbeat
 
 .PHONY: test-deploy
-test-deploy: engine lab-down ## Remove the default lab and execute the deployment guide on stock Debian containers
+test-deploy: engine lab-down ## Remove the default lab and deploy and change clusters on stock Debian containers
 	$(ON_LAB) -m deploy
 
 .PHONY: test-cloud

@@ -25,6 +25,7 @@ nav:
       - guides/install.md
       - guides/access.md
       - guides/deploy.md
+      - guides/change.md
       - guides/migrate.md
       - guides/configure.md
       - guides/tls.md

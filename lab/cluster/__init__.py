@@ -1,1 +1,1 @@
-"""Create, provision, configure and inspect the lab's Pacemaker cluster."""
+"""A cluster under test, with its secrets, its health and its power switches."""

@@ -36,6 +36,7 @@ PROFILE_LAYERS = {"default": (), "cloud": ("cloud",), "full": ("cloud", "overlay
 """The layers that each lab profile inserts after ``system``."""
 
 _STOCK_LAYERS = LAYERS[: LAYERS.index("system") + 1]
+_MINIMAL_LAYERS = ("base", "system")
 _COMPUTE_LAYERS = (*_STOCK_LAYERS, "compute", "node")
 
 TITLES = {
@@ -81,7 +82,7 @@ def current_tags(release: int, sources: apt.Sources) -> set[str]:
     """Return the tags of all up-to-date layers, for every profile and database, whether they are built or not."""
     chains = [plan(release, sources, ndb=ndb, profile=profile) for profile in PROFILE_LAYERS for ndb in (False, True)]
     chains.append(_chain((*_STOCK_LAYERS, "clients"), release, sources))
-    chains.append(_chain(_COMPUTE_LAYERS, release, sources))
+    chains += [_chain(names, release, sources) for names in (_COMPUTE_LAYERS, _MINIMAL_LAYERS)]
     return {root_tag(release, sources), *(layer.tag for chain in chains for layer in chain)}
 
 
@@ -132,6 +133,13 @@ def ensure_compute(client: docker.DockerClient, release: int = apt.DEFAULT_RELEA
     """Like :func:`ensure`, for a hypervisor with the agents, Open vSwitch, Pacemaker Remote, QEMU and a kernel."""
     sources = apt.machine_sources(release)
     return _ensure_chain(client, _chain(_COMPUTE_LAYERS, release, sources), release, sources, Progress())
+
+
+def ensure_stock(client: docker.DockerClient, release: int = apt.DEFAULT_RELEASE, *, minimal: bool = False) -> str:
+    """Like :func:`ensure`, for a server without Quorate. Unless *minimal*, it has the services' packages."""
+    sources = apt.machine_sources(release)
+    names = _MINIMAL_LAYERS if minimal else _STOCK_LAYERS
+    return _ensure_chain(client, _chain(names, release, sources), release, sources, Progress())
 
 
 def _ensure_chain(

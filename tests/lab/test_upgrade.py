@@ -1,4 +1,4 @@
-"""The commands of docs/guides/upgrade.md, on the default lab under client load."""
+"""An upgrade of the node package, and a rolling reboot, on the default lab under client load."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.cluster import File
+from quorate.admin.deploy.restart import Restart
 from quorate.admin.installer import deb
-from quorate.admin.installer.tree import write_tree
+from quorate.admin.progress import Progress
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID
@@ -27,7 +28,6 @@ from quorate.lab.images.layers import PACKAGE_FILE
 from quorate.lab.logs import events
 from quorate.lab.workloads.base import LoadProfile
 from tests.support.lab import sentinels
-from tests.support.lab.guides import Workstation, commands
 from tests.support.releases import NEXT_VERSION, next_release
 
 WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
@@ -64,15 +64,20 @@ def under_load(lab: Lab, directory: Path, perform: Callable[[], None], uninterru
     assert not [event for event in events.cluster_events(lab, began) if event.kind in (events.FAILED, events.FENCED)]
 
 
-@pytest.fixture
-def workstation(lab: Lab, tmp_path: Path) -> Workstation:
+@pytest.fixture(autouse=True)
+def _needs_systemd(lab: Lab) -> None:
     if not lab.has_systemd:
-        pytest.skip("the guide is for hosts with systemd")
-    return Workstation(lab, tmp_path)
+        pytest.skip("these are for hosts with systemd")
 
 
-def follow(workstation: Workstation, heading: str) -> None:
-    workstation.run(commands("upgrade.md", "Check the cluster", heading), timeout=700)
+def restart(lab: Lab, *services: str) -> None:
+    assert not Restart(lab, services, (), Progress(), 420).apply().verdict
+
+
+def install(lab: Lab, package: bytes) -> None:
+    for node in lab.nodes:
+        lab.put(node, [File(PACKAGE_FILE, package)])
+        lab.exec(node, ["apt-get", "install", "--yes", "--allow-downgrades", PACKAGE_FILE])
 
 
 def main_pids(lab: Lab, *units: str) -> dict[str, list[str]]:
@@ -81,28 +86,25 @@ def main_pids(lab: Lab, *units: str) -> dict[str, list[str]]:
     return pids
 
 
-def test_a_package_upgrade_restarts_no_service(lab: Lab, workstation: Workstation) -> None:
-    name, content = deb.build(next_release())
-    write_tree(workstation.directory / "dist", {name: (content, 0o644)})
-    original = File(PACKAGE_FILE, archive.get_file(lab.container("n1"), PACKAGE_FILE))
+def test_a_package_upgrade_restarts_no_service(lab: Lab, tmp_path: Path) -> None:
+    _, package = deb.build(next_release())
+    original = archive.get_file(lab.container("n1"), PACKAGE_FILE)
     services, sentinel = main_pids(lab, *SERVICES), main_pids(lab, "quorate-sentinel")
 
     def upgrade() -> None:
-        follow(workstation, "Upgrade the package")
+        install(lab, package)
         assert main_pids(lab, "quorate-sentinel") == sentinel
         assert not sentinels.watch_problems(lab)
-        follow(workstation, "Restart the sentinel")
+        restart(lab, "sentinel")
         assert main_pids(lab, "quorate-sentinel") != sentinel
 
     try:
-        under_load(lab, workstation.directory, upgrade, uninterrupted=WORKLOADS)
+        under_load(lab, tmp_path, upgrade, uninterrupted=WORKLOADS)
         for node in lab.nodes:
             assert NEXT_VERSION in lab.exec(node, ["crm_resource", "--show-metadata", "ocf:quorate:galera"]).out
     finally:
-        for node in lab.nodes:
-            lab.put(node, [original])
-            lab.exec(node, ["apt-get", "install", "--yes", "--allow-downgrades", PACKAGE_FILE])
-    follow(workstation, "Restart the sentinel")
+        install(lab, original)
+    restart(lab, "sentinel")
     assert main_pids(lab, *SERVICES) == services
 
 
@@ -112,13 +114,13 @@ def stop_times(lab: Lab, node: str, unit: str, since: float) -> list[int]:
     return [int(json.loads(line)["__REALTIME_TIMESTAMP"]) for line in lab.exec(node, argv).out.splitlines()]
 
 
-def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, workstation: Workstation) -> None:
+def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, tmp_path: Path) -> None:
     began = time.time()
     shutdowns: list[str] = []
 
     def reboot() -> None:
         with ThreadPoolExecutor(1) as pool:
-            guide = pool.submit(follow, workstation, "Reboot the nodes")
+            guide = pool.submit(restart, lab)
             while not guide.done():
                 # A container exits where a machine would reset.
                 for node in set(lab.nodes) - set(lab.running()):
@@ -127,8 +129,8 @@ def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, workstation: Workstatio
                 time.sleep(1)
             guide.result()
 
-    under_load(lab, workstation.directory, reboot)
-    assert tuple(shutdowns) == lab.nodes
+    under_load(lab, tmp_path, reboot)
+    assert tuple(shutdowns) == lab.nodes[::-1]
     for node in shutdowns:
         times = {unit: stop_times(lab, node, unit, began) for unit in SERVICES}
         for client, server in (("nova-api", "keystone"), ("nova-api", "rabbitmq-server"), ("keystone", "mariadb")):

@@ -1,0 +1,223 @@
+"""`quorate deploy`, `restart` and `rotate` on stock Debian machines, over ssh. QUORATE_RELEASE selects the release.
+
+The tests of a class share their machines, and run in order.
+"""
+
+from __future__ import annotations
+
+import json
+import random
+import re
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from subprocess import TimeoutExpired
+
+import pytest
+
+from quorate.lab import paths
+from tests.support.clients import ApiClient, QueueClient, SqlClient, under_load
+from tests.support.lab.release import RELEASE
+from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_machines
+
+pytestmark = [pytest.mark.deploy, pytest.mark.timeout(3600)]
+
+THREE, FIVE = ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4", "n5")
+# All nodes see the load of the one host.
+SHARED_HOST = "cluster: {options: {load-threshold: 9000%}}\n"
+SMALL = "{SERVER_ADDITIONAL_ERL_ARGS: +S 2:2 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}"
+
+
+def settings(galera: str = "") -> str:
+    return f"config: {{rabbitmq-env: {SMALL}, galera: {{{galera}}}}}\n"
+
+
+def guide_topology(galera: str = "") -> str:
+    """Return the topology of the deployment guide, with the addresses and the fencing of the containers."""
+    (text,) = re.findall(r"^```yaml\n(.*?)^```", (paths.PROJECT / "docs/guides/deploy.md").read_text(), re.M | re.S)
+    text = re.sub(r"^fencing:\n(  .*\n)+", FENCING, text.replace("192.0.2.", NETWORK), flags=re.MULTILINE)
+    return SHARED_HOST + text + settings(galera)
+
+
+def pids(machines: Machines, unit: str) -> dict[str, str]:
+    return {node: machines.lab.exec(node, ["systemctl", "show", "-P", "MainPID", unit]).out for node in THREE}
+
+
+def sql(machines: Machines, node: str, statement: str) -> str:
+    return machines.lab.exec(node, ["mariadb", "-NB"], stdin=statement).out.strip()
+
+
+def assert_clean(machines: Machines) -> None:
+    assert not machines.lab.health().failures
+    assert "The cluster matches the topology." in machines.run("deploy", "--dry-run")
+
+
+class TestCloud:
+    @pytest.fixture(scope="class")
+    def machines(self, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+        with stock_machines(THREE, RELEASE, tmp_path_factory.mktemp("workstation")) as started:
+            started.describe(guide_topology())
+            yield started
+
+    @pytest.fixture
+    def client(self, machines: Machines) -> ApiClient:
+        return ApiClient(machines.site / "clouds.yaml")
+
+    def test_a_machine_with_data_is_refused_and_a_dry_run_changes_nothing(self, machines: Machines) -> None:
+        before = pids(machines, "mariadb")
+        sql(machines, "n2", "CREATE DATABASE shop")
+        assert "n2 has data of its own in /var/lib/mysql/shop" in machines.run("deploy", "--yes", rc=2)
+        sql(machines, "n2", "DROP DATABASE shop")
+        assert "start Corosync and Pacemaker on n1, n2, n3" in machines.run("deploy", "--dry-run")
+        assert pids(machines, "mariadb") == before
+        assert not machines.site.exists()
+
+    def test_it_completes_after_being_killed_five_times(self, machines: Machines) -> None:
+        rng = random.Random(seed := random.randrange(10**6))
+        for _ in range(5):
+            with machines.start("deploy", "--yes") as process:
+                with suppress(TimeoutExpired):
+                    process.wait(seconds := rng.uniform(10, 50))
+                process.kill()
+                print(f"seed {seed}, killed after {seconds:.0f} s:", process.stdout and process.stdout.read())
+            assert process.returncode in (0, -9)
+        output = machines.run("deploy", "--yes")
+        assert "\nOK: " in output
+        assert f"http://{NETWORK}10:8774/v2.1" in output
+        assert_clean(machines)
+
+    def test_a_second_run_changes_nothing_and_runs_cannot_overlap(self, machines: Machines) -> None:
+        def state() -> object:
+            epoch = re.findall(r' epoch="(\d+)"', machines.lab.cib())[0]
+            return epoch, [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")]
+
+        before = state()
+        with machines.start("deploy") as first:
+            assert first.stdout
+            assert "examining" in first.stdout.readline()
+            assert "is being changed by process" in machines.run("deploy", "--yes", rc=1)
+            assert first.wait() == 0
+        assert state() == before
+        assert "belongs to a cluster whose Corosync key" in machines.run("deploy", "--site", "other", "--yes", rc=2)
+
+    def test_a_galera_setting_restarts_only_galera(self, machines: Machines, client: ApiClient) -> None:
+        others = [pids(machines, unit) for unit in ("rabbitmq-server", "keystone", "nova-api", "haproxy")]
+        with under_load(client):
+            machines.deploy(guide_topology("table_open_cache: 1234"))
+        assert [sql(machines, node, "SELECT @@table_open_cache") for node in THREE] == ["1234"] * 3
+        assert [pids(machines, unit) for unit in ("rabbitmq-server", "keystone", "nova-api", "haproxy")] == others
+        assert_clean(machines)
+
+    def test_a_bad_setting_halts_at_the_first_node(self, machines: Machines, client: ApiClient) -> None:
+        before = pids(machines, "mariadb")
+        with under_load(client):
+            machines.describe(guide_topology("table_open_cache: 1234, no_such_option: 1"))
+            assert re.search(r"galera does not start on n3: .*no.such.option", machines.run("deploy", "--yes", rc=1))
+            assert [pids(machines, "mariadb")[node] == before[node] for node in THREE] == [True, True, False]
+            machines.deploy(guide_topology("table_open_cache: 1234"))
+        assert [pids(machines, "mariadb")[node] == before[node] for node in THREE] == [True, True, False]
+        assert_clean(machines)
+
+    def test_a_change_that_needs_an_outage_is_refused(self, machines: Machines) -> None:
+        good = guide_topology("table_open_cache: 1234")
+        machines.describe(good.replace("config: {", "config: {corosync: {crypto_cipher: aes128}, "))
+        assert "--allow-outage" in machines.run("deploy", "--yes", rc=2)
+        machines.describe(good)
+        assert_clean(machines)
+
+    def test_each_kind_of_secret_is_rotated(self, machines: Machines, client: ApiClient) -> None:
+        cloud, old = client.connect(), {file: file.read_bytes() for file in machines.site.glob("secrets/**/*.*")}
+        old |= {file: file.read_bytes() for file in machines.site.glob("secrets/nova-*-password")}
+        token = cloud.auth_token
+        rotate = ["keystone-manage", "fernet_rotate", "--keystone-user", "keystone", "--keystone-group", "keystone"]
+        with under_load(client):
+            machines.lab.exec("n2", rotate)
+            machines.run("deploy", "--yes")
+            for _ in range(3):
+                machines.run("rotate", "fernet-keys", "--yes")
+            machines.run("rotate", "passwords", "certificates", "--yes")
+        assert cloud.identity.get("/auth/tokens", headers={"X-Subject-Token": token}).status_code == 200
+        kept = {file.name for file, content in old.items() if file.read_bytes() == content}
+        assert kept == {"ca.pem", "ca-key.pem"}
+        primary = (machines.site / "secrets/fernet-keys/5").read_text()
+        assert {machines.lab.exec(node, ["cat", "/etc/keystone/fernet-keys/5"]).out for node in THREE} == {primary}
+        assert sql(machines, "n1", "SELECT user FROM mysql.user WHERE user LIKE 'nova%'") == "nova_2"
+        assert_clean(machines)
+
+    def test_a_dead_node_is_replaced(self, machines: Machines, client: ApiClient) -> None:
+        with under_load(client):
+            machines.lab.power.off("n1")
+            # The fencing reboots it, which a dead machine would not survive.
+            machines.lab.wait_for(lambda: ["not fenced"] * ("n1" not in machines.lab.running()), 120)
+            machines.install("n1")
+            machines.run("deploy", "--yes")
+        assert_clean(machines)
+
+    def test_all_nodes_are_rebooted(self, machines: Machines, client: ApiClient) -> None:
+        before = {node: machines.lab.container(node).attrs["State"]["StartedAt"] for node in THREE}
+        with under_load(client):
+            machines.run("restart", "--machines", "--yes")
+        assert not [node for node in THREE if machines.lab.container(node).attrs["State"]["StartedAt"] == before[node]]
+
+    @pytest.mark.parametrize("node", THREE)
+    def test_clients_work_while_any_service_is_stopped(self, machines: Machines, client: ApiClient, node: str) -> None:
+        lab = machines.lab
+
+        def runs(clone: str) -> bool:
+            return any((each.clone, each.node) == (clone, node) for each in lab.health().instances)
+
+        # HAProxy is stopped last, so that the node has the floating address until then.
+        lab.exec(node, ["crm_resource", "--move", "--resource", "vip-public", "--node", node], check=False)
+        lab.settle()
+        lab.exec(node, ["crm_resource", "--clear", "--resource", "vip-public"])
+        with under_load(client):
+            for clone in sorted(lab.clones(), key=lambda clone: clone == "haproxy-clone"):
+                lab.exec(node, ["crm_resource", "--ban", "--resource", clone, "--node", node])
+                lab.wait_for(lambda clone=clone: [f"{clone} runs"] * runs(clone), 180)  # type: ignore[misc]
+                client.wait_for_successes(6)
+                lab.exec(node, ["crm_resource", "--clear", "--resource", clone])
+                lab.wait_healthy(180)
+
+
+class TestMembership:
+    """These machines have no package yet, and get only the database and the broker."""
+
+    @pytest.fixture(scope="class")
+    def machines(self, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+        with stock_machines(FIVE, RELEASE, tmp_path_factory.mktemp("workstation"), minimal=True) as started:
+            yield started
+
+    @staticmethod
+    def topology(names: Sequence[str]) -> str:
+        services = "services: {galera: {}, sentinel: {}, rabbitmq: {parameters: {credentials_file: /etc/quorate/mq}}}"
+        return f"{SHARED_HOST}{node_list(names)}{FENCING}frontend: {{kind: local}}\n{services}\n{settings()}"
+
+    def assert_members(self, machines: Machines, queue: str, names: Sequence[str]) -> None:
+        def run(*argv: str) -> str:
+            return machines.lab.exec("n1", argv).out
+
+        assert sql(machines, "n1", "SHOW STATUS LIKE 'wsrep_cluster_size'").endswith(f"\t{len(names)}")
+        assert sql(machines, "n1", "SELECT COUNT(*) FROM mysql.user WHERE user LIKE '%haproxy%'") == str(len(names))
+        assert re.findall(r"Expected votes: +(\d+)", run("corosync-quorumtool", "-s")) == [str(len(names))]
+        assert sorted(each.name for each in machines.lab.health().nodes) == list(names)
+        servers = run("sh", "-c", "echo 'show stat' | socat - UNIX-CONNECT:/run/haproxy/admin.sock")
+        assert re.findall(r"^galera,(n\d),", servers, re.MULTILINE) == list(names)
+        queues = json.loads(run("rabbitmqctl", "-q", "list_queues", "name", "members", "--formatter", "json"))
+        assert [sorted(each["members"]) for each in queues if each["name"] == queue] == [[f"rabbit@{n}" for n in names]]
+        assert_clean(machines)
+
+    def test_the_cluster_grows_to_five_nodes_and_shrinks_again(self, machines: Machines) -> None:
+        began = time.monotonic()
+        site = machines.deploy(self.topology(THREE))
+        print(f"the first deployment took {time.monotonic() - began:.0f} s")
+        password = (site / "secrets/amqp-password").read_text()
+        account = f"CREATE DATABASE shop; CREATE USER shop IDENTIFIED BY '{password}'; GRANT ALL ON shop.* TO shop"
+        sql(machines, "n1", account)
+        addresses = [machines.lab.address(node) for node in THREE]
+        queue = QueueClient(addresses, "openstack", password)
+        with under_load(SqlClient(addresses, "shop", password), queue):
+            machines.deploy(self.topology(FIVE))
+            self.assert_members(machines, queue.name, FIVE)
+            # Not the last two, so that a position in the list changes.
+            machines.deploy(self.topology(("n1", "n3", "n5")))
+            self.assert_members(machines, queue.name, ("n1", "n3", "n5"))

@@ -1,0 +1,166 @@
+"""Stock Debian servers in containers, which `quorate deploy` reaches over real ssh, and their workstation."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from quorate.admin.cluster import File
+from quorate.lab import paths
+from quorate.lab.docker import archive, bringup, containers, engine, fence_gateway, systemd
+from quorate.lab.docker.lab import Lab, open_lab
+from quorate.lab.images import layers
+from quorate.lib.cluster.parallel import call_each
+
+NAME = "quorate-deploy"
+NETWORK = "172.30.93."
+FENCING = "fencing: [{name: power, agent: fence_quorate_lab, parameters: {secret_file: /root/fencing.secret}}]\n"
+_FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
+
+# Debian's 8 and 16 workers, each with its own copy of the application, do not fit three times on two cores.
+_FEWER_WORKERS = rb"""#!/bin/sh
+for file in /etc/keystone/*uwsgi.ini /etc/nova/*uwsgi.ini; do
+    [ ! -e "$file" ] || sed -i 's/^processes = .*/processes = 2/; s/^lazy-apps = .*/lazy-apps = false/' "$file"
+done
+"""
+# The images were built without starting services, and without the one-node corosync.conf of Debian's package. A reboot
+# takes as long as the peers need to notice it, as on a real machine.
+_BOOT = rb"""#!/bin/sh -e
+if [ -e /root/booted ]; then
+    sleep 5
+else
+    touch /root/booted
+    rm /usr/sbin/policy-rc.d
+    /root/fewer-workers
+    systemctl enable ssh
+    systemctl disable memcached
+    [ ! -d /etc/corosync ] || printf '%s\n' 'totem {' 'version: 2' 'cluster_name: debian' '}' 'quorum {' \
+        'provider: corosync_votequorum' '}' 'nodelist {' 'node {' 'name: node1' 'nodeid: 1' 'ring0_addr: 127.0.0.1' \
+        '}' '}' >/etc/corosync/corosync.conf
+fi
+# Debian's installer writes this line, and Docker writes the file anew at each start.
+[ -e /etc/corosync/authkey ] || echo "127.0.1.1 $(hostname)" >>/etc/hosts
+exec /usr/lib/quorate-lab/start-systemd
+"""
+
+
+def node_list(names: Sequence[str]) -> str:
+    """Return the section ``nodes`` of a topology. The address of nN ends in 1N."""
+    return "nodes:\n" + "".join(f"  - {{name: {name}, address: {NETWORK}1{name[1:]}}}\n" for name in names)
+
+
+@dataclass
+class Machines:
+    """The containers of *lab*, and a workstation in *directory*. *ssh* is the command that logs in to them."""
+
+    lab: Lab
+    image: str
+    directory: Path
+
+    @property
+    def ssh(self) -> str:
+        return f"ssh -F {self.directory / 'ssh_config'}"
+
+    @property
+    def site(self) -> Path:
+        return self.directory / "site"
+
+    def start(self, command: str, *arguments: str) -> subprocess.Popen[str]:
+        """Start ``quorate COMMAND topology.yaml ARGUMENTS``, with its output in a pipe."""
+        argv = [str(Path(sys.executable).with_name("quorate")), command, "topology.yaml", *arguments, "--ssh", self.ssh]
+        environment = {**os.environ, "PATH": f"{os.environ['PATH']}:/usr/sbin"}
+        pipe = subprocess.PIPE
+        return subprocess.Popen(
+            argv, cwd=self.directory, env=environment, text=True, stdout=pipe, stderr=subprocess.STDOUT
+        )
+
+    def run(self, command: str, *arguments: str, rc: int = 0) -> str:
+        """Like :meth:`start`, but wait for the exit code *rc*, and return the output. No secret may appear in it."""
+        print(f"$ quorate {command} topology.yaml {' '.join(arguments)}", flush=True)
+        with self.start(command, *arguments) as process:
+            assert process.stdout
+            output = "".join(line for line in process.stdout if print(line, end="", flush=True) is None)
+        assert process.returncode == rc, output
+        assert not [file.name for file in self.site.glob("secrets/*password") if file.read_text().strip() in output]
+        return output
+
+    def describe(self, topology: str) -> None:
+        (self.directory / "topology.yaml").write_text(topology)
+
+    def deploy(self, topology: str) -> Path:
+        """Deploy the text *topology*, and return the site directory."""
+        self.describe(topology)
+        self.run("deploy", "--yes")
+        return self.site
+
+    def install(self, node: str) -> None:
+        """Give *node* a new machine. It has the same host key, which an operator would accept anew."""
+        lab, network = self.lab, self.lab.layout.network
+        for old in containers.of_lab(lab.client, lab.name):
+            if old.name == lab.layout.container(node):
+                old.remove(force=True, v=True)
+        container = lab.client.containers.create(
+            self.image,
+            ["/root/boot"],
+            name=lab.layout.container(node),
+            hostname=node,
+            network=network,
+            networking_config={network: lab.client.api.create_endpoint_config(ipv4_address=lab.address(node))},
+            extra_hosts=lab.layout.hosts,
+            labels={engine.LAB_LABEL: lab.name, engine.ROLE_LABEL: "node", engine.NODE_LABEL: node},
+            # A container exits where a machine would reset. Fencing kills it, which this policy respects.
+            restart_policy={"Name": "unless-stopped"},
+            **systemd.container_options(),
+        )
+        key = self.directory / "key"
+        files = [
+            File("/root/boot", _BOOT, mode=0o755),
+            File("/root/fewer-workers", _FEWER_WORKERS, mode=0o755),
+            File("/etc/apt/apt.conf.d/99workers", b'DPkg::Post-Invoke {"/root/fewer-workers";};\n'),
+            File(_FENCE_AGENT, (paths.IMAGE / f"config/files{_FENCE_AGENT}").read_bytes(), mode=0o755),
+            File("/root/fencing.secret", lab.secrets.fencing_secret.encode(), mode=0o400),
+            File("/etc/ssh/ssh_host_ed25519_key", key.read_bytes(), mode=0o600),
+            File("/root/.ssh/authorized_keys", key.with_suffix(".pub").read_bytes(), mode=0o600),
+        ]
+        lab.put(node, files)
+        container.start()
+        systemd.wait_booted(lab.client, container)
+        lab.exec(node, ["sh", "-c", "systemctl is-system-running --wait; systemctl is-active ssh"], timeout=600)
+
+
+@contextmanager
+def stock_machines(names: Sequence[str], release: int, directory: Path, *, minimal: bool = False) -> Iterator[Machines]:
+    """Yield booted machines with a fencing device. Unless they are *minimal*, the services' packages are running.
+
+    With QUORATE_KEEP=1 in the environment, they stay for inspection until ``quorate lab down --name quorate-deploy``.
+    """
+    client = engine.connect()
+    image = layers.ensure_stock(client, release, minimal=minimal)
+    (directory / "machines.yaml").write_text(f"{node_list(names)}{FENCING}services: {{}}\n")
+    lab = open_lab(NAME, client, directory / "machines.yaml")
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / "key"], check=True)
+    (directory / "known_hosts").write_text(f"* {(directory / 'key.pub').read_text()}")
+    # The default key exchange takes much more CPU time.
+    settings = f"User root\nIdentityFile {directory}/key\nUserKnownHostsFile {directory}/known_hosts\n"
+    hosts = "".join(f"Host {name}\nHostName {lab.address(name)}\n" for name in names)
+    (directory / "ssh_config").write_text(f"{settings}KexAlgorithms curve25519-sha256\n{hosts}")
+    bringup.down(NAME, client)
+    try:
+        containers.check_range(client, lab.layout)
+        containers.create_network(client, lab.layout)
+        # The gateway needs Python, which a minimal machine lacks.
+        gateway = containers.create_gateway(client, lab.layout, layers.ensure_stock(client), image)
+        files = bringup.gateway_files(lab.secrets, Path(fence_gateway.__file__).read_bytes())
+        archive.put_files(gateway, files, archive.read_accounts(gateway))
+        gateway.start()
+        machines = Machines(lab, image, directory)
+        call_each(machines.install, names)
+        yield machines
+    finally:
+        if not os.environ.get("QUORATE_KEEP"):
+            bringup.down(NAME, client)
