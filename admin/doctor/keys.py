@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from quorate.admin.doctor.model import UNKNOWN, Check, Finding, disagreements
@@ -70,7 +70,7 @@ def _service_keys(node: Node) -> Iterator[Finding]:
             options = oslo_config.parse(oslo_config.read(files, service.get("config")))
             for section, name in _REPOSITORIES.items():
                 path = options.get((section, "key_repository"), f"/etc/keystone/{name}").rstrip("/")
-                _record(node, f"Keystone's {name}", path, _repository(files, path))
+                _record_repository(node, f"Keystone's {name}", path)
     if node.services("dashboard") and files.exists(HORIZON):
         path, secret = horizon_key(files)
         if secret is None:
@@ -84,10 +84,13 @@ def _read(files: Files, path: str) -> bytes:
     return files.read_secret(path) if files.exists(path) else b""
 
 
-def _repository(files: Files, path: str) -> bytes:
-    """Return the keys with their indexes, which decide the primary key. Keystone ignores other files."""
+def _record_repository(node: Node, name: str, path: str) -> None:
+    """Record the keys with their indexes, of which the highest is the primary key. Keystone ignores other files."""
+    files = node.host.files
     indexes = sorted(filter(str.isdecimal, files.listdir(path))) if files.exists(path) else []
-    return b"".join(b"%s %s\n" % (index.encode(), _read(files, f"{path}/{index}").strip()) for index in indexes)
+    keys = (b"%s %s\n" % (index.encode(), _read(files, f"{path}/{index}").strip()) for index in indexes)
+    _record(node, name, path, b"".join(keys))
+    node.facts["keys"][name]["primary"] = max(map(int, indexes), default=-1)
 
 
 def horizon_key(files: Files) -> tuple[str, bytes | None]:
@@ -111,16 +114,32 @@ def _literal(value: ast.expr) -> str | None:
     return value.value if isinstance(value, ast.Constant) and isinstance(value.value, str) else None
 
 
+def _source(name: str, candidates: Sequence[str], facts: Mapping[str, Any]) -> tuple[str, str]:
+    """Return the node whose key *name* the others should get, and the words with which the fix begins.
+
+    *candidates* has one node for each version of the key, the most common first. For Keystone's repositories the
+    majority does not count: a rotation begins on one node, and older keys would invalidate what it has issued since.
+    """
+    if not name.endswith(tuple(_REPOSITORIES.values())):
+        return candidates[0], ""
+    highest = max(facts[node][name]["primary"] for node in candidates)
+    source, *rivals = (node for node in candidates if facts[node][name]["primary"] == highest)
+    if rivals:
+        tie = f"the keys of {source} and {', '.join(rivals)} have the same highest index, so neither is newer"
+        return source, f"{tie}. If those of {source} are the ones in use, "
+    return source, f"{source} has the newest keys. Run `quorate deploy`, which distributes them, or "
+
+
 def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
     digests = {node: {name: key["digest"] for name, key in keys.items()} for node, keys in facts.items()}
     for name, groups in disagreements(digests):
         absent = groups.pop(_ABSENT, [])
-        source = next(iter(groups.values()))[0]
+        source, reason = _source(name, [nodes[0] for nodes in groups.values()], facts)
         path, (effect, fix) = facts[source][name]["path"], _EFFECTS[name]
         sides = " | ".join(", ".join(nodes) for nodes in groups.values())
         states = [f"differs between nodes ({sides})"] if len(groups) > 1 else []
         states += [f"is missing on {', '.join(absent)}"] if absent else []
-        yield Finding(path, f"{name} in {path} {' and '.join(states)}, so {effect}", fix.format(source))
+        yield Finding(path, f"{name} in {path} {' and '.join(states)}, so {effect}", reason + fix.format(source))
     # A node generates these for itself when its service first starts.
     for name in ("the Erlang cookie", _HORIZON_KEY):
         keys = [each[name] for each in facts.values() if name in each]

@@ -45,7 +45,7 @@ def node_with(changes: Changes, name: str = "n1") -> FakeNode:
         ({COROSYNC_CONF: "totem {\n\tkey: b3RoZXI=\n}\n"}, AUTHKEY, "differs"),
         ({REMOTE_KEY: None}, REMOTE_KEY, "is missing on n1"),
         ({COOKIE: "other"}, COOKIE, "differs"),
-        ({f"{FERNET}/1": None, f"{FERNET}/2": "sesame"}, FERNET, "differs"),
+        ({f"{FERNET}/1": "other"}, FERNET, "differs"),
         ({f"{CREDENTIAL}/0": None}, CREDENTIAL, "is missing on n1"),
         ({SETTINGS: "SECRET_KEY = 'other'\n"}, SETTINGS, "differs"),
         ({SETTINGS: None}, SETTINGS, "is missing on n1"),
@@ -56,6 +56,33 @@ def test_a_key_is_to_be_copied_from_the_majority(changes: Changes, subject: str,
     assert (finding.node, finding.subject, finding.severity) == ("", subject, ERROR)
     assert state in finding.message
     assert " n2" in finding.fix
+
+
+@pytest.mark.parametrize(
+    ("rotated", "others", "subject"),
+    [
+        ({f"{FERNET}/0": "staged", f"{FERNET}/2": "sesame"}, {}, FERNET),
+        ({f"{FERNET}/1": None, f"{FERNET}/2": "sesame"}, {}, FERNET),
+        ({f"{FERNET}/9": "ninth", f"{FERNET}/10": "tenth"}, {f"{FERNET}/9": "ninth"}, FERNET),
+        ({}, {f"{FERNET}/0": None, f"{FERNET}/1": None}, FERNET),
+        ({f"{CREDENTIAL}/1": "primary"}, {}, CREDENTIAL),
+    ],
+)
+def test_rotated_keys_are_never_to_be_replaced_by_the_majoritys(
+    rotated: Changes, others: Changes, subject: str
+) -> None:
+    (finding,) = examine(KEYS, node_with(others), node_with(others, "n2"), node_with(rotated, "n3"))
+    assert finding.subject == subject
+    assert finding.fix.startswith("n3 has the newest keys. Run `quorate deploy`")
+    assert "copy it from n3" in finding.fix
+    assert "n1" not in finding.fix
+
+
+def test_separate_rotations_leave_the_choice_among_the_newest_keys() -> None:
+    first, second = ({f"{FERNET}/0": staged, f"{FERNET}/2": "sesame"} for staged in ("one", "another"))
+    (finding,) = examine(KEYS, node_with({}), node_with(first, "n2"), node_with(second, "n3"))
+    assert "n2 and n3 have the same highest index" in finding.fix
+    assert "n1" not in finding.fix
 
 
 @pytest.mark.parametrize("changes", [{}, {COOKIE: "sesame\n"}, {f"{FERNET}/0.tmp": "other"}])
