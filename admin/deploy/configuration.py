@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from lxml import etree
 
-from quorate.cib.plan.update import update
+from quorate.cib.plan.update import level_key, update
 
 HOLD = "quorate-deploy-hold"
 """The id of the location constraint that keeps instances stopped during a change. Its rule ends by itself."""
@@ -86,8 +86,10 @@ def target(
     """
     stale: set[str] = set()
     if deployed is not None:
-        objects = f"({_OBJECTS} | {_LEVELS})/@id"
-        stale = set(map(str, deployed.xpath(objects))) - set(wanted.xpath("configuration//@id"))
+        stale = set(map(str, deployed.xpath(f"{_OBJECTS}/@id"))) - set(wanted.xpath("configuration//@id"))
+        # The ids of fencing levels are only numbered, so they shift when a node is removed.
+        dropped = set(map(level_key, deployed.xpath(_LEVELS))) - set(map(level_key, wanted.xpath(_LEVELS)))
+        stale |= {each.get("id") for each in live.xpath(_LEVELS) if level_key(each) in dropped}
     pruned = without(live, stale)
     for element in pruned.xpath(f"{_OBJECTS} | {_LEVELS}"):
         if element.get("id") in stale:

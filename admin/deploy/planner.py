@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Collection, Sequence
 from contextlib import suppress
@@ -93,10 +94,13 @@ class Planner:
         return found
 
     def _read_site(self) -> dict[str, bytes]:
+        path = self.directory / DEPLOYED_CIB
         try:
-            if (path := self.directory / DEPLOYED_CIB).exists():
-                self._deployed = parse(path.read_text(encoding="utf-8"))
+            if path.exists():
+                self._deployed = parse(path.read_text(encoding="utf-8", errors="replace"))
             return output.read_secrets(self.directory / "secrets")
+        except Problem as problem:
+            raise Problem(f"{path}: {problem}. Restore that file, or delete it") from None
         except OSError as error:
             raise Problem(f"cannot use {error.filename or self.directory} ({error.strerror})") from None
 
@@ -244,6 +248,9 @@ class Planner:
         if node.restarts and node.is_running:
             machines.mark(self.cluster, node.name, [plan.RESTART + name for name in node.restarts])
         machines.install_files(self.cluster, node.name, script, options)
+        if node.replaces_keys and (indexes := self.secrets.names_in(rotation.FERNET_KEYS)):
+            # The primary key's age tells a rotation since when no node has issued tokens with the key before it.
+            os.utime(self.directory / "secrets" / rotation.FERNET_KEYS / max(indexes, key=int))
         machines.unmark(self.cluster, node.name, [plan.PASSWORDS])
         if not node.is_running or any(path.startswith("/etc/systemd/") for path in node.files):
             machines.reload_units(self.cluster, node.name, epmd="rabbitmq" in node.restarts)

@@ -31,8 +31,8 @@ def rotate_fernet_keys(site: Site, files: dict[str, bytes], ages: Mapping[str, f
     lifetime = sum(int(options[name]) for name in _TOKEN_DEFAULTS)
     indexes = sorted(map(int, keys))[1:]
     # A key stopped issuing tokens when the next one was written.
-    for index, successor in zip(indexes, indexes[1:], strict=False):
-        if ages.get(f"{FERNET_KEYS}/{successor}", 0) > lifetime:
+    for position, index in enumerate(indexes[:-1]):
+        if ages.get(f"{FERNET_KEYS}/{indexes[position + 1]}", 0) > lifetime:
             del files[f"{FERNET_KEYS}/{index}"]
     primary = max(indexes, default=0) + 1
     files[f"{FERNET_KEYS}/{primary}"] = files[f"{FERNET_KEYS}/0"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import shutil
 import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -57,26 +58,30 @@ def replace_secrets(directory: Path, values: Mapping[str, bytes]) -> None:
 
     Each file is replaced atomically, in an order that leaves a usable directory after an interruption: new accounts
     are named before their passwords change, a staged Fernet key becomes the primary before it is replaced, and no
-    certificate remains without its key.
+    certificate remains without its key. A new subdirectory, such as a CA or a key repository, appears as a whole.
     """
-    store = directory / "secrets"
+    store, staging = directory / "secrets", directory / ".new-secrets"
     existing = read_secrets(store)
     changed = [name for name, value in values.items() if existing.get(name) != value]
-    for name in changed:
+    removed = existing.keys() - values.keys()
+    if staging.exists():
+        shutil.rmtree(staging)
+    with ExitStack() as undo:
+        _make_directory(store, undo)
+        for name, value in ({_IGNORE: _IGNORE_ALL} | {name: values[name] for name in changed}).items():
+            _add_secret(staging / name, value, undo)
+        undo.pop_all()
+    for name in (*changed, *removed):
         if name.endswith(".crt"):
             (store / name).unlink(missing_ok=True)
-    for name in sorted(changed, key=lambda name: (name != GENERATION, name.endswith(("/0", ".crt")), name)):
-        with ExitStack() as undo:
-            temporary = directory / ".new-secret"
-            temporary.unlink(missing_ok=True)
-            _make_directory((store / name).parent, undo)
-            _add_secret(temporary, values[name], undo)
-            temporary.rename(store / name)
-            undo.pop_all()
+    ordered = sorted(changed, key=lambda name: (name != GENERATION, name.endswith(("/0", ".crt")), name))
+    for name in dict.fromkeys(name if (store / name).parent.is_dir() else name.partition("/")[0] for name in ordered):
+        (staging / name).rename(store / name)
         with _opened((store / name).parent) as descriptor:
             os.fsync(descriptor)
-    for name in existing.keys() - values.keys():
-        (store / name).unlink()
+    for name in removed:
+        (store / name).unlink(missing_ok=True)
+    shutil.rmtree(staging)
 
 
 @contextmanager

@@ -152,11 +152,16 @@ def _ordered_actions(cib: CibView, order: Edge) -> Iterator[tuple[tuple[str, str
             yield (then, _INVERSE.get(order.then_detail, "")), (first, _INVERSE.get(order.first_detail, ""))
 
 
+def level_key(level: etree._Element) -> tuple[str | None, ...]:
+    """Return the target and the index of a ``<fencing-level>``. They identify it, because its id is arbitrary."""
+    return tuple(map(level.get, _LEVEL_KEY))
+
+
 def _update_levels(editor: Editor, target: etree._Element, source: etree._Element) -> None:
-    """Add or change fencing levels. A level is identified by its target and index, because its id is arbitrary."""
-    existing = {tuple(map(each.get, _LEVEL_KEY)): each for each in target.iterfind("fencing-topology/fencing-level")}
+    """Add or change fencing levels."""
+    existing = {level_key(each): each for each in target.iterfind("fencing-topology/fencing-level")}
     for level in source.iterfind("fencing-topology/fencing-level"):
-        same = existing.get(tuple(map(level.get, _LEVEL_KEY)))
+        same = existing.get(level_key(level))
         if same is None:
             same = copy.deepcopy(level)
             same.set("id", editor.unused_id(level.get("id", "fencing")))
