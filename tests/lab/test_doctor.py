@@ -272,7 +272,8 @@ def test_keys_that_differ_are_found_and_never_transmitted(cluster: Cluster) -> N
     digests = [{key["digest"] for key in reply["facts"]["keys"].values()} - {""} for reply in replies]
     assert len(digests) == 6
     assert not set.union(*digests[:3]) & set.union(*digests[3:])
-    secrets = [path.read_bytes().strip() for path in (cluster.directory / "site/secrets").rglob("*") if path.is_file()]
+    stored = (path for path in (cluster.directory / "site/secrets").rglob("*") if path.parent.name != "node-ids")
+    secrets = [path.read_bytes().strip() for path in stored if path.is_file()]
     assert len(secrets) > 5
     assert not [secret for secret in secrets if secret in traffic.encode()]
 

@@ -131,7 +131,7 @@ def test_queues_of_earlier_runs_are_deleted(
 ) -> None:
     answer_healthy(world.remote, "rabbitmq-clone")
     monkeypatch.setattr(restore, "delete_old_queues", lambda target: world.calls.append("queues"))
-    monkeypatch.setattr(restore.provision, "ensure_amqp_user", lambda target, node: world.calls.append("user"))
+    monkeypatch.setattr(restore, "ensure_amqp_user", lambda target, node: world.calls.append("user"))
     assert restore.LabRestorer(world.cluster, world.recreate).restore(audited=audited) == ""
     assert world.calls == calls
 
@@ -296,7 +296,7 @@ def test_a_signal_while_logs_are_collected_ends_the_suite(
 
     monkeypatch.setattr(run._Run, "execute", lambda *arguments: None)
     monkeypatch.setattr(run, "_collect_evidence", collect_evidence)
-    monkeypatch.setattr(run.collect, "log_offsets", lambda target: {})
+    monkeypatch.setattr(run.run_logs, "log_offsets", lambda target: {})
     monkeypatch.setattr(health, "wait_serving", lambda *arguments: None)
     faults = [Scenario(name, "", FakeFault(name), workloads=()) for name in "ab"]
     (outcome,) = world.run_all(faults, tmp_path)
