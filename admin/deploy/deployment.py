@@ -13,7 +13,7 @@ from quorate.admin.cluster import Cluster, File
 from quorate.admin.deploy import configuration, identity, machines, plan, preflight, projects
 from quorate.admin.deploy.accounts import Accounts
 from quorate.admin.deploy.lease import Lease
-from quorate.admin.deploy.pacemaker import Pacemaker
+from quorate.admin.deploy.pacemaker import Pacemaker, failed_starts
 from quorate.admin.deploy.plan import NodePlan, Plan
 from quorate.admin.deploy.planner import Planner
 from quorate.admin.deploy.rollout import Rollout
@@ -36,7 +36,8 @@ from quorate.lib.untrusted import printable
 
 DEFAULT_TIMEOUT = 900
 """Seconds for each wait. The longest are the boot of a machine, and the state transfer to a new database server."""
-_UNCHANGED_TIMEOUT = 60.0
+_VERIFY_TIMEOUT = 120.0
+_CLEANUP_ROUNDS = 3
 
 
 class Deployment:
@@ -84,13 +85,16 @@ class Deployment:
         if not found.steps():
             self._planner.save_site()
             self._planner.save_cib()
+            # An interrupted `quorate restart` leaves no marker.
+            self._rollout.undrain(self.cluster.nodes)
+            self._pacemaker.release()
             return
         # The markers come first: the next run may replace passwords only if it finds one.
         call_each(lambda node: machines.mark(self.cluster, node.name, self._markers(found, node)), found.nodes)
         self._planner.save_site()
         self._rollout.undrain(self.cluster.nodes)
         self._prepare_machines(found, agents)
-        if any(node.is_running for node in found.nodes):
+        if any(node.is_running for node in found.nodes) and not bare:
             self._change_running_cluster(found)
         self._start_nodes(found)
         if not bare:
@@ -100,7 +104,8 @@ class Deployment:
             self._remove_old_accounts(found)
             self._clear_own_failures()
             self._planner.save_cib()
-            self._unmark(self.cluster.nodes, [plan.RUN])
+            markers = {name for node in found.nodes for name in node.pending | self._markers(found, node)}
+            self._unmark(self.cluster.nodes, markers - {plan.OLD_ACCOUNTS})
 
     @contextmanager
     def _step(self, title: str) -> Iterator[None]:
@@ -155,13 +160,17 @@ class Deployment:
         running = [node for node in found.nodes if node.is_running]
         if not found.outages:
             self._pacemaker.release()
-        for name in found.leaving:
-            with self._step(f"removing {name}"):
-                self._rollout.remove(name)
+        if found.leaving:
+            self._remove_nodes(found)
+        if found.adding and not found.outages:
+            # The HAProxy of a new node needs an account for its health check.
+            with self._step("creating accounts"):
+                self._accounts().create()
         if found.outages:
             with self._step(f"stopping {', '.join(found.outages)} on all nodes"):
                 self._pacemaker.hold(found.outages)
-                call_each(self._planner.install, running)
+        if found.outages or found.restarts_corosync:
+            call_each(self._planner.install, running)
         elif found.cib:
             self._avoid_needless_restarts()
         if found.cib:
@@ -169,8 +178,7 @@ class Deployment:
                 self._load(self._absent())
         if found.restarts_corosync:
             with self._step("restarting Corosync and Pacemaker"):
-                for unit in ("pacemaker", "corosync"):
-                    call_each(partial(self._systemctl, ("stop", unit)), running)
+                self._stop_stack(found.nodes)
                 self._start_stack(found.nodes)
         elif found.reloads_corosync:
             with self._step("reloading Corosync"):
@@ -182,6 +190,29 @@ class Deployment:
         for name in found.leaving:
             self._pacemaker.run("crm_node", "--force", "--remove", name)
         self._unmark(self.cluster.nodes, [plan.RELOAD_COROSYNC, plan.RESTART_COROSYNC])
+
+    def _remove_nodes(self, found: Plan) -> None:
+        """Do all that depends on the leaving nodes now: once Pacemaker forgets them, the next run cannot know them."""
+        if self._has_cells():
+            with self._step("making Nova's cells list only the brokers that stay"):
+                self._schemas().update_cells(self._brokers(without=found.adding))
+        for name in found.leaving:
+            with self._step(f"removing {name}"):
+                self._rollout.remove(name)
+        if not found.outages:
+            lists = (plan.corosync_nodes(facts.corosync) for facts in self._planner.facts.values())
+            gone = {each[name]["ring0_addr"] for each in lists for name in found.leaving if name in each}
+            self._accounts().remove_proxies(sorted(gone - {node.address for node in self.cluster.topology.nodes}))
+
+    def _has_cells(self) -> bool:
+        live = self._pacemaker.cib()
+        nova = (each.name for each in self.site.services.values() if each.project == "nova")
+        return any(configuration.primitive_of(live, name) for name in nova)
+
+    def _brokers(self, without: Collection[str] = ()) -> int:
+        """Return how many brokers a cell may list. That must not exceed the configuration of a node that is older."""
+        hosts = self.site.services["rabbitmq"].hosts if "rabbitmq" in self.site.services else {}
+        return max(1, min(len(hosts.keys() - set(without)), CELL_BROKERS))
 
     def _avoid_needless_restarts(self) -> None:
         """Restart, one node at a time, the instances that the new CIB would otherwise restart together.
@@ -205,12 +236,15 @@ class Deployment:
         nodes = [node for node in found.nodes if not node.is_running]
         if not nodes or found.restarts_corosync:
             return
-        if len(nodes) < len(found.nodes) and not found.outages and found.adding:
-            # The HAProxy of a new node needs an account for its health check.
-            with self._step("creating accounts"):
-                self._accounts().create()
         with self._step(f"starting Corosync and Pacemaker on {_names(nodes)}"):
+            if found.owes(plan.RESTART_COROSYNC):
+                # The interrupted run may have stopped only Pacemaker.
+                self._stop_stack(nodes)
             self._start_stack(nodes)
+
+    def _stop_stack(self, nodes: Collection[NodePlan]) -> None:
+        for unit in ("pacemaker", "corosync"):
+            call_each(partial(self._systemctl, ("stop", unit)), nodes)
 
     def _start_stack(self, nodes: Collection[NodePlan]) -> None:
         """Start Corosync everywhere before Pacemaker, which would fence a listed node that it has not seen yet."""
@@ -242,6 +276,9 @@ class Deployment:
     def _finish_membership(self, found: Plan) -> None:
         """Give the new nodes their attributes, end any outage, and wait for what has been started."""
         self._load(self._absent())
+        if found.owes(plan.RUN) and failed_starts(self._pacemaker.status()):
+            # The operator may have corrected the cause since the last run.
+            self._pacemaker.clean_up()
         self._pacemaker.release()
         self._unmark(self.cluster.nodes, [plan.STOP_EVERYWHERE + name for name in found.outages])
         present = configuration.primitives(self._pacemaker.cib())
@@ -261,29 +298,20 @@ class Deployment:
     def _roll_out(self, found: Plan) -> None:
         """Replace the files of the running nodes, and restart the services that read them."""
         nodes = {node.name: node for node in found.nodes if node.is_running and (node.files or node.restarts)}
-        if found.restarts_corosync:
-            return
         live = self._pacemaker.cib()
         if found.owes(plan.PASSWORDS) or self._planner.rotates_passwords:
             with self._step("creating the new accounts"):
                 self._accounts().create()
                 if configuration.primitive_of(live, "keystone"):
                     self.identity.add_users(self.identity.service_users())
-        has_cells = any(
-            each.project == "nova" and each.name not in found.new_services for each in self.site.services.values()
-        )
-        brokers = len(self.site.services["rabbitmq"].hosts) if "rabbitmq" in self.site.services else 1
-        # A cell must not list more brokers than a node that has not been changed yet.
-        kept = max(1, brokers - len(found.adding))
-        if has_cells and (
-            self._planner.rotates_passwords or found.owes(plan.PASSWORDS) or found.adding or found.leaving
-        ):
-            with self._step("making Nova's cells follow its configuration"):
-                self._schemas().update_cells(kept)
-        for name in self._rollout.order(nodes):
+                # The cells of a cluster that was built by hand contain the old passwords.
+                if self._has_cells():
+                    self._schemas().update_cells(self._brokers(without=found.adding))
+        for name in () if found.restarts_corosync else self._rollout.order(nodes):
             self._update(nodes[name], found, live)
-        if has_cells and kept < min(brokers, CELL_BROKERS):
-            self._schemas().update_cells(brokers)
+        if self._brokers(without=found.adding) < self._brokers() and self._has_cells():
+            with self._step("making Nova's cells list the new brokers"):
+                self._schemas().update_cells(self._brokers())
 
     def _update(self, node: NodePlan, found: Plan, live: etree._Element) -> None:
         # What was stopped on all nodes has read the new files already.
@@ -341,10 +369,6 @@ class Deployment:
             self._pacemaker.wait_started(resources)
 
     def _remove_old_accounts(self, found: Plan) -> None:
-        if found.leaving:
-            lists = (plan.corosync_nodes(facts.corosync) for facts in self._planner.facts.values())
-            gone = {each[name]["ring0_addr"] for each in lists for name in found.leaving if name in each}
-            self._accounts().remove_proxies(sorted(gone - {node.address for node in self.cluster.topology.nodes}))
         if not (self._planner.rotates_passwords or found.owes(plan.OLD_ACCOUNTS)):
             return
         with self._step("removing the old accounts"):
@@ -362,15 +386,19 @@ class Deployment:
     def _clear_own_failures(self) -> None:
         """Clear what the instances have recorded while their peers or their accounts were not there yet."""
         with self._step("waiting until every instance is ready"):
-            self._pacemaker.wait_ready("the cluster to be ready", lambda row: True)
-            if self._pacemaker.status().failures:
-                self._pacemaker.run("quorate-recover", "--cleanup", "--timeout=150")
-                self._pacemaker.wait("the cleanup", lambda: list(map(str, self._pacemaker.status().failures)), 60)
+            # A cleanup starts the monitors anew, and a busy node can make one of them report a warning again.
+            for remaining in range(_CLEANUP_ROUNDS, -1, -1):
+                self._pacemaker.wait_ready("the cluster to be ready", lambda row: True)
+                if not (failures := self._pacemaker.status().failures):
+                    return
+                if remaining:
+                    self._pacemaker.clean_up()
+            self._progress.note(f"warning: every instance is ready, but crm_mon keeps reporting {failures[0]}")
 
     def verify(self) -> tuple[Report, list[str]]:
-        """Return the status, which is OK, and the endpoints that have answered a request."""
+        """Return the status, in which every instance is ready, and the endpoints that have answered a request."""
         with self._step("checking the status and the endpoints"):
-            report = self._pacemaker.wait_ready("the status to be OK", lambda row: True, _UNCHANGED_TIMEOUT)
+            report = self._pacemaker.wait_ready("the status to be OK", lambda row: True, _VERIFY_TIMEOUT)
             used: list[str] = []
 
             def use() -> list[str]:
@@ -380,7 +408,7 @@ class Deployment:
                 return []
 
             if self._planner.is_managed("keystone"):
-                self._pacemaker.wait("the endpoints to answer", use, _UNCHANGED_TIMEOUT)
+                self._pacemaker.wait("the endpoints to answer", use, _VERIFY_TIMEOUT)
         return report, used
 
 

@@ -20,7 +20,7 @@ LIFETIME, RENEWAL = 60, 10.0
 
 # Arguments: OWNER STALE_OWNER LIFETIME. Prints the owner afterwards. A lifetime of 0 releases the lock.
 _CLAIM = f"""
-exec 9>>{FILE}; flock 9
+umask 077; exec 9>>{FILE}; flock 9
 read -r until owner <{FILE}
 if [ "${{until:-0}}" -le "$(date +%s)" ] || [ "$owner" = "$1" ] || [ "$owner" = "$2" ]; then
     owner=$1

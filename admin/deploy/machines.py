@@ -27,13 +27,13 @@ _STEP_LOCK = "/run/quorate-deploy.step"
 # The output goes to a file, so that the command is not killed by SIGPIPE if the connection is lost. dpkg and schema
 # migrations do not survive that. The next run waits for the lock, which -o keeps from any daemon that is started.
 _TO_COMPLETION = f"""
-(umask 077; touch {LOG}); output=$(mktemp); trap 'rm -f "$output"' EXIT
+(umask 077; touch {LOG} {_STEP_LOCK}); output=$(mktemp); trap 'rm -f "$output"' EXIT
 {{ flock --shared -o {_STEP_LOCK} "$@" </dev/null; echo "exit code $?"; }} 2>&1 | tee -a {LOG} >"$output"
 tail -c 65536 "$output"; [ "$(tail -n 1 "$output" | grep -o 'exit code [0-9]*$')" = "exit code 0" ]
 """
 
 _SURVEY = f"""
-flock {_STEP_LOCK} true
+umask 077; flock {_STEP_LOCK} true
 (. /etc/os-release; echo "system $ID ${{VERSION_ID:-}}")
 echo "hostname $(uname -n)"
 for address in $(hostname -I); do echo "address $address"; done
@@ -95,6 +95,7 @@ if [ -d /run/systemd/system ]; then
     for unit in pacemaker corosync $units; do
         if [ "$(systemctl is-enabled "$unit" 2>/dev/null)" = enabled ]; then systemctl disable "$unit"; fi
         if [ "$(systemctl show -p LoadState --value "$unit")" = loaded ]; then systemctl stop "$unit"; fi
+        systemctl reset-failed "$unit" 2>/dev/null || true
     done
 fi
 for directory in /var/lib/pacemaker/cib /var/lib/rabbitmq/mnesia; do
@@ -121,7 +122,7 @@ fi
 # uWSGI exits if it cannot enter Keystone's AppArmor profile, for example in a container.
 ini=/etc/keystone/keystone-uwsgi.ini
 if [ ! -d /sys/kernel/security/apparmor ] && grep -qs ^apparmor-profile $ini; then
-    sed -i 's/^apparmor-profile/#&/' $ini
+    sed -i 's/^apparmor-profile/#&/; /^plugins/s/,apparmor//' $ini
 fi
 """
 # Arguments: NAME ADDRESS... The file is rewritten in place, because a container has it as a mount point.
@@ -263,8 +264,9 @@ def install_packages(cluster: Cluster, node: str, packages: Sequence[str], agent
         script += f"apt update\nretry apt install --no-upgrade {shlex.join(packages)}\n"
     if agents:
         cluster.put(node, [File(PACKAGE_FILE, agents)])
-        # dpkg needs no package lists, and apt is needed only for missing dependencies.
-        script += f"dpkg --install {PACKAGE_FILE} || {{ apt update; apt install --fix-broken --no-remove; }}\n"
+        # dpkg needs no package lists. apt adds missing dependencies, and waits for the lock if dpkg did not get it.
+        install = f"dpkg --force-confold --install {PACKAGE_FILE}"
+        script += f"{install} || {{ apt update; apt install --fix-broken --no-remove; {install}; }}\n"
     run_to_completion(cluster, node, _with_units(script + _DISABLE, units), "installing the packages")
 
 

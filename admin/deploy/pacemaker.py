@@ -13,6 +13,7 @@ from quorate.admin.cluster import Cluster
 from quorate.admin.cluster_health import membership_problems
 from quorate.admin.deploy import configuration
 from quorate.admin.deploy.configuration import HOLD
+from quorate.admin.doctor.resources import QUORATE
 from quorate.admin.progress import Progress
 from quorate.admin.status.command import collect
 from quorate.admin.status.model import Report, Row
@@ -22,7 +23,8 @@ from quorate.cib.plan import push
 from quorate.cib.plan.errors import StalePlan
 from quorate.cib.plan.history_workarounds import delete_probe_records, probe_records
 from quorate.cib.scheduler.runner import parse
-from quorate.lib.cluster.crm_mon import ClusterStatus, Instance
+from quorate.cib.topology.model import SENTINEL
+from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, INFINITY, ClusterStatus, Failure, Instance
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 
@@ -48,11 +50,15 @@ class Pacemaker:
         self.timeout = timeout
 
     def gateway(self) -> Gateway:
-        """Return a node that is online."""
-        online = {each.name for each in self.status().nodes if each.online and not each.pending}
-        nodes = [node for node in self.cluster.nodes if node in online]
-        if not nodes:
-            raise Failed(f"no node of {self.cluster} is online; see crm_mon")
+        """Return a node that is online. Just after the election of a DC, all nodes may still be joining."""
+        nodes: list[str] = []
+
+        def problems() -> list[str]:
+            online = {each.name for each in self.status().nodes if each.online and not each.pending}
+            nodes[:] = [node for node in self.cluster.nodes if node in online]
+            return [] if nodes else [f"no node of {self.cluster} is online; see crm_mon"]
+
+        self.wait("a node to join", problems, min(self.timeout, 60))
         return Gateway(self.cluster.remote, nodes[0])
 
     def status(self) -> ClusterStatus:
@@ -90,7 +96,8 @@ class Pacemaker:
     def load(self, change: Callable[[etree._Element], etree._Element]) -> None:
         """Replace the configuration by what *change* makes of the live CIB, in one atomic step."""
         for attempt in range(1, _LOAD_ATTEMPTS + 1):
-            gateway, live = self.gateway(), self.cib()
+            gateway = self.gateway()
+            live = parse(self.cluster.exec(gateway.node, ["cibadmin", "--query"]).out)
             target = change(live)
             if normalize(target) == normalize(live):
                 return
@@ -124,7 +131,7 @@ class Pacemaker:
         self.wait(f"{', '.join(sorted(resources))} to stop", lambda: self._active(resources, node))
 
     def _active(self, resources: Collection[str], node: str) -> list[str]:
-        instances = [each for each in self.status().instances if each.resource in resources and each.node]
+        instances = [each for each in self.status().instances if each.resource in resources and _is_active(each)]
         return [_state(each) for each in instances if node in ("", each.node)]
 
     def release(self) -> None:
@@ -145,27 +152,37 @@ class Pacemaker:
             self.run("crm_resource", "--refresh", "--resource", resource, "--node", node)
         self.wait("the failures to be cleared", lambda: sorted(failed()))
 
+    def clean_up(self) -> None:
+        """Erase all failures, so that Pacemaker tries again what it has given up."""
+        self.run("quorate-recover", "--cleanup", "--timeout=150")
+
     def wait_online(self, nodes: Iterable[str]) -> None:
         """Wait until *nodes* are members that can run resources."""
         self.wait("the nodes to join", lambda: membership_problems(self.cluster.health(timeout=30), nodes))
 
-    def wait_started(self, resources: Collection[str], node: str = "", attempts: int = 5) -> None:
+    def wait_started(self, resources: Collection[str], node: str = "", attempts: int = 0) -> None:
         """Wait until Pacemaker has started *resources* on *node*, or everywhere.
 
         Raises StartFailed, with the agent's reason, as soon as the start of an instance has failed *attempts* times.
-        The agents of Galera and RabbitMQ fail a start on purpose while they wait for a peer.
+        By default that is half of its migration-threshold, which is high for the agents of Galera and RabbitMQ, because
+        they fail a start on purpose while they wait for a peer.
         """
 
         def problems() -> list[str]:
             status = self.status()
             instances = [each for each in status.instances if each.resource in resources and not each.disabled]
+            # crm_mon does not say where a stopped instance belongs.
             here = {each.resource for each in instances if node and each.node == node}
             waiting = [
                 each
                 for each in instances
-                if not each.healthy and (node in ("", each.node) or (not each.node and each.resource not in here))
+                if not _has_started(each) and (node in ("", each.node) or (not each.node and each.resource not in here))
             ]
-            _raise_failed_start(status, {each.resource for each in waiting}, node, attempts)
+            for failure in failed_starts(status, attempts):
+                if failure.resource in {each.resource for each in waiting} and node in ("", failure.node):
+                    raise StartFailed(
+                        f"{failure.resource} does not start on {failure.node}: {failure.reason or failure}"
+                    )
             unknown = set(resources) - {each.resource for each in status.instances}
             return [*map(_state, waiting), *(f"{name} is not configured" for name in sorted(unknown))]
 
@@ -176,14 +193,17 @@ class Pacemaker:
         return collect(self.cluster.remote, None, _STATUS_TIMEOUT)
 
     def wait_ready(self, what: str, matters: Callable[[Row], bool], timeout: float = 0) -> Report:
-        """Wait until every row of the status that *matters* is OK, and return that status."""
+        """Wait until every row of the status that *matters* is OK, and return that status.
+
+        A row does not count if it only follows from the operator's choices, such as a topology without a sentinel.
+        """
         reports: list[Report] = []
 
         def problems() -> list[str]:
             reports[:] = [self.report()]
-            disabled = {each.resource for each in self.status().instances if each.disabled}
-            rows = [row for row in reports[0].problems if matters(row) and row.resource not in disabled]
-            return [f"{row.label}: {row.cause}" for row in rows]
+            rows = [row for row in reports[0].problems if matters(row)]
+            instances = self.status().instances if rows else ()
+            return [f"{row.label}: {row.cause}" for row in rows if not _is_chosen(row, instances)]
 
         self.wait(what, problems, timeout)
         return reports[0]
@@ -217,12 +237,42 @@ def _state(instance: Instance) -> str:
     return f"{instance.resource} is {state}{f' on {instance.node}' if instance.node else ''}"
 
 
-def _raise_failed_start(status: ClusterStatus, resources: Collection[str], node: str, attempts: int) -> None:
-    running = {(each.resource, each.node) for each in status.instances if each.healthy}
-    for count in status.fail_counts:
-        place = (count.resource, count.node)
-        has_given_up = count.count >= min(attempts, count.threshold or attempts)
-        if count.resource in resources and node in ("", count.node) and has_given_up and place not in running:
-            for failure in status.failures:
-                if (failure.resource, failure.node) == place and failure.operation.endswith("_start_0"):
-                    raise StartFailed(f"{count.resource} does not start on {count.node}: {failure.reason or failure}")
+def _is_active(instance: Instance) -> bool:
+    """Pacemaker 3 keeps showing a stopped instance as "Monitoring" on its node if its first monitor was degraded."""
+    is_stopped = instance.role == "Stopped" and instance.pending in ("", "Monitoring") and not instance.failed
+    return bool(instance.node) and not is_stopped
+
+
+def _has_started(instance: Instance) -> bool:
+    """A first monitor can stay pending for minutes. ocf:heartbeat:galera starts its server only when it is promoted."""
+    if instance.agent.endswith(":galera") and instance.role == "Unpromoted":
+        return False
+    return (
+        instance.role in ACTIVE_ROLES
+        and instance.pending in ("", "Monitoring")
+        and not (instance.failed or instance.blocked)
+    )
+
+
+def _is_chosen(row: Row, instances: Collection[Instance]) -> bool:
+    """Return whether the problem in *row* follows from the configuration, so that no wait would end it."""
+    is_steered = {f"{QUORATE}haproxy", QUORATE + SENTINEL} <= {each.agent for each in instances}
+    return (
+        any(each.resource == row.resource and each.disabled for each in instances)
+        or (row.pacemaker == "misrouted" and not row.node and not is_steered)
+        or (bool(row.answers) and row.cause.endswith("set parameter credentials_file"))
+    )
+
+
+def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
+    """Return the last failure of each instance that has not started. See :meth:`Pacemaker.wait_started`."""
+    # An agent sets INFINITY for its retry delay, from its second failure on. See quorate.lib.ocf.backoff.
+    places = {
+        (each.resource, each.node)
+        for each in status.fail_counts
+        if (2 if each.count == INFINITY else each.count) >= (attempts or each.threshold // 2)
+    }
+    places -= {(each.resource, each.node) for each in status.instances if _has_started(each)}
+    return [
+        each for each in status.failures if (each.resource, each.node) in places and each.operation.endswith("_start_0")
+    ]

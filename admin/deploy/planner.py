@@ -88,10 +88,17 @@ class Planner:
                 for node in self.cluster.topology.nodes
             )
             found = self._plan_cluster(Plan(nodes, rotation=rotated, warnings=self.rendered.warnings), members, allowed)
-            # install.sh refuses other passwords, and changes of TLS after which a node could not rejoin.
-            changed = [each for each in nodes if each.name in members and each.files and not found.outages]
-            call_each(partial(self.install, dry_run=True), changed)
+            call_each(partial(self._rehearse, found), [each for each in nodes if each.name in members and each.files])
         return found
+
+    def _rehearse(self, found: Plan, node: NodePlan) -> None:
+        """Let install.sh refuse other passwords, or TLS that would separate *node*, before anything has stopped."""
+        try:
+            self.install(node, dry_run=True)
+        except Failed as refusal:
+            # This is the script's last check, and the outage will have stopped the broker.
+            if not (found.outages and "RabbitMQ is running" in str(refusal)):
+                raise
 
     def _read_site(self) -> dict[str, bytes]:
         path = self.directory / DEPLOYED_CIB
@@ -238,9 +245,8 @@ class Planner:
         """Install the files of *node*. Its restarts are recorded first, so that an interruption cannot lose them."""
         # A machine that has not been serving may have old passwords. On any other, they show that the site is outdated.
         has_newer_passwords = self.rotates_passwords or plan.PASSWORDS in node.pending or self._is_joining(node)
-        options = ["--replace-keys"] * (node.replaces_keys or node.is_new) + [
-            "--replace-passwords"
-        ] * has_newer_passwords
+        options = ["--replace-keys"] * (node.replaces_keys or node.is_new)
+        options += ["--replace-passwords"] * has_newer_passwords
         script = install_script(node.name, self.files(node.name))
         if dry_run:
             machines.install_files(self.cluster, node.name, script, [*options, "--dry-run"])
@@ -253,7 +259,9 @@ class Planner:
             os.utime(self.directory / "secrets" / rotation.FERNET_KEYS / max(indexes, key=int))
         machines.unmark(self.cluster, node.name, [plan.PASSWORDS])
         if not node.is_running or any(path.startswith("/etc/systemd/") for path in node.files):
-            machines.reload_units(self.cluster, node.name, epmd="rabbitmq" in node.restarts)
+            # An interrupted run may have installed the files of a new node, which then shows no difference.
+            services = projects.services_on(self.site, node.name) if node.is_new else node.restarts
+            machines.reload_units(self.cluster, node.name, epmd="rabbitmq" in services)
 
     def _is_joining(self, node: NodePlan) -> bool:
         """Return whether *node* is new, or was once removed and is unknown to the nodes that are running."""

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from quorate.admin.cluster import Cluster
 from quorate.admin.deploy import configuration, preflight
 from quorate.admin.deploy.lease import Lease
 from quorate.admin.deploy.pacemaker import Pacemaker
-from quorate.admin.deploy.rollout import Rollout
+from quorate.admin.deploy.rollout import PEER_TIMEOUT, Rollout
 from quorate.admin.progress import Progress
 from quorate.admin.status.model import Report
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.yaml_source import suggest
-from quorate.lib.errors import Problem
+from quorate.lib.errors import Failed, Problem
 
 
 class Restart:
@@ -73,4 +74,7 @@ class Restart:
                 else:
                     with self._progress.step(f"{'upgrading and ' if self._upgrade else ''}rebooting {node}"):
                         self._rollout.reboot(node, upgrade=self._upgrade)
+        # HAProxy and the DNS aliases follow the last node some seconds later.
+        with suppress(Failed):
+            return self._pacemaker.wait_ready("the status to be OK", lambda row: True, PEER_TIMEOUT)
         return self._pacemaker.report()

@@ -36,10 +36,21 @@ for file in {_UNDRAIN_FILE}.*; do
     {_HAPROXY} <"$file"; rm -f "$file"
 done 2>/dev/null; exit 0
 """
-# The new worker takes over the listeners, and the old one finishes its sessions.
-_RELOAD_HAPROXY = """
+# The new worker takes over the listeners, and the old one finishes its sessions. The master is found through the
+# socket, because Neutron's agents run their own HAProxy.
+_RELOAD_HAPROXY = f"""
 haproxy -c -q -f /etc/haproxy/haproxy.cfg || exec haproxy -c -f /etc/haproxy/haproxy.cfg
-pkill -USR2 -o -x haproxy || true
+worker() {{ echo 'show info' | {_HAPROXY} 2>/dev/null | sed -n 's/^Pid: //p'; }}
+old=$(worker)
+[ -n "$old" ] || exit 0
+master=$(ps -o ppid= -p "$old" | tr -d ' ')
+if [ "$(cat "/proc/$master/comm")" = haproxy ]; then kill -USR2 "$master"; else service haproxy reload; fi
+for attempt in $(seq 100); do
+    new=$(worker)
+    [ "${{new:-$old}}" = "$old" ] || exit 0
+    sleep 0.2
+done
+echo "no new worker has started; see journalctl -u haproxy" >&2; exit 1
 """
 # RabbitMQ 4 has no mirrors, and answers that command with 64 (EX_USAGE).
 _AWAIT_REPLICAS = """
@@ -147,9 +158,13 @@ class Rollout:
     def _require_peers(self, node: str, resources: Collection[str]) -> None:
         """Wait until the other nodes can do without those of *resources* that run on *node*."""
         running = self._resources_on(node).intersection(resources)
+        peers = set(self._cluster.nodes) - {node}
+        if all(each.name in self._cluster.nodes for each in self._pacemaker.status().nodes if not each.remote):
+            # A stopped instance of a service that runs on only some nodes has no node. It may be a leaving node's.
+            peers.add("")
 
         def matters(row: Row) -> bool:
-            return row.resource in running and row.node != node and row.node in self._cluster.nodes
+            return row.resource in running and row.node in peers
 
         if running:
             self._pacemaker.wait_ready(f"the other nodes to be ready to replace {node}", matters, PEER_TIMEOUT)

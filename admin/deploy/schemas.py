@@ -6,7 +6,7 @@ import re
 import shlex
 from collections.abc import Collection, Mapping
 
-from quorate.admin.deploy import identity, machines, projects
+from quorate.admin.deploy import configuration, identity, machines, projects
 from quorate.admin.deploy.pacemaker import Pacemaker
 from quorate.cib.nodeconfig import database
 from quorate.cib.nodeconfig.secrets import Secrets
@@ -35,6 +35,9 @@ class Schemas:
         if self._site.database and self._site.database.name == "ndb-sql":
             self._create_in_ndb(names)
             return
+        # A state transfer can outlast its start, and a change of a schema would break it.
+        galera = configuration.primitive_of(self._pacemaker.cib(), "galera")
+        self._pacemaker.wait_ready("the database to be ready", lambda row: row.resource == galera)
         for node in dict.fromkeys(map(self._node, names)):
             self._wait_for_proxy(node)
         # A migration spends half of its time waiting for the disks.
@@ -44,8 +47,10 @@ class Schemas:
         """Make the cells cell0 and cell1 follow Nova's configuration, of which they use the first *brokers*."""
         node = self._node("nova")
         listed = self._manage("nova", node, ["nova-manage cell_v2 list_cells"], {})
+        # Without that option, cell0 would get the configured URL, which Nova refuses as a duplicate of cell1's.
         commands = [
             f"nova-manage cell_v2 update_cell --cell_uuid {uuid} {self._cell_options(name, brokers)}"
+            + " --transport-url none:///" * (name == "cell0")
             for name, uuid in re.findall(r"\| +(cell[01]) +\| +([0-9a-f-]{36}) ", listed)
         ]
         self._manage("nova", node, commands, {})

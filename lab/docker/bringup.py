@@ -33,7 +33,7 @@ from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.state import Record
 from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.layout import DNS, HYPERVISOR, read_topology
-from quorate.lib.errors import Failed, Problem, Unavailable
+from quorate.lib.errors import Problem, Unavailable
 
 _GATEWAY_SOURCE = Path(containers.__file__).with_name("fence_gateway.py")
 
@@ -285,8 +285,9 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
         try:
             plan = deployment.plan()
         except Problem as problem:
-            if may_rewrite or isinstance(problem, (Failed, Unavailable)):
+            if may_rewrite or isinstance(problem, Unavailable):
                 raise
+            progress.note(f"The lab cannot be reused: {problem}")
             return False
         if not may_rewrite and (plan.outages or any(node.files for node in plan.nodes)):
             return False
