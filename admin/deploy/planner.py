@@ -88,7 +88,9 @@ class Planner:
                 for node in self.cluster.topology.nodes
             )
             found = self._plan_cluster(Plan(nodes, rotation=rotated, warnings=self.rendered.warnings), members, allowed)
-            call_each(partial(self._rehearse, found), [each for each in nodes if each.name in members and each.files])
+            # The files of a new service belong to an account that comes with its package.
+            changed = [each for each in nodes if each.name in members and each.files and not each.packages]
+            call_each(partial(self._rehearse, found), changed)
         return found
 
     def _rehearse(self, found: Plan, node: NodePlan) -> None:
