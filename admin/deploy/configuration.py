@@ -67,6 +67,18 @@ def without_hold(cib: etree._Element) -> etree._Element:
     return result
 
 
+def with_members(cib: etree._Element, adding: Collection[str], leaving: Collection[str]) -> etree._Element:
+    """Return a copy of *cib* as it will be once Pacemaker has added and removed those nodes, to check it beforehand."""
+    result = copy.deepcopy(cib)
+    for element in result.xpath("configuration/nodes/node | status/node_state"):
+        if element.get("uname") in leaving:
+            _remove(element)
+    highest = max((int(each) for each in cib.xpath("configuration/nodes/node/@id") if each.isdecimal()), default=0)
+    for number, name in enumerate(adding, highest + 1):
+        etree.SubElement(result.xpath("configuration/nodes")[0], "node", id=str(number), uname=name)
+    return result
+
+
 def is_address(cib: etree._Element, primitive: str) -> bool:
     """Return whether *primitive* is a floating address or a DNS alias, which moves or ends with its node."""
     types = cib.xpath("configuration/resources//primitive[@id=$id]/@type", id=primitive)

@@ -204,7 +204,9 @@ class Planner:
                 found = replace(found, catalog=tuple(changes_in_keystone))
         if found.steps():
             preflight.require_managed(status, self.cluster.nodes)
-            found = replace(found, warnings=(*found.warnings, *check_change(live, target, allowed)))
+            staying = configuration.with_members(configuration.without_hold(live), (), found.leaving)
+            final = self.target(configuration.with_members(staying, found.adding, ()))
+            found = replace(found, warnings=(*found.warnings, *check_change(staying, final, allowed)))
         return found
 
     def _outages(self, found: Plan, live: etree._Element, target: etree._Element) -> dict[str, str]:
