@@ -62,6 +62,7 @@ nav:
       - results/recovery.md
       - results/chaos.md
       - results/cloud.md
+      - results/deploy.md
       - results/incidents.md
       - results/migration.md
       - results/ndb.md

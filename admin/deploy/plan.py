@@ -266,6 +266,10 @@ def require_quorum(site: Site, members: Collection[str]) -> None:
         return
     if "ndb-data" in site.services:
         raise Problem("nodes: NDB's node groups are fixed, so a node can be replaced only by one of the same name")
+    if 1 in (len(members), len(wanted)):
+        raise Problem(
+            "nodes: a cluster cannot change from or to one node; deploy a new one, and restore a backup there"
+        )
     staying = len(set(wanted) & set(members))
     if 2 * staying <= max(len(members), len(wanted)):
         raise Problem(

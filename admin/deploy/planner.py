@@ -88,6 +88,8 @@ class Planner:
                 for node in self.cluster.topology.nodes
             )
             found = self._plan_cluster(Plan(nodes, rotation=rotated, warnings=self.rendered.warnings), members, allowed)
+            if found.outages and self.rotates_passwords:
+                raise Problem("the topology has a change that needs an outage: deploy that before you rotate passwords")
             # The files of a new service belong to an account that comes with its package.
             changed = [each for each in nodes if each.name in members and each.files and not each.packages]
             call_each(partial(self._rehearse, found), changed)

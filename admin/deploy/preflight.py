@@ -10,6 +10,7 @@ from quorate.admin.doctor.command import examine
 from quorate.admin.doctor.model import ERROR
 from quorate.admin.doctor.node import Request
 from quorate.admin.doctor.resources import QUORATE, REMOTE, Resource
+from quorate.cib.nodeconfig.openstack import KEY_REPOSITORIES
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
@@ -28,6 +29,14 @@ def require_supported(site: Site) -> None:
                 f"services.{service.name}: runs on the remote node {remotes[0]}, but only cluster nodes are deployed. "
                 "Use `quorate config render` and `quorate cib generate` for this topology"
             )
+    for section, name in KEY_REPOSITORIES.items():
+        path = site.config.options("openstack", "keystone", section).get("key_repository", name)
+        if path.rstrip("/").rpartition("/")[2] != name:
+            raise Problem(f"config.openstack.keystone.{section}.key_repository: the directory must be named {name}")
+    if "keystone" in site.services and site.proxy_hosts and not site.frontend.addresses:
+        apis = (each for each in site.services.values() if each.project)
+        if lacking := sorted({node for each in apis for node in each.hosts} - site.proxy_hosts.keys()):
+            raise Problem(f"frontend: {lacking[0]} has no HAProxy, so it needs a front end address to reach the others")
     if "keystone" in site.services and len(nodes) > 1 and not site.proxy_hosts:
         raise Problem(
             "frontend: without HAProxy, the services would depend on one database server. "

@@ -95,6 +95,6 @@ class Keystone(ApiService):
             if fernet.is_outvoted(node, digests):
                 # If the keys were replaced everywhere, the peers need one monitor interval to publish theirs.
                 rc = DEGRADED if changed and self.context.action != "start" else ERR_GENERIC
-                raise OcfError(rc, f"Fernet keys differ from those on {others}: copy them to this node")
+                raise OcfError(rc, f"Fernet keys differ from those on {others}: quorate doctor names the newest")
             if not any(fernet.is_outvoted(name, digests) for name in digests):
                 raise OcfError(DEGRADED, f"Fernet keys differ from those on {others}: use the same keys on all nodes")
