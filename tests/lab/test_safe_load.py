@@ -1,4 +1,4 @@
-"""The README's load command on a real Pacemaker: one running node, and two offline nodes in its CIB."""
+"""The load command of change-cib.md on a real Pacemaker: one running node, and two offline nodes in its CIB."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from tests.support.cib.full_topology import RULE_BASED_DEFAULTS
 from tests.support.lab.pacemaker_shell import PacemakerShell, start_pacemaker
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-README = Path(__file__).parents[2] / "README.md"
-(LOAD,) = (line for line in README.read_text().splitlines() if line.startswith("quorate") and "configure load" in line)
+GUIDE = Path(__file__).parents[2] / "docs/guides/change-cib.md"
+(LOAD,) = (line for line in GUIDE.read_text().splitlines() if line.startswith("quorate") and "configure load" in line)
 SETTLE = "crm_resource --wait --timeout=60s"
 
 # The services are placed on the offline nodes, so that they need no configuration.
