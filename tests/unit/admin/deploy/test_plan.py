@@ -217,7 +217,7 @@ def test_nodes_that_stay_must_be_a_majority_before_and_after(before: str, after:
     if is_allowed:
         plan.require_quorum(site, members)
     else:
-        with pytest.raises(Problem, match="no quorum"):
+        with pytest.raises(Problem, match=r"no quorum|from or to one node"):
             plan.require_quorum(site, members)
 
 
