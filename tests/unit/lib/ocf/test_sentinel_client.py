@@ -247,9 +247,14 @@ def test_a_reload_that_fails_leaves_the_record_as_it_was(host: FakeHost) -> None
     assert host.files.content[PATH] == before
 
 
-def test_agent_with_its_own_reload_still_updates_the_record() -> None:
-    # RabbitMQ.reload() does not call super().
-    assert RabbitMQ.reloaded is Service.reloaded
+def test_agent_with_its_own_reload_still_updates_the_record(host: FakeHost) -> None:
+    class OwnReload(Reloading):
+        def reload(self) -> None:
+            """Like RabbitMQ's, this does not call super()."""
+
+    started(host, OwnReload)
+    assert run_action(OwnReload, host, "reload-agent", {"owner": "me", "check_timeout": "9s"}) == (SUCCESS, "")
+    assert record(host).parameters["check_timeout"] == "9s"
 
 
 def test_reload_of_a_stopped_service_registers_nothing(host: FakeHost) -> None:
