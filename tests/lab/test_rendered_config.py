@@ -80,15 +80,17 @@ def test_install_script_sets_owners_and_protects_existing_keys(sandbox: Sandbox)
     copy_script(sandbox, IPV4)
     keys = "/etc/keystone/fernet-keys"
     sandbox.sh(f"echo rotated > {keys}/5; rm -r /var/log/mysql")
+    assert "has newer keys" in sandbox.run("sh", "/root/install.sh", "--replace-keys").output
+    sandbox.sh(f"mv {keys}/5 {keys}/1")
     assert sandbox.run("sh", "/root/install.sh").rc == 2
     assert "corosync.conf" in sandbox.sh(INSTALL.format("--replace-keys --dry-run"))
     assert sandbox.run("sh", "-c", "head -n -3 /root/install.sh | sh -s -- --replace-keys").rc != 0
     sandbox.sh("test ! -e /etc/corosync/authkey")
 
     sandbox.sh(INSTALL.format("--keep-keys"))
-    assert sandbox.sh(f"ls {keys}") == "5"
+    assert sandbox.sh(f"ls {keys}") == "1"
     sandbox.sh(INSTALL.format("--replace-keys"))
-    assert sandbox.sh(f"ls {keys}; cat /var/backups/quorate-config.*{keys}/5").split() == ["0", "1", "rotated"]
+    assert sandbox.sh(f"ls {keys}; cat /var/backups/quorate-config.*{keys}/1").split() == ["0", "1", "rotated"]
     assert sandbox.sh(INSTALL.format("")) == ""
     access = sandbox.sh(f"stat -c %U:%G:%a {keys} {keys}/0 /etc/nova/nova.conf.d/* /var/log/mysql").split()
     assert access == ["keystone:keystone:700", "keystone:keystone:600", "root:nova:640", "mysql:adm:750"]
