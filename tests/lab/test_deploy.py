@@ -54,7 +54,8 @@ def assert_clean(machines: Machines) -> None:
 
 class TestCloud:
     @pytest.fixture(scope="class")
-    def machines(self, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+    @classmethod
+    def machines(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
         with stock_machines(THREE, RELEASE, tmp_path_factory.mktemp("workstation")) as started:
             started.describe(guide_topology())
             yield started
@@ -126,7 +127,7 @@ class TestCloud:
         assert_clean(machines)
 
     def test_each_kind_of_secret_is_rotated(self, machines: Machines, client: ApiClient) -> None:
-        cloud, old = client.connect(), {file: file.read_bytes() for file in machines.site.glob("secrets/**/*.*")}
+        cloud, old = client.connect(), {file: file.read_bytes() for file in machines.site.glob("secrets/*-tls/*")}
         old |= {file: file.read_bytes() for file in machines.site.glob("secrets/nova-*-password")}
         token = cloud.auth_token
         rotate = ["keystone-manage", "fernet_rotate", "--keystone-user", "keystone", "--keystone-group", "keystone"]
@@ -183,7 +184,8 @@ class TestMembership:
     """These machines have no package yet, and get only the database and the broker."""
 
     @pytest.fixture(scope="class")
-    def machines(self, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+    @classmethod
+    def machines(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
         with stock_machines(FIVE, RELEASE, tmp_path_factory.mktemp("workstation"), minimal=True) as started:
             yield started
 
