@@ -386,7 +386,7 @@ class Deployment:
     def _clear_own_failures(self) -> None:
         """Clear what the instances have recorded while their peers or their accounts were not there yet."""
         with self._step("waiting until every instance is ready"):
-            # A cleanup starts the monitors anew, and a busy node can make one of them report a warning again.
+            # A cleanup starts the monitors again, and a busy node can make one of them report a warning again.
             for remaining in range(_CLEANUP_ROUNDS, -1, -1):
                 self._pacemaker.wait_ready("the cluster to be ready", lambda row: True)
                 if not (failures := self._pacemaker.status().failures):

@@ -92,6 +92,7 @@ class Plan:
         """Raise Problem if the plan has an outage that the operator has not allowed."""
         if self.outages and not allow_outage:
             name, cause = next(iter(self.outages.items()))
+            name = "the whole cluster" if self.restarts_corosync else name
             raise Problem(
                 f"this change needs an outage of {name}, because {cause}. Nothing was changed. "
                 "To accept that, add --allow-outage"
@@ -225,7 +226,7 @@ def plan_node(site: Site, node: Node, facts: Facts, files: Sequence[ConfigFile],
     restarts = {name for file in changed for name in file.read_by}
     restarts |= {name.removeprefix(RESTART) for name in facts.pending if name.startswith(RESTART)}
     if facts.agents != agents:
-        # Every action starts the agent anew, but the sentinel keeps running.
+        # Every action starts a new agent process, but the sentinel keeps running.
         restarts.add(SENTINEL)
     missing = [name for name in projects.packages(site, node.name) if name not in facts.installed]
     fence_agents = {each.agent for each in site.topology.fencing} - facts.installed

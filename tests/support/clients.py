@@ -58,7 +58,7 @@ class Client:
 
 
 class ApiClient(Client):
-    """Creates flavors through the catalog, and logs in anew for every fifth one. It reads only *clouds*."""
+    """Creates flavors through the catalog, and logs in again for every fifth one. It reads only *clouds*."""
 
     pause = 0.5
 

@@ -43,7 +43,7 @@ else
         'provider: corosync_votequorum' '}' 'nodelist {' 'node {' 'name: node1' 'nodeid: 1' 'ring0_addr: 127.0.0.1' \
         '}' '}' >/etc/corosync/corosync.conf
 fi
-# Debian's installer writes this line, and Docker writes the file anew at each start.
+# Debian's installer writes this line, and Docker writes the file again at each start.
 [ -e /etc/corosync/authkey ] || echo "127.0.1.1 $(hostname)" >>/etc/hosts
 exec /usr/lib/quorate-lab/start-systemd
 """
@@ -99,7 +99,7 @@ class Machines:
         return self.site
 
     def install(self, node: str) -> None:
-        """Give *node* a new machine. It has the same host key, which an operator would accept anew."""
+        """Give *node* a new machine. It has the same host key, so the workstation need not accept a new one."""
         lab, network = self.lab, self.lab.layout.network
         for old in containers.of_lab(lab.client, lab.name):
             if old.name == lab.layout.container(node):
