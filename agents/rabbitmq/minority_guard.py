@@ -6,6 +6,10 @@ first checks at its first confirm, and then takes "no peers" for "no change". So
 false confirms. See ``pause_partition_guard`` in
 https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_node_monitor.erl.
 
+In a partial partition, two brokers lose each other but both reach a third. Both pause, which takes seconds. Meanwhile
+each removes the other from the queues, and a mirror can take over from a leader that still confirms. Mirroring allows
+only 100 ms for leaving a partial partition: see the ``DOWN`` handler in ``gm.erl``, in the same directory.
+
 Two Erlang processes in the broker's VM work around this. A channel that opens and publishes in the few milliseconds
 before the listeners close is not covered. Neither process starts on RabbitMQ 4, which has no mirrored queues.
 """
@@ -42,18 +46,26 @@ end
 
 # For later channels: close the AMQP listeners and connections at once. The pause can take over a second to do so.
 # RabbitMQ does not pause if the peers return at once. Reopen covers that case, and has no effect after a pause.
+# The first broker to notice a partial partition exits. For the others, that is a crash, so they do not pause.
+# The peer must be connected already, because a new connection could reach a broker that has just restarted or resumed.
 # A failed match is ignored: a paused broker has no listeners, and under Khepri, Mnesia lists no peers.
-_DISCONNECT_CLIENTS = """\
+_WATCH_PEERS = """\
 fun() ->
   register(quorate_minority_guard, self()),
   net_kernel:monitor_nodes(true),
   (fun Watch() ->
     receive
-      {nodedown, _} -> catch begin
+      {nodedown, Lost} -> catch begin
         {ok, pause_minority} = application:get_env(rabbit, cluster_partition_handling),
         [_ | _] = Open = [Ref || {Ref, _} <- ranch_server:get_listener_sups(), ranch:get_status(Ref) =:= running,
           lists:member(rabbit_connection_sup, ranch_server:get_listener_start_args(Ref))],
         Members = mnesia:system_info(db_nodes),
+        [spawn_opt(fun() ->
+          catch lists:member(Lost, rpc:call(Peer, erlang, nodes, []))
+            andalso rpc:call(Peer, rpc, call, [Lost, rabbit, is_running, []])
+            andalso erlang:display({"Partial partition: exiting to protect the mirrored queues", {lost, Lost}})
+            andalso erlang:halt(1, [{flush, false}])
+        end, [{priority, high}]) || lists:member(Lost, Members), Peer <- nodes(), lists:member(Peer, Members)],
         InMinority = fun() -> 2 * length(Members -- [node() | nodes()]) >= length(Members) end,
         true = InMinority(),
         [catch ranch:suspend_listener(Ref) || Ref <- Open],
@@ -76,7 +88,7 @@ end
 
 _GUARD = f"""\
 code:which(rabbit_mirror_queue_master) =/= non_existing andalso
-  {{spawn({_CHECK_NEW_CHANNELS}), spawn_opt({_DISCONNECT_CLIENTS}, [{{priority, high}}])}}
+  {{spawn({_CHECK_NEW_CHANNELS}), spawn_opt({_WATCH_PEERS}, [{{priority, high}}])}}
 """
 # The guard is needed only where RabbitMQ has mirrored queues and pauses a minority.
 _IS_MISSING = """\

@@ -245,6 +245,17 @@ REGRESSIONS = (
     _for_fault(incidents.ISOLATED_QUEUE_LEADER, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
     # Clients reconnected to that broker before it had paused, and got more such confirms.
     _for_fault(incidents.SLOW_PAUSE, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
+    # A mirror took over while its broker was pausing, although the leader kept confirming.
+    replace(
+        _for_fault(
+            # This seed cuts the link between n2 and n3. The queues' leader is n1.
+            Schedule("partition-between-mirrors", (Step(0, faults.find("partition-bridge-tcp-25672"), 25, 1),)),
+            _QUEUES,
+            _EVICTION_HOLD,
+            _LONG_RECOVERY,
+        ),
+        description="cut the link between two brokers, while both still reach the one that leads the queues",
+    ),
     # The paused broker was restarted while a peer was booting to unpause it, which doubled the outage.
     replace(
         _scenario("power-off-on-two", _QUEUES, _FENCING_HOLD, _LONG_RECOVERY),
