@@ -151,7 +151,7 @@ def bench_idle_cpu(session: Session, seconds: float, sentinel: bool) -> int:
 def bench_false_positives(session: Session, scale: float, seed: int, sentinel: bool) -> int:
     """Stress a healthy cluster and count wrongly reported failures.
 
-    Under light client load, this saturates the CPUs for an hour, pauses a node ten times with fencing disabled,
+    Under light client load, this saturates the CPUs for an hour, pauses a node twenty times with fencing disabled,
     restarts 200 clone instances, does a rolling restart, and kills a sentinel every 20 s for ten minutes. It takes
     about 2.5 hours. Exits with 1 if a failure was reported to Pacemaker.
 

@@ -69,8 +69,6 @@ class Settings:
 
     saturation_s: float = 3600.0
     pauses: int = 10
-    min_pause_s: float = 0.5
-    max_pause_s: float = 3.0
     planned_restarts: int = 200
     rolling_restarts: int = 1
     sentinel_kills: int = 30
@@ -88,12 +86,10 @@ class Settings:
         }
         return replace(self, saturation_s=max(1.0, scale * self.saturation_s), **counts)
 
-    def pause_durations(self) -> list[float]:
-        """Return evenly spaced durations from the minimum to the maximum. A single pause uses the maximum."""
-        if self.pauses == 1:
-            return [self.max_pause_s]
-        step = (self.max_pause_s - self.min_pause_s) / (self.pauses - 1)
-        return [round(self.min_pause_s + number * step, 3) for number in range(self.pauses)]
+    def pause_durations(self, shortest: float, longest: float) -> list[float]:
+        """Return evenly spaced durations in seconds. The longest comes first, and pauses the active database node."""
+        step = (longest - shortest) / max(1, self.pauses - 1)
+        return [round(longest - number * step, 3) for number in range(self.pauses)]
 
 
 @dataclass(frozen=True)
@@ -279,9 +275,9 @@ def fencing_off(lab: ClusterUnderTest) -> Iterator[None]:
         yield
 
 
-def _run_node_pauses(lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
+def _run_node_pauses(limits: tuple[float, float], lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
     with fencing_off(lab):
-        for number, seconds in enumerate(settings.pause_durations()):
+        for number, seconds in enumerate(settings.pause_durations(*limits)):
             node = lab.nodes[number % len(lab.nodes)]
             progress.detail(f"{node} for {seconds:.2f} s")
             with healed_by(partial(helpers.unfreeze, lab, node)):
@@ -292,7 +288,7 @@ def _run_node_pauses(lab: ClusterUnderTest, settings: Settings, progress: Progre
                 time.sleep(max(0.0, seconds - (time.monotonic() - frozen)))
             time.sleep(OBSERVATION_PERIOD)
             health.wait_serving(lab, _HEALTHY_TIMEOUT)
-    return f"{settings.pauses} pauses of {settings.pause_durations()[0]:g} to {settings.max_pause_s:g} s"
+    return f"{settings.pauses} pauses of up to {limits[1]:g} s"
 
 
 def _run_planned_restarts(lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
@@ -374,7 +370,9 @@ class Phase:
 
 PHASES = (
     Phase("cpu-saturation", _run_cpu_saturation),
-    Phase("node-pause", _run_node_pauses),
+    Phase("node-pause", partial(_run_node_pauses, (0.5, 1.5))),
+    # After the agent's suspect_timeout of 2 s, Galera drops the server. Its clients must move, but nothing may restart.
+    Phase("long-node-pause", partial(_run_node_pauses, (2.0, 3.0)), stops_database=True),
     Phase("planned-restart", _run_planned_restarts, stops_database=True),
     Phase("rolling-restart", _run_rolling_restarts, stops_database=True),
     Phase("sentinel-kill", _run_sentinel_kills, needs_sentinel=True),
@@ -431,6 +429,8 @@ def _measure_phase(
     ops = [op for recorder in recorders for op in recorder.ops]
     logs = {node: files.read(lab, node, (PACEMAKER,), log_positions[node]) for node in lab.nodes}
     withdrawn = withdrawals({node: "".join(texts.values()) for node, texts in logs.items()})
+    if phase.stops_database:
+        withdrawn = tuple(line for line in withdrawn if "(non-Primary)" not in line)
     return Result(
         phase.name,
         description,

@@ -8,6 +8,8 @@ import time
 import pytest
 
 from quorate.lab.docker.lab import Lab
+from quorate.lab.faults.firewall import Drops, Port, dropping
+from quorate.lab.faults.partitions import bridge
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from tests.support.lab.agent_actions import exit_reason, pid_of, run_action
 from tests.support.lab.queues import assert_one_broker_cluster, fill, members, message_count, mirrors, publish
@@ -65,3 +67,22 @@ def test_minority_broker_restarts_and_rejoins_the_majority(maintenance: Lab) -> 
     assert {(queue, node): message_count(lab, node, queue) for queue in queues for node in lab.nodes} == {
         (queue, node): 100 for queue in queues for node in lab.nodes
     }
+
+
+@pytest.mark.skipif(not HAS_MIRRORS, reason="Only a broker with mirrored queues has the guard")
+def test_one_broker_exits_in_a_partial_partition_and_the_others_keep_serving(maintenance: Lab) -> None:
+    """RabbitMQ alone would pause both ends, slowly enough for a mirror to take over from a running leader."""
+    lab = maintenance
+    queues = {"replicated": REPLICATED_TYPE, "quorum-queue": "quorum"}
+    for queue, kind in queues.items():
+        fill(lab, "n1", queue, 50, kind)
+
+    def exited() -> list[str]:
+        return [node for node in lab.nodes if lab.exec(node, ["pgrep", "-f", "beam.*rabbit boot"], check=False).rc]
+
+    with dropping(lab, Drops(bridge(("n2", "n3", "n1")), Port("tcp", 25672))):
+        lab.wait_for(lambda: [] if exited() else ["all brokers run"], HANG_DURATION + 10)
+        for queue in queues:
+            publish(lab, "n1", queue, 50)
+        assert exited() in (["n2"], ["n3"])
+    assert [message_count(lab, "n1", queue) for queue in queues] == [100, 100]

@@ -25,7 +25,6 @@ RESULT = Result("planned", "200 planned stops and starts", 1999.6, (), 0, ("x",)
 
 def test_default_settings() -> None:
     assert (FULL.saturation_s, FULL.pauses, FULL.planned_restarts, FULL.rolling_restarts) == (3600, 10, 200, 1)
-    assert (FULL.min_pause_s, FULL.max_pause_s) == (0.5, 3.0)
     assert FULL.sentinel_kills * FULL.kill_interval_s == 600
     assert FULL.scaled(1) == FULL
 
@@ -39,17 +38,17 @@ def test_scaled_settings_run_every_phase_at_least_once() -> None:
         1,
         1,
     )
-    assert (short.kill_interval_s, short.max_pause_s, short.rate) == (FULL.kill_interval_s, FULL.max_pause_s, FULL.rate)
+    assert (short.kill_interval_s, short.rate) == (FULL.kill_interval_s, FULL.rate)
     assert FULL.scaled(2).planned_restarts == 400
     with pytest.raises(ValueError, match="greater than 0"):
         FULL.scaled(0)
 
 
 def test_pause_durations_span_the_configured_range() -> None:
-    pause_durations = FULL.pause_durations()
-    assert (len(pause_durations), pause_durations[0], pause_durations[-1]) == (10, 0.5, 3.0)
-    assert pause_durations == sorted(set(pause_durations))
-    assert replace(FULL, pauses=1).pause_durations() == [3.0]
+    pause_durations = FULL.pause_durations(0.5, 3.0)
+    assert (len(pause_durations), pause_durations[0], pause_durations[-1]) == (10, 3.0, 0.5)
+    assert pause_durations == sorted(set(pause_durations), reverse=True)
+    assert replace(FULL, pauses=1).pause_durations(0.5, 3.0) == [3.0]
 
 
 def test_the_table_has_a_cell_for_each_heading() -> None:
