@@ -248,10 +248,11 @@ REGRESSIONS = (
     # A mirror took over while its broker was pausing, although the leader kept confirming.
     replace(
         _for_fault(
-            # This seed cuts the link between n2 and n3. The queues' leader is n1.
-            Schedule("partition-between-mirrors", (Step(0, faults.find("partition-bridge-tcp-25672"), 25, 1),)),
+            # This seed cuts the link between n2 and n3. The queues' leader is n1. The broker that exits is
+            # started again while the link is still down.
+            Schedule("partition-between-mirrors", (Step(0, faults.find("partition-bridge-tcp-25672"), 70, 1),)),
             _QUEUES,
-            _EVICTION_HOLD,
+            70.0,
             _LONG_RECOVERY,
         ),
         description="cut the link between two brokers, while both still reach the one that leads the queues",
