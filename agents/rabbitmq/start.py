@@ -26,7 +26,7 @@ from quorate.agents.rabbitmq.state import (
     boot_requested_by,
     statuses_of,
 )
-from quorate.lib.probes.tcp import accepts
+from quorate.lib.probes.tcp import accepts, tcp_check
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
@@ -49,6 +49,8 @@ LATE_PUBLISH_WINDOW = 10.0
 BOOT_STAGGER = 2.0
 # A broker with a running peer normally has its tables by then. The check costs a second of CPU time.
 COOKIE_CHECK_DELAY = 8.0
+# Long enough for TCP to repeat a lost connection request three times.
+LINK_TIMEOUT = 8.0
 # A supervisor in the broker restarts a crashing store for about this long before it gives up.
 CRASH_LOOP_TIME = 6.0
 LOG_LINES = 1000
@@ -426,6 +428,7 @@ class Start:
     def _carry_out(self, decision: Decision) -> bool:
         """Boot the broker as decided. Return False if the election has to be repeated."""
         broker, action = self._broker, decision.action
+        self._require_links()
         if not self._confirm(decision):
             return False
         if action is StartAction.JOIN_AS_NEW:
@@ -462,6 +465,16 @@ class Start:
         if action in JOINS or (self._coordinator.removed and action is StartAction.FORM):
             removal.finish_join(broker)
         return True
+
+    def _require_links(self) -> None:
+        """Raise OcfError if a peer serves clients, but packets to its distribution port get no answer.
+
+        Mnesia would join the other peers, and that one would report a partition even after the link is repaired.
+        """
+        port = self._broker.params.number("distribution_port")
+        for node in self._broker.serving_peers():
+            if tcp_check(self._broker.host, (self._others[node], port), self._deadline.at_most(LINK_TIMEOUT)) is None:
+                raise OcfError(ERR_GENERIC, f"Cannot reach port {port} of the broker on {node}: check the firewall")
 
     def _confirm(self, decision: Decision) -> bool:
         """Check the decision with the peers before changing any data. Return whether it still holds."""

@@ -78,7 +78,7 @@ def test_one_broker_exits_in_a_partial_partition_and_the_others_keep_serving(mai
         fill(lab, "n1", queue, 50, kind)
 
     def exited() -> list[str]:
-        return [node for node in lab.nodes if lab.exec(node, ["pgrep", "-f", "beam.*rabbit boot"], check=False).rc]
+        return [node for node in lab.nodes if lab.exec(node, ["pgrep", "-f", "[b]eam.*rabbit boot"], check=False).rc]
 
     with dropping(lab, Drops(bridge(("n2", "n3", "n1")), Port("tcp", 25672))):
         lab.wait_for(lambda: [] if exited() else ["all brokers run"], HANG_DURATION + 10)
