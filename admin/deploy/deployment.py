@@ -160,6 +160,9 @@ class Deployment:
         running = [node for node in found.nodes if node.is_running]
         if not found.outages:
             self._pacemaker.release()
+        if found.cib and not (found.outages or found.restarts_corosync):
+            # Once nodes have left, a restart would leave only a minority of the old peers running.
+            self._avoid_needless_restarts()
         if found.leaving:
             self._remove_nodes(found)
         if found.adding and not found.outages:
@@ -171,8 +174,6 @@ class Deployment:
                 self._pacemaker.hold(found.outages)
         if found.outages or found.restarts_corosync:
             call_each(self._planner.install, running)
-        elif found.cib:
-            self._avoid_needless_restarts()
         if found.cib:
             with self._step("changing the CIB"):
                 self._load(self._absent())
@@ -223,6 +224,7 @@ class Deployment:
         if history_workarounds.probe_records_recur(live):
             changes = differences(normalize(live), normalize(self._planner.target(live)))
             changed = {change.subject for change in changes if change.kind == "parameter"}
+            changed -= {device.name for device in self.cluster.topology.fencing}
             records = [each for each in history_workarounds.probe_records(live) if each[0] in changed]
             for node in self._rollout.order({node for _, node in records}):
                 resources = sorted(resource for resource, where in records if where == node)
