@@ -149,11 +149,20 @@ class Deployment:
         if nodes := [node for node in found.nodes if node.is_new]:
             with self._step(f"stopping the standalone services on {_names(nodes)}"):
                 call_each(prepare, nodes)
+        call_each(partial(self._stop_standalone, found), [node for node in found.nodes if node.is_running])
         if nodes := [node for node in found.nodes if not node.is_running]:
             with self._step(f"configuring and checking {_names(nodes)}"):
                 call_each(self._planner.install, nodes)
                 for warning in preflight.examine_nodes(self.cluster, [node.name for node in nodes]):
                     self._progress.note(warning)
+
+    def _stop_standalone(self, found: Plan, node: NodePlan) -> None:
+        """Stop the new APIs and daemons whose package was there already. Pacemaker would adopt them with old files."""
+        services = self.site.services.values()
+        new = [each for each in services if each.name in found.new_services and each.name in node.restarts]
+        units = {each.parameters["unit"] for each in new if each.project or each.is_http}
+        if units := units - {each.parameters["unit"] for each in services if each not in new}:
+            self._systemctl(("disable", "--now", *sorted(units)), node)
 
     def _change_running_cluster(self, found: Plan) -> None:
         """Remove nodes, go through any outage, and make the cluster expect the nodes that will join."""
