@@ -113,28 +113,33 @@ if [ -n "$deadtime" ]; then
     rm -f "$seed" "$seed.sig"
 fi
 """
+# Arguments: true|false (whether to change anything), then NAME ADDRESS... Prints each file that needs a correction.
 _ADAPT = """
 set -e
+applies=$1; shift
+needs() { echo "$1"; $applies; }
 # Horizon's package enables this site without mod_ssl, so Apache would not start.
-if [ -e /etc/apache2/sites-enabled/default-ssl.conf ] && [ ! -e /etc/apache2/mods-enabled/ssl.load ]; then
+site=/etc/apache2/sites-enabled/default-ssl.conf
+if [ -e $site ] && [ ! -e /etc/apache2/mods-enabled/ssl.load ] && needs $site; then
     a2dissite -q default-ssl
 fi
 # uWSGI exits if it cannot enter Keystone's AppArmor profile, for example in a container.
 ini=/etc/keystone/keystone-uwsgi.ini
-if [ ! -d /sys/kernel/security/apparmor ] && grep -qs ^apparmor-profile $ini; then
+if [ ! -d /sys/kernel/security/apparmor ] && grep -qs ^apparmor-profile $ini && needs $ini; then
     sed -i 's/^apparmor-profile/#&/; /^plugins/s/,apparmor//' $ini
 fi
-"""
-# Arguments: NAME ADDRESS... The file is rewritten in place, because a container has it as a mount point.
-_HOSTS = """
-set -e
 while [ $# -gt 0 ]; do
     found=$(getent ahosts "$1" | cut -d' ' -f1)
-    if ! echo "$found" | grep -qxF -e "$2" || echo "$found" | grep -q '^127\\.'; then
-        hosts=$(awk -v name="$1" '/^ *#/ { print; next }
+    if { ! echo "$found" | grep -qxF -e "$2" || echo "$found" | grep -q '^127\\.'; } && needs /etc/hosts; then
+        hosts=$(readlink -f /etc/hosts); new=$hosts.quorate-new
+        cp -p "$hosts" "$new"
+        awk -v name="$1" -v address="$2" '/^ *#/ { print; next }
             { line = $1; for (i = 2; i <= NF; i++) if ($i != name) line = line " " $i; else found = 1 }
-            !found { print } found && line != $1 { print line } { found = 0 }' /etc/hosts)
-        printf '%s\\n%s %s\\n' "$hosts" "$2" "$1" >/etc/hosts
+            !found { print } found && line != $1 { print line } { found = 0 }
+            END { print address, name }' "$hosts" >"$new"
+        sync "$new"
+        # In a container, the file is a mount point and cannot be replaced.
+        mv "$new" "$hosts" 2>/dev/null || { cat "$new" >"$hosts"; rm "$new"; }
     fi
     shift 2
 done
@@ -158,6 +163,7 @@ class Facts:
         agents: The :func:`agents_digest` of the installed agents, or "".
         installed: Those of the wanted packages and programs that are present.
         data: Paths that show that a database, a broker, a proxy or a cluster has been in use.
+        corrections: The files that :func:`adapt` would change.
         files: The :func:`fingerprint` of each wanted file that exists, by path.
         keys: The keys by index of each of Keystone's repositories, by the name of its directory.
     """
@@ -172,6 +178,7 @@ class Facts:
     agents: str = ""
     installed: frozenset[str] = frozenset()
     data: tuple[str, ...] = ()
+    corrections: tuple[str, ...] = ()
     files: Mapping[str, str] = field(default_factory=dict)
     keys: Mapping[str, Mapping[str, bytes]] = field(default_factory=dict, repr=False)
 
@@ -217,6 +224,7 @@ def survey(
         agents="".join(found["agents"]),
         installed=frozenset(found["installed"] + found["program"]),
         data=tuple(found["data"]),
+        corrections=adapt(cluster, node, dry_run=True),
         files={entry[-1]: " ".join(entry[:-1]) for entry in entries},
         keys={path.rpartition("/")[2]: _read_keys(cluster, node, path, owner) for path, owner in repositories.items()},
     )
@@ -286,13 +294,15 @@ def prepare(cluster: Cluster, node: str, units: Sequence[str], dc_deadtime: str)
     run_to_completion(cluster, node, _with_units(script, units), "stopping the standalone services")
 
 
-def adapt(cluster: Cluster, node: str) -> None:
+def adapt(cluster: Cluster, node: str, *, dry_run: bool = False) -> tuple[str, ...]:
     """Correct the defaults of Debian that keep a service from starting, and make the nodes' names resolve.
 
-    Debian maps a machine's own name to 127.0.1.1, where its peers cannot reach it.
+    Debian maps a machine's own name to 127.0.1.1, where its peers cannot reach it. With *dry_run*, change nothing, and
+    return the files that need a correction.
     """
     names = [word for each in cluster.topology.nodes for word in (each.name, each.address)]
-    cluster.exec(node, ["sh", "-c", _ADAPT + _HOSTS, "sh", *names])
+    output = cluster.exec(node, ["sh", "-c", _ADAPT, "sh", "false" if dry_run else "true", *names]).out
+    return tuple(dict.fromkeys(output.splitlines())) if dry_run else ()
 
 
 def install_files(cluster: Cluster, node: str, script: bytes, options: Sequence[str]) -> list[str]:

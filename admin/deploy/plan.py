@@ -45,6 +45,7 @@ class NodePlan:
         is_running: Pacemaker runs on it as part of this cluster.
         packages: The missing Debian packages.
         needs_agents: The node package is missing, or has another version.
+        corrections: The files with a default of Debian that would keep the cluster from working.
         files: The paths that differ. A key repository counts as one.
         restarts: The names of the services that must read their files again.
         replaces_keys: One of the *files* is a key.
@@ -55,6 +56,7 @@ class NodePlan:
     is_running: bool = True
     packages: tuple[str, ...] = ()
     needs_agents: bool = False
+    corrections: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
     restarts: frozenset[str] = frozenset()
     replaces_keys: bool = False
@@ -109,9 +111,11 @@ class Plan:
     def _first_steps(self) -> Iterator[str]:
         yield from self.rotation
         for packages, names in _grouped({each.name: each.packages for each in self.nodes}):
-            yield f"Install on {names}: {', '.join(packages)}."
+            yield f"Install on {names}: {', '.join(packages)}. Correct any default that keeps them from starting."
         if names := ", ".join(each.name for each in self.nodes if each.needs_agents):
             yield f"Install this version of quorate-agents on {names}."
+        for paths, names in _grouped({each.name: each.corrections for each in self.nodes}):
+            yield f"Correct on {names}: {', '.join(paths)}."
         yield from (f"Remove {name} from the cluster. Its data stays on its disks." for name in self.leaving)
         for cause, names in _grouped({name: (cause,) for name, cause in self.outages.items()}):
             yield f"OUTAGE: stop {names} on all nodes at once, because {cause[0]}."
@@ -237,6 +241,7 @@ def plan_node(site: Site, node: Node, facts: Facts, files: Sequence[ConfigFile],
         is_running=member and facts.runs_pacemaker,
         packages=tuple(missing),
         needs_agents=facts.agents != agents,
+        corrections=facts.corrections,
         files=tuple(dict.fromkeys(file.key_store or file.path for file in changed)),
         restarts=frozenset(restarts & set(projects.services_on(site, node.name))),
         replaces_keys=any(file.key_store for file in changed),

@@ -69,7 +69,10 @@ class TestCloud:
         sql(machines, "n2", "CREATE DATABASE shop")
         assert "n2 has data of its own in /var/lib/mysql/shop" in machines.run("deploy", "--yes", rc=2)
         sql(machines, "n2", "DROP DATABASE shop")
-        assert "start Corosync and Pacemaker on n1, n2, n3" in machines.run("deploy", "--dry-run")
+        plan = machines.run("deploy", "--dry-run")
+        assert "start Corosync and Pacemaker on n1, n2, n3" in plan
+        assert re.search(r"Correct on n1, n2, n3: .*/etc/hosts", plan)
+        assert "127.0.1.1 n1" in machines.lab.exec("n1", ["cat", "/etc/hosts"]).out
         assert pids(machines, "mariadb") == before
         assert not machines.site.exists()
 

@@ -39,6 +39,8 @@ class Workstation:
             return call.argv[4]
         if "/etc/os-release" in call.line:
             return f"system debian 13\nhostname {call.node}\naddress 192.0.2.{call.node[1]}\n{self.further_facts}"
+        if "getent ahosts" in call.line:
+            return "/etc/hosts\n" if call.argv[4] == "false" else None
         return "" if "fernet-keys" in call.line or "credential-keys" in call.line else None
 
     def run(self, command: str) -> tuple[object, str, str]:
@@ -117,5 +119,6 @@ def test_dry_run_shows_the_plan_and_takes_no_lock(workstation: Workstation) -> N
     code, out, err = workstation.run("deploy topology.yaml --dry-run")
     assert code == 0, err
     assert "Install on n1, n2, n3: corosync, pacemaker" in out
+    assert "Correct on n1, n2, n3: /etc/hosts." in out
     assert "Set up and start galera, rabbitmq, keystone" in out
     assert not any(lease.FILE in line for line in workstation.remote.lines())
