@@ -17,6 +17,7 @@ from quorate.admin.deploy import configuration, identity, machines, plan, prefli
 from quorate.admin.deploy.machines import Facts
 from quorate.admin.deploy.pacemaker import Pacemaker
 from quorate.admin.deploy.plan import NodePlan, Plan
+from quorate.admin.deploy.rollout import two_broker_outage
 from quorate.admin.progress import Progress
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.check import check_change
@@ -195,7 +196,7 @@ class Planner:
             new_services=self.services_missing_in(live),
             cib=tuple(f"{change.label} is {change.action}" for change in changes),
         )
-        found = replace(found, outages=self._outages(found, live, target))
+        found = replace(found, outages=self._outages(pacemaker, found, live, target))
         keystone = configuration.primitive_of(live, "keystone")
         if "keystone" in self.site.services and any(
             each.resource == keystone and each.healthy for each in status.instances
@@ -211,7 +212,9 @@ class Planner:
             found = replace(found, warnings=(*found.warnings, *check_change(staying, final, allowed)))
         return found
 
-    def _outages(self, found: Plan, live: etree._Element, target: etree._Element) -> dict[str, str]:
+    def _outages(
+        self, pacemaker: Pacemaker, found: Plan, live: etree._Element, target: etree._Element
+    ) -> dict[str, str]:
         present = configuration.primitives(live)
         if found.restarts_corosync:
             devices = live.xpath("configuration/resources//primitive[@class='stonith']/@id")
@@ -227,7 +230,10 @@ class Planner:
             for name, risk in outages(before, after).items()
             if not configuration.is_address(live, name)
         }
-        for node in (each for each in found.nodes if each.is_running):
+        running = [each for each in found.nodes if each.is_running]
+        if any("rabbitmq" in node.restarts for node in running) and (cause := two_broker_outage(pacemaker, self.site)):
+            causes[configuration.primitive_of(live, "rabbitmq")] = cause
+        for node in running:
             for marker in node.pending:
                 if marker.startswith(plan.STOP_EVERYWHERE):
                     causes[marker.removeprefix(plan.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"

@@ -9,7 +9,7 @@ from quorate.admin.cluster import Cluster
 from quorate.admin.deploy import configuration, preflight
 from quorate.admin.deploy.lease import Lease
 from quorate.admin.deploy.pacemaker import Pacemaker
-from quorate.admin.deploy.rollout import PEER_TIMEOUT, Rollout
+from quorate.admin.deploy.rollout import PEER_TIMEOUT, Rollout, two_broker_outage
 from quorate.admin.progress import Progress
 from quorate.admin.status.model import Report
 from quorate.cib.nodeconfig.site import Site
@@ -37,7 +37,6 @@ class Restart:
     ) -> None:
         self._services, self._upgrade, self._progress = list(services), upgrade, progress
         self._pacemaker = Pacemaker(cluster, progress, timeout)
-        self._rollout = Rollout(self._pacemaker, Site(cluster.topology))
         for node in nodes:
             cluster.address(node)
         live, status = self._pacemaker.cib(), self._pacemaker.status()
@@ -50,9 +49,14 @@ class Restart:
         instances = [each for each in status.instances if each.resource in resources]
         # A stopped instance could belong on any node.
         hosts = {each.node for each in instances} if all(each.node for each in instances) else set(cluster.nodes)
+        site = Site(cluster.topology)
+        cause = "the cluster has only one node" if len(cluster.nodes) == 1 else ""
+        if configuration.primitive_of(live, "rabbitmq") in resources:
+            cause = cause or two_broker_outage(self._pacemaker, site)
+        if cause and not allow_outage:
+            raise Problem(f"{cause}, so this causes an outage. To accept that, add --allow-outage")
+        self._rollout = Rollout(self._pacemaker, site, keeps_quorum=not cause)
         self.nodes = self._rollout.order([node for node in nodes or cluster.nodes if node in hosts or not services])
-        if len(cluster.nodes) == 1 and not allow_outage:
-            raise Problem("the cluster has only one node, so this causes an outage. To accept that, add --allow-outage")
 
     def steps(self) -> list[str]:
         """Describe the plan for the operator."""

@@ -52,21 +52,37 @@ for attempt in $(seq 100); do
 done
 echo "no new worker has started; see journalctl -u haproxy" >&2; exit 1
 """
-# RabbitMQ 4 has no mirrors, and answers that command with 64 (EX_USAGE).
-_AWAIT_REPLICAS = """
-rabbitmq-upgrade --quiet --timeout "$1" await_online_quorum_plus_one || exit
-rabbitmq-upgrade --quiet --timeout "$1" await_online_synchronized_mirror || [ $? = 64 ]
-"""
+_AWAIT_QUORUM = 'rabbitmq-upgrade --quiet --timeout "$1" await_online_quorum_plus_one || exit\n'
+# RabbitMQ 4 has no mirrors, and answers this command with 64 (EX_USAGE).
+_AWAIT_MIRRORS = 'rabbitmq-upgrade --quiet --timeout "$1" await_online_synchronized_mirror || [ $? = 64 ]'
 _BOOT_MARKER = "/run/quorate-deploy.boot"
+
+
+def two_broker_outage(pacemaker: Pacemaker, site: Site) -> str:
+    """Return why the restart of one broker would also stop the only other one from serving, or ""."""
+    broker = site.services.get("rabbitmq")
+    if broker is None or len(broker.hosts) != 2:
+        return ""
+    if broker.parameters["partition_handling"] == "pause_minority":
+        return "one of two brokers is a minority, and pauses"
+    resource = configuration.primitive_of(pacemaker.cib(), "rabbitmq")
+    for node in (each.node for each in pacemaker.status().instances if each.resource == resource and each.healthy):
+        # A broker that does not work must not prevent the change that repairs it.
+        with suppress(Failed):
+            _, queues = forget.read_cluster(Ctl(Gateway(pacemaker.cluster.remote, node)))
+            return "quorum queues and streams need both of two brokers" * any(each.kind != "classic" for each in queues)
+    return ""
 
 
 class Rollout:
     """Changes that affect the clients of one node of *site*. Services are given by the names of their agents.
 
-    Every method raises Failed at the first problem. The other nodes have then not been touched.
+    Every method raises Failed at the first problem. The other nodes have then not been touched. Unless it
+    *keeps_quorum*, a broker is stopped even if a quorum queue needs it.
     """
 
-    def __init__(self, pacemaker: Pacemaker, site: Site) -> None:
+    def __init__(self, pacemaker: Pacemaker, site: Site, *, keeps_quorum: bool = True) -> None:
+        self._await_replicas = _AWAIT_QUORUM * keeps_quorum + _AWAIT_MIRRORS
         self._pacemaker = pacemaker
         self._cluster = pacemaker.cluster
         self._site = site
@@ -170,7 +186,7 @@ class Rollout:
             self._pacemaker.wait_ready(f"the other nodes to be ready to replace {node}", matters, PEER_TIMEOUT)
         if configuration.primitive_of(self._pacemaker.cib(), "rabbitmq") in running:
             seconds = self._pacemaker.timeout
-            argv = ["sh", "-c", _AWAIT_REPLICAS, "sh", f"{seconds:.0f}"]
+            argv = ["sh", "-c", self._await_replicas, "sh", f"{seconds:.0f}"]
             result = self._cluster.remote.run(node, argv, timeout=2 * seconds + 60)
             if result.rc:
                 raise Failed(f"a queue has too few replicas to do without the broker on {node}: {result.last_line()}")

@@ -153,7 +153,8 @@ def parse_members(status: Row) -> Members:
     )
 
 
-def _read_cluster(ctl: Ctl) -> tuple[Members, tuple[QueueReplicas, ...]]:
+def read_cluster(ctl: Ctl) -> tuple[Members, tuple[QueueReplicas, ...]]:
+    """Return the members, and the queues of all virtual hosts. Raises Failed."""
     cluster = parse_members(ctl.mapping("cluster_status"))
     vhosts = [text(row, "name") for row in ctl.rows("list_vhosts", "name")]
     rows = [(vhost, row) for vhost in vhosts for row in ctl.rows("list_queues", "--vhost", vhost, *COLUMNS)]
@@ -162,7 +163,7 @@ def _read_cluster(ctl: Ctl) -> tuple[Members, tuple[QueueReplicas, ...]]:
 
 def check_removal(gateway: Gateway, node: str) -> Decision:
     """Query RabbitMQ and Pacemaker, and decide whether *node* may be removed. Changes nothing."""
-    cluster, queues = _read_cluster(Ctl(gateway))
+    cluster, queues = read_cluster(Ctl(gateway))
     return decide(cluster, pacemaker.read_status(gateway), queues, find_member(cluster, node))
 
 
@@ -175,7 +176,7 @@ def remove_member(gateway: Gateway, decision: Decision) -> None:
         raise Failed(f"cannot remove {decision.member}: {decision.refusal}")
     ctl = Ctl(gateway)
     ctl.text("forget_cluster_node", decision.member)
-    cluster, queues = _read_cluster(ctl)
+    cluster, queues = read_cluster(ctl)
     if decision.member in cluster.nodes:
         raise Failed(f"{decision.member} is still a member although rabbitmqctl forget_cluster_node succeeded")
     not_shrunk = [queue.label for queue in queues if queue.kind != "classic" and decision.member in queue.members]
@@ -203,7 +204,7 @@ def _restore_replicas(ctl: Ctl, running: Sequence[str], affected: Sequence[Queue
             grown.append(broker)
     # The command succeeds even if it fails for some queues.
     labels = {queue.label for queue in affected}
-    for queue in _read_cluster(ctl)[1] if grown else ():
+    for queue in read_cluster(ctl)[1] if grown else ():
         spare = next((broker for broker in running if broker not in queue.members), "")
         if spare and queue.label in labels and queue.kind == "quorum" and len(queue.members) == 2:
             raise Failed(f"the {queue.label} has only two replicas left: run rabbitmq-queues grow {spare} even")
