@@ -23,6 +23,8 @@ from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_
 pytestmark = [pytest.mark.deploy, pytest.mark.timeout(3600)]
 
 THREE, FIVE = ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4", "n5")
+# Not the first three, so that a position in the list changes.
+ODD = ("n1", "n3", "n5")
 # All nodes see the load of the one host.
 SHARED_HOST = "cluster: {options: {load-threshold: 9000%}}\n"
 SMALL = "{SERVER_ADDITIONAL_ERL_ARGS: +S 2:2 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}"
@@ -39,8 +41,16 @@ def guide_topology(galera: str = "") -> str:
     return SHARED_HOST + text + settings(galera)
 
 
-def pids(machines: Machines, unit: str) -> dict[str, str]:
-    return {node: machines.lab.exec(node, ["systemctl", "show", "-P", "MainPID", unit]).out for node in THREE}
+def pids(machines: Machines, unit: str, nodes: Sequence[str] = THREE) -> dict[str, str]:
+    return {node: machines.lab.exec(node, ["systemctl", "show", "-P", "MainPID", unit]).out for node in nodes}
+
+
+def boots(machines: Machines, nodes: Sequence[str]) -> dict[str, str]:
+    return {node: machines.lab.container(node).attrs["State"]["StartedAt"] for node in nodes}
+
+
+def changed(before: dict[str, str], after: dict[str, str]) -> tuple[str, ...]:
+    return tuple(node for node in before if before[node] != after[node])
 
 
 def sql(machines: Machines, node: str, statement: str) -> str:
@@ -158,10 +168,10 @@ class TestCloud:
         assert_clean(machines)
 
     def test_all_nodes_are_rebooted(self, machines: Machines, client: ApiClient) -> None:
-        before = {node: machines.lab.container(node).attrs["State"]["StartedAt"] for node in THREE}
+        before = boots(machines, THREE)
         with under_load(client):
             machines.run("restart", "--machines", "--yes")
-        assert not [node for node in THREE if machines.lab.container(node).attrs["State"]["StartedAt"] == before[node]]
+        assert changed(before, boots(machines, THREE)) == THREE
 
     @pytest.mark.parametrize("node", THREE)
     def test_clients_work_while_any_service_is_stopped(self, machines: Machines, client: ApiClient, node: str) -> None:
@@ -182,6 +192,19 @@ class TestCloud:
                 lab.exec(node, ["crm_resource", "--clear", "--resource", clone])
                 lab.wait_healthy(180)
 
+    def test_a_service_is_added(self, machines: Machines, client: ApiClient) -> None:
+        others = [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")]
+        machines.describe(
+            guide_topology("table_open_cache: 1234").replace("services:\n", "services:\n  placement: {}\n")
+        )
+        with under_load(client):
+            output = machines.run("deploy", "--yes")
+        assert "Install on n1, n2, n3: placement-api." in output
+        assert client.connect().placement.post("/resource_providers", json={"name": "compute1"}).ok
+        assert sql(machines, "n3", "SELECT name FROM placement.resource_providers") == "compute1"
+        assert [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")] == others
+        assert_clean(machines)
+
 
 class TestMembership:
     """These machines have no package yet, and get only the database and the broker."""
@@ -196,6 +219,12 @@ class TestMembership:
     def topology(names: Sequence[str]) -> str:
         services = "services: {galera: {}, sentinel: {}, rabbitmq: {parameters: {credentials_file: /etc/quorate/mq}}}"
         return f"{SHARED_HOST}{node_list(names)}{FENCING}frontend: {{kind: local}}\n{services}\n{settings()}"
+
+    @staticmethod
+    def clients(machines: Machines, names: Sequence[str]) -> tuple[SqlClient, QueueClient]:
+        password = (machines.site / "secrets/amqp-password").read_text()
+        addresses = [machines.lab.address(node) for node in names]
+        return SqlClient(addresses, "shop", password), QueueClient(addresses, "openstack", password)
 
     def assert_members(self, machines: Machines, queue: str, names: Sequence[str]) -> None:
         def run(*argv: str) -> str:
@@ -213,16 +242,52 @@ class TestMembership:
 
     def test_the_cluster_grows_to_five_nodes_and_shrinks_again(self, machines: Machines) -> None:
         began = time.monotonic()
-        site = machines.deploy(self.topology(THREE))
+        machines.deploy(self.topology(THREE))
         print(f"the first deployment took {time.monotonic() - began:.0f} s")
-        password = (site / "secrets/amqp-password").read_text()
+        password = (machines.site / "secrets/amqp-password").read_text()
         account = f"CREATE DATABASE shop; CREATE USER shop IDENTIFIED BY '{password}'; GRANT ALL ON shop.* TO shop"
         sql(machines, "n1", account)
-        addresses = [machines.lab.address(node) for node in THREE]
-        queue = QueueClient(addresses, "openstack", password)
-        with under_load(SqlClient(addresses, "shop", password), queue):
+        database, queue = self.clients(machines, THREE)
+        with under_load(database, queue):
             machines.deploy(self.topology(FIVE))
             self.assert_members(machines, queue.name, FIVE)
-            # Not the last two, so that a position in the list changes.
-            machines.deploy(self.topology(("n1", "n3", "n5")))
-            self.assert_members(machines, queue.name, ("n1", "n3", "n5"))
+            machines.deploy(self.topology(ODD))
+            self.assert_members(machines, queue.name, ODD)
+
+    def test_one_service_is_restarted(self, machines: Machines) -> None:
+        databases, brokers = (pids(machines, unit, ODD) for unit in ("mariadb", "rabbitmq-server"))
+        with under_load(*self.clients(machines, ODD)):
+            machines.run("restart", "rabbitmq", "--yes")
+        assert changed(brokers, pids(machines, "rabbitmq-server", ODD)) == ODD
+        assert changed(databases, pids(machines, "mariadb", ODD)) == ()
+
+    def test_a_machine_is_upgraded(self, machines: Machines) -> None:
+        def run(*argv: str) -> str:
+            return machines.lab.exec("n3", argv).out
+
+        # dpkg's record of an older version gives apt something to upgrade.
+        run("sed", "-i", "/^Package: haproxy$/,/^$/s/^Version: .*/&~/", "/var/lib/dpkg/status")
+        before = boots(machines, ODD)
+        with under_load(*self.clients(machines, ODD)):
+            machines.run("restart", "--machines", "--upgrade", "--node", "n3", "--yes")
+        assert changed(before, boots(machines, ODD)) == ("n3",)
+        assert not run("dpkg-query", "-W", "-f", "${Version}", "haproxy").endswith("~")
+        assert run("systemctl", "show", "-P", "UnitFileState", "haproxy") == "disabled\n"
+        assert "The cluster matches the topology." in machines.run("deploy", "--dry-run")
+
+    def test_an_allowed_outage_loses_nothing(self, machines: Machines) -> None:
+        machines.describe(self.topology(ODD).replace("config: {", "config: {corosync: {crypto_cipher: aes128}, "))
+        with under_load(*self.clients(machines, ODD), max_gap=600):
+            assert "OUTAGE: stop " in machines.run("deploy", "--yes", "--allow-outage")
+        for node in ODD:
+            assert "aes128" in machines.lab.exec(node, ["corosync-cmapctl", "-g", "totem.crypto_cipher"]).out
+        assert_clean(machines)
+
+    def test_two_brokers_restart_only_with_an_outage(self, machines: Machines) -> None:
+        two = (machines.directory / "topology.yaml").read_text().replace(node_list(ODD), node_list(ODD[:2]))
+        machines.describe(two)
+        assert "outage of rabbitmq, because one of two brokers" in machines.run("deploy", "--yes", rc=2)
+        assert "one of two brokers" in machines.run("restart", "rabbitmq", "--yes", rc=2)
+        # The earlier tests have left their quorum queues.
+        machines.describe(two.replace("credentials_file:", "partition_handling: autoheal, credentials_file:"))
+        assert "quorum queues and streams need both" in machines.run("restart", "rabbitmq", "--yes", rc=2)

@@ -24,7 +24,7 @@ _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
 
 # Debian's 8 and 16 workers, each with its own copy of the application, do not fit three times on two cores.
 _FEWER_WORKERS = rb"""#!/bin/sh
-for file in /etc/keystone/*uwsgi.ini /etc/nova/*uwsgi.ini; do
+for file in /etc/keystone/*uwsgi.ini /etc/nova/*uwsgi.ini /etc/placement/*uwsgi.ini; do
     [ ! -e "$file" ] || sed -i 's/^processes = .*/processes = 2/; s/^lazy-apps = .*/lazy-apps = false/' "$file"
 done
 """
