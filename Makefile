@@ -60,7 +60,7 @@ else
 endif
 
 .PHONY: test-all
-test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-cloud ## Run every test: the checks and the next six targets
+test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-cloud test-debian13 ## Run every test: the checks and the next seven targets
 
 .PHONY: test-offline
 test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
@@ -89,6 +89,16 @@ test-deploy: engine lab-down ## Remove the default lab and deploy and change clu
 .PHONY: test-cloud
 test-cloud: engine lab-down ## Remove the default lab and run the tests on the complete control plane (DB)
 	QUORATE_DB=$(DB) $(ON_LAB) -m cloud
+
+.PHONY: test-debian13
+test-debian13: override RELEASE = 13
+test-debian13: engine $(VENV)/.installed ## Remove the default lab and run the core lab tests and the profile cloud on Debian 13
+	$(QUORATE) lab down --name $(LAB)
+	$(UP)
+	$(ON_LAB) -m core
+	$(QUORATE) lab down --name $(LAB)
+	QUORATE_PROFILE=cloud $(ON_LAB) -m cloud
+	$(QUORATE) lab down --name $(LAB)
 
 .PHONY: check
 check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation

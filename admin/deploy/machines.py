@@ -23,6 +23,9 @@ PACKAGE_FILE = "/var/cache/quorate-agents.deb"
 LONG_TIMEOUT = 3600.0
 """Seconds for apt, or for one migration."""
 
+QUEUE_OPTION = "^rabbit_(quorum_queue|transient_quorum_queue|stream_fanout) = true"
+"""Matches a rendered option of oslo.messaging that decides the type of a queue, if case is ignored."""
+
 _STEP_LOCK = "/run/quorate-deploy.step"
 # The output goes to a file, so that the command is not killed by SIGPIPE if the connection is lost. dpkg and schema
 # migrations do not survive that. The next run waits for the lock, which -o keeps from any daemon that is started.
@@ -44,6 +47,7 @@ sed 's/#.*//; s/^/corosync /' {corosync.CONFIGURATION}
 (cd /{snapshots.LINK} && find . -type f ! -path '*__pycache__*' | LC_ALL=C sort | xargs sha256sum | sha256sum |
     sed 's/^/agents /; s/ *-$//')
 dpkg-query -W -f '${{db:Status-Status}} ${{Package}}\\n' "$@" | grep '^installed '
+dpkg-query -W -f 'broker ${{db:Status-Status}} ${{Version}}\\n' rabbitmq-server
 
 find /var/lib/mysql/ -mindepth 1 -maxdepth 1 \\( -name grastate.dat -o -type d ! -name mysql ! -name sys \\
     ! -name performance_schema ! -name lost+found ! -name '.*' ! -empty \\) -printf 'data %p\\n'
@@ -58,6 +62,7 @@ while read -r kind name; do
         program) command -v "$name" >/dev/null && echo "program $name" ;;
         file) [ -f "$name" ] &&
             echo "file $(timeout 5 sha256sum <"$name" | cut -c-64) $(stat -c '%U %G %a' "$name") $name" ;;
+        queues) [ -f "$name" ] && echo "queues $name" $(timeout 5 grep -iE '{QUEUE_OPTION}' "$name" | cut -d' ' -f1) ;;
     esac
 done
 exit 0
@@ -160,6 +165,8 @@ class Facts:
         pending: The names in :data:`PENDING`.
         corosync: The text of corosync.conf, without comments.
         erlang_tls: Whether the broker is configured to use TLS towards its peers.
+        broker_version: The version of the installed package rabbitmq-server, or "".
+        queue_options: The options that match :data:`QUEUE_OPTION` in each existing OpenStack fragment, by path.
         agents: The :func:`agents_digest` of the installed agents, or "".
         installed: Those of the wanted packages and programs that are present.
         data: Paths that show that a database, a broker, a proxy or a cluster has been in use.
@@ -175,6 +182,8 @@ class Facts:
     runs_pacemaker: bool = False
     corosync: str = ""
     erlang_tls: bool = False
+    broker_version: str = ""
+    queue_options: Mapping[str, frozenset[str]] = field(default_factory=dict)
     agents: str = ""
     installed: frozenset[str] = frozenset()
     data: tuple[str, ...] = ()
@@ -206,6 +215,7 @@ def survey(
     """Return the facts of *node*, once a long command of an interrupted run has ended there. Changes nothing."""
     questions = [f"program {name}\n" for name in programs]
     questions += [f"file {file.path}\n" for file in files if not is_repository(file)]
+    questions += [f"queues {file.path}\n" for file in files if b"[oslo_messaging_rabbit]" in file.content]
     argv = ["sh", "-c", _SURVEY, "sh", *packages]
     found: dict[str, list[str]] = defaultdict(list)
     for line in cluster.exec(node, argv, stdin="".join(questions), timeout=LONG_TIMEOUT).out.splitlines():
@@ -221,6 +231,8 @@ def survey(
         runs_pacemaker=bool(found["running"]),
         corosync="\n".join(found["corosync"]),
         erlang_tls=bool(found["erlang"]),
+        broker_version="".join(each.partition(" ")[2] for each in found["broker"] if each.startswith("installed ")),
+        queue_options={words[0]: frozenset(words[1:]) for words in map(str.split, found["queues"]) if words},
         agents="".join(found["agents"]),
         installed=frozenset(found["installed"] + found["program"]),
         data=tuple(found["data"]),

@@ -13,17 +13,18 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.admin.cluster import Cluster
-from quorate.admin.deploy import configuration, identity, machines, plan, preflight, projects, rotation
+from quorate.admin.deploy import configuration, identity, machines, plan, preflight, projects, queues, rotation
 from quorate.admin.deploy.machines import Facts
 from quorate.admin.deploy.pacemaker import Pacemaker
 from quorate.admin.deploy.plan import NodePlan, Plan
 from quorate.admin.deploy.rollout import two_broker_outage
 from quorate.admin.progress import Progress
+from quorate.admin.rabbitmq.ctl import Ctl
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.check import check_change
 from quorate.cib.files import write_atomically
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.nodeconfig import corosync, output
+from quorate.cib.nodeconfig import corosync, output, rabbitmq
 from quorate.cib.nodeconfig.installer import install_script
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.openstack import KEY_REPOSITORIES
@@ -36,6 +37,8 @@ from quorate.cib.plan.plan import outages
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import SENTINEL
+from quorate.lib.cluster.crm_mon import ClusterStatus
+from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed, Problem
 
@@ -80,7 +83,7 @@ class Planner:
             for node in self.cluster.topology.nodes:
                 plan.require_usable(node, self.facts[node.name], self.rendered.files[node.name])
             members = {name: each for name, each in self.facts.items() if plan.is_member(each, self.files(name))}
-            files = self._with_members_state(files, members)
+            files = queues.with_broker_version(self.site, self._with_members_state(files, members), self.facts)
             rotated = self._rotate(files, rotate, members)
             self._render(files)
             agents = machines.agents_digest()
@@ -196,7 +199,7 @@ class Planner:
             new_services=self.services_missing_in(live),
             cib=tuple(f"{change.label} is {change.action}" for change in changes),
         )
-        found = replace(found, outages=self._outages(pacemaker, found, live, target))
+        found = replace(found, outages=self._queue_outages(running, live, status) | self._outages(pacemaker, found, live, target))
         keystone = configuration.primitive_of(live, "keystone")
         if "keystone" in self.site.services and any(
             each.resource == keystone and each.healthy for each in status.instances
@@ -212,9 +215,19 @@ class Planner:
             found = replace(found, warnings=(*found.warnings, *check_change(staying, final, allowed)))
         return found
 
-    def _outages(
-        self, pacemaker: Pacemaker, found: Plan, live: etree._Element, target: etree._Element
-    ) -> dict[str, str]:
+    def _queue_outages(self, running: Sequence[NodePlan], live: etree._Element, status: ClusterStatus) -> dict[str, str]:
+        """Return the brokers and their clients if the type of the queues changes. See :mod:`.queues`."""
+        files = [file for node in running for file in queues.changed_files(self.facts[node.name], self.files(node.name))]
+        if not files:
+            return {}
+        broker, vhost = configuration.primitive_of(live, "rabbitmq"), rabbitmq.services_vhost(self.site.services["rabbitmq"])
+        for node in [each.node for each in status.instances if each.resource == broker and each.healthy][:1]:
+            ctl = Ctl(Gateway(self.cluster.remote, node))
+            queues.require_no_obstacle(ctl.rows("list_queues", "--vhost", vhost, "name", "type", "durable"), files[0])
+        clients = sorted({configuration.primitive_of(live, name) for file in files for name in file.read_by})
+        return dict.fromkeys(filter(None, (broker, *clients)), queues.CAUSE)
+
+    def _outages(self, pacemaker: Pacemaker, found: Plan, live: etree._Element, target: etree._Element) -> dict[str, str]:
         present = configuration.primitives(live)
         if found.restarts_corosync:
             devices = live.xpath("configuration/resources//primitive[@class='stonith']/@id")

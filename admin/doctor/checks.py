@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from quorate.admin.doctor import certificates, client, clock, galera, keys, network, packages, sriov, units
+from quorate.admin.doctor import certificates, client, clock, galera, keys, network, packages, queues, sriov, units
 
 CHECKS = (
     packages.PACKAGES,
     units.UNITS,
     units.LIMITS,
     galera.GALERA,
+    queues.QUEUES,
     network.NAMES,
     network.PORTS,
     clock.CLOCK,

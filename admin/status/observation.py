@@ -44,6 +44,7 @@ class Check:
         late: Whether the problem is only that the time for the status was over before the check's own timeout.
         cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
         missing_safeguard: A protection that it should have and lacks, although clients can use it.
+        unreplicated: Describes the queues of a broker's cluster that have only one replica.
         backends: The servers of an HAProxy, in the order of its configuration.
     """
 
@@ -60,6 +61,7 @@ class Check:
     members: list[str] = field(default_factory=list)
     member: str = ""
     missing_safeguard: str = ""
+    unreplicated: str = ""
     backends: list[Backend] = field(default_factory=list)
 
 
@@ -92,7 +94,7 @@ class Records:
 READINESS_SHAPE = {str: {str: {"state": str, "reason": str, "withdrawn": bool}}}
 _CHECK = {
     **dict.fromkeys(("running", "joining", "diverged", "unverified", "late"), bool),
-    **dict.fromkeys(("problem", "replication", "cluster", "member", "missing_safeguard"), str),
+    **dict.fromkeys(("problem", "replication", "cluster", "member", "missing_safeguard", "unreplicated"), str),
     "answers": (bool, type(None)),
     "peers": {str: bool},
     "members": [str],

@@ -25,6 +25,7 @@ from quorate.agents import registry
 from quorate.agents.common.clustered import Clustered, Diverged, Joining
 from quorate.agents.network.dns_alias import Alias, DnsAlias
 from quorate.agents.network.haproxy import Haproxy
+from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.ctl import TOOL_TIMED_OUT, ControlError
 from quorate.agents.sentinel.reporter import REPORTED
 from quorate.lib.cluster import crm_mon
@@ -166,7 +167,10 @@ def check(agent: Daemon, node: Node) -> Iterator[Check]:
         # Last, because it can take a second of CPU time and says nothing about clients.
         if isinstance(agent, Clustered):
             with suppress(HealthCheckError, OcfError):
-                yield replace(result, missing_safeguard=agent.missing_safeguard())
+                yield (result := replace(result, missing_safeguard=agent.missing_safeguard()))
+        if isinstance(agent, RabbitMQ):
+            with suppress(OcfError):
+                yield replace(result, unreplicated=agent.unreplicated_queues())
 
 
 def _check_instance(agent: Daemon) -> Check:

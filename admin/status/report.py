@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from quorate.admin.doctor import queues
 from quorate.admin.doctor.resources import QUORATE
 from quorate.admin.status import traffic
 from quorate.admin.status.causes import with_root_causes
@@ -122,6 +123,8 @@ def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Itera
         if resource in each.checks and (cause := each.checks[resource].missing_safeguard):
             advice = f"restart {resource} there, one node at a time; if this remains, see the troubleshooting guide"
             yield cluster_row("unprotected", Verdict.WARNING, cause, advice, each.node)
+        if resource in each.checks and (cause := each.checks[resource].unreplicated):
+            yield cluster_row("unreplicated", Verdict.WARNING, cause, queues.FIX)
 
 
 def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, Observation]) -> list[Row]:

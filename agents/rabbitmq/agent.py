@@ -255,6 +255,15 @@ class RabbitMQ(Clustered):
             return "The broker runs without the minority guard (inject_code), and can lose messages in a partition"
         return ""
 
+    def unreplicated_queues(self) -> str:
+        """Describe OpenStack's queues that have one replica. To save CPU time, only the first running broker does."""
+        from quorate.agents.rabbitmq.cluster_status import string_list
+        from quorate.agents.rabbitmq.queue_check import unreplicated_queues
+
+        status = self._cluster_status()
+        is_first = self.broker.name() == min(string_list(status.get("running_nodes")), default="")
+        return unreplicated_queues(self.broker, status, self.deadline.within(10)) if is_first else ""
+
     # --- stop
 
     def before_stop(self) -> None:

@@ -20,6 +20,13 @@ MIRROR_COLUMNS = ("slave_pids", "synchronised_slave_pids")
 NOT_SYNCING_STATES = ("running", "flow", "idle")
 DOWN_STATES = ("down", "crashed", "stopped", "minority", "terminated", "noproc", "timeout")
 
+# The first part of the names of OpenStack's request and notification queues.
+_TOPICS = (
+    *("compute", "conductor", "scheduler", "cinder-backup", "cinder-scheduler", "cinder-volume", "engine"),
+    *("q-plugin", "q-l3-plugin", "q-reports-plugin", "q-server-resource-versions", "dhcp_agent", "l3_agent"),
+    *("notifications", "versioned_notifications"),
+)
+
 # Queue problems. Each completes the phrase "queues ...".
 DOWN = "that are down"
 LEADERLESS = "without a leader"
@@ -116,6 +123,26 @@ def queue_problem(row: Row, cluster_size: int, running: Collection[str], expecte
         if len(mirrors) > len(string_list(synchronised)):
             return UNSYNCHRONISED
     return ""
+
+
+def is_service_queue(name: str) -> bool:
+    """Return whether OpenStack sends requests, replies or notifications through queue *name*. Fanouts do not count."""
+    return (name.startswith("reply_") or name.partition(".")[0] in _TOPICS) and "_fanout" not in name
+
+
+def has_one_replica(row: Row) -> bool:
+    """Return whether a ``list_queues`` row is a queue that is set up without replicas, rather than waiting for them."""
+    if row.get("state") in DOWN_STATES:
+        return False
+    if row.get("type") == "classic":
+        return not isinstance(row.get("slave_pids"), list)
+    return len(string_list(row.get("members"))) == 1
+
+
+def is_stream_without(row: Row, broker: str) -> bool:
+    """Return whether a ``list_queues`` row is a stream that has no replica on *broker*."""
+    members = string_list(row.get("members"))
+    return row.get("type") == "stream" and bool(members) and broker not in members
 
 
 def needs_raft_check(row: Row, cluster_size: int) -> bool:

@@ -93,11 +93,11 @@ class Control:
             raise ControlError(f"{tool} {args[0]} printed no JSON", result) from None
 
     def run(self, tool: str, *args: str) -> Result:
-        """Run *tool* and return its result, whatever the exit status."""
+        """Run *tool*, which is a name or an absolute path, and return its result, whatever the exit status."""
         timeout = self._deadline.at_most(TIMEOUT)
         program = self._program if tool == "rabbitmqctl" else f"{self._program.rpartition('/')[0]}/{tool}"
         return self._host.run(
-            [program, "--quiet", "--timeout", str(max(1, int(_BROKER_SHARE * timeout))), *args],
+            [tool if tool.startswith("/") else program, "--quiet", "--timeout", str(max(1, int(_BROKER_SHARE * timeout))), *args],
             timeout=timeout,
             user=self._user,
             env=self._environment,

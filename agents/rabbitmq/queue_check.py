@@ -35,6 +35,23 @@ def run_check(deadline: Deadline, subject: str, check: Callable[[], list[str]]) 
         return [f"Cannot check {subject}: {error.reason}"]
 
 
+def unreplicated_queues(broker: Broker, status: Status, deadline: Deadline) -> str:
+    """Describe OpenStack's queues that have one replica, if several brokers exist and all run. Raises ControlError."""
+    members, running = cluster_status.members_of(status), cluster_status.string_list(status.get("running_nodes"))
+    if len(members) < 2 or set(members) - set(running):
+        return ""
+    columns = ["name", "type", "state", "members"]
+    if version_of(status, broker.name()) < MIRRORING_REMOVED_IN:
+        columns.append("slave_pids")
+    names = sorted(
+        str(row.get("name"))
+        for vhost in policies.managed_vhosts(broker.params)
+        for row in broker.control(deadline).rows("list_queues", "--vhost", vhost, *columns)
+        if cluster_status.is_service_queue(str(row.get("name"))) and cluster_status.has_one_replica(row)
+    )
+    return f"OpenStack queues have only one replica: {cluster_status.abbreviate(names)}" if names else ""
+
+
 def repair_mirrors_after_pause(broker: Broker, may_change: MayChange) -> None:
     """Repair queues that still wait for their mirror on this broker, or have dropped it. Failed commands are logged."""
     if broker.params.text("mirror") == "none" or not may_change("repair mirrors"):
@@ -67,6 +84,8 @@ class Scan:
         self.suspect: list[QueueId] = []
         # Quorum queues whose member on this broker is down while the leader and a majority are online.
         self.local_member_down: list[QueueId] = []
+        # Streams without a replica on this broker.
+        self.absent_streams: list[QueueId] = []
 
 
 class QueueCheck:
@@ -106,6 +125,8 @@ class QueueCheck:
                 self._broker.needs_rebuild("Quorum queues are down on this broker: restart it", certain=False).reason
             ]
         problems: list[str] = []
+        if scan.absent_streams and self._may_change("add stream replicas"):
+            problems += queue_repair.add_stream_replicas(self._broker, self._deadline.share(0.5), scan.absent_streams)
         if self._has_quorum_queues and self._broker.params.flag("inject_code"):
             problems += run_check(self._deadline, "quorum queue logs", self._check_local_members)
         if down_before := scan.local_member_down:
@@ -142,6 +163,8 @@ class QueueCheck:
             self._has_quorum_queues |= row.get("type") == "quorum"
             if cluster_status.has_replaceable_member(row, self._broker.name()):
                 scan.local_member_down.append((vhost, name))
+            if cluster_status.is_stream_without(row, self._broker.name()):
+                scan.absent_streams.append((vhost, name))
             if cluster_status.needs_raft_check(row, self._cluster_size):
                 scan.suspect.append((vhost, name))
         return []

@@ -114,3 +114,18 @@ def replace_member(log: Log, control: Control, broker: str, queue: QueueId) -> b
         return False
     log.warning(f"monitor: replaced the failed local member of quorum queue {name}")
     return True
+
+
+def add_stream_replicas(broker: Broker, deadline: Deadline, streams: list[QueueId]) -> list[str]:
+    """Give *broker* a replica of *streams*, without which its clients cannot consume them. Return the first failure."""
+    # Debian does not link this tool into /usr/sbin.
+    tool = f"{broker.params.text('binary').rpartition('/')[0]}/rabbitmq-streams"
+    problems = []
+    for vhost, name in streams:
+        if deadline.remaining() < 1:
+            problems.append(f"No time left to add a replica of stream {name}")
+            break
+        result = broker.control(deadline).run(tool, "add_replica", "--vhost", vhost, name, broker.name())
+        if result.rc != 0:
+            problems.append(f"Cannot add a replica of stream {name}: {result.last_line()}")
+    return problems[:1]

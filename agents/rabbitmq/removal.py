@@ -5,7 +5,8 @@ These functions run during a start and raise OcfError if a command fails.
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq.cluster_status import abbreviate, exists_only_on, members_of, string_list
+from quorate.agents.rabbitmq import policies, queue_repair
+from quorate.agents.rabbitmq.cluster_status import abbreviate, exists_only_on, is_stream_without, members_of, string_list
 from quorate.agents.rabbitmq.ctl import ControlError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
@@ -93,12 +94,26 @@ def prepare_join_as_new(broker: Broker, peer: str) -> None:
 
 
 def finish_join(broker: Broker) -> None:
-    """Record that this node is a member, and give it replicas of all quorum queues, which RabbitMQ does not do."""
+    """Record that this node is a member, and give it replicas of quorum queues and streams, as RabbitMQ does not."""
     # Record first: from now on the database belongs to the cluster and must not be moved aside.
     broker.membership().record_join()
     result = broker.control().run("rabbitmq-queues", "grow", broker.name(), "all")
     if result.rc != 0:
         broker.log.warning(f"start: cannot add this node to all quorum queues: {result.last_line()}")
+    # The depth-20 monitor adds the replicas that are still missing after this, also in other virtual hosts.
+    deadline = broker.deadline().share(0.25)
+    try:
+        streams = [
+            (vhost, str(row.get("name")))
+            for vhost in policies.managed_vhosts(broker.params)
+            for row in broker.control(deadline.within(10)).rows("list_queues", "--vhost", vhost, "name", "type", "members")
+            if is_stream_without(row, broker.name())
+        ]
+    except ControlError as error:
+        broker.log.info(f"start: cannot list the streams: {error.reason}")
+        return
+    for problem in queue_repair.add_stream_replicas(broker, deadline, streams):
+        broker.log.warning(f"start: {problem}")
 
 
 def set_data_aside(broker: Broker) -> None:

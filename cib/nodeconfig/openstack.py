@@ -26,6 +26,14 @@ KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-ke
 TRUSTEES = ("heat",)
 """The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
 _WITHOUT_BROKER = ("keystone", "placement")
+# oslo.messaging ignores the options that it does not know. Debian 12's has only the first and the last.
+_QUORUM_QUEUES = {
+    "rabbit_quorum_queue": "true",
+    "rabbit_transient_quorum_queue": "true",
+    "rabbit_stream_fanout": "true",
+    # RabbitMQ refuses a consumer of a stream without this limit.
+    "rabbit_qos_prefetch_count": "10",
+}
 # A failover breaks the requests in progress, and Nova would put their servers in ERROR after one attempt.
 _RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
 _CLIENTS: dict[str, dict[str, tuple[str, dict[str, str]]]] = {
@@ -47,7 +55,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         if issubclass(service.agent, (ApiService, RpcService)) and host.name in service.hosts:
             projects[service.project].append(service)
             _warn_about_dependencies(site, service)
-            yield from read_by([service.name], [_default_file(site, host, service, service.agent)])
+            yield from read_by([service.name], [_default_file(site, host, service, service.agent, secrets)])
     for project, services in projects.items():
         sections = _sections(site, host, services, secrets)
         content, names = render_template("oslo.conf", sections=sections), tuple(each.name for each in services)
@@ -77,7 +85,7 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
     if site.tls_everywhere and site.services.keys() & {"nova-conductor", "neutron-rpc-server"}:
         yield tls.ca_file(secrets)
     if "nova-conductor" in site.services:
-        sections = _messaging_sections(site, secrets) | _client_sections(site, "nova", site.external_endpoint, secrets)
+        sections = _hypervisor_messaging(site, secrets) | _client_sections(site, "nova", site.external_endpoint, secrets)
         if console := site.services.get("nova-novncproxy"):
             # Nova hands this URL to the user's browser.
             sections["vnc"] = {"novncproxy_base_url": f"{site.external_endpoint(console).url}/vnc_lite.html"}
@@ -87,7 +95,7 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
         )
         yield ConfigFile("/etc/default/nova-compute", render_template("daemon.default", directory=directory))
     if "neutron-rpc-server" in site.services:
-        sections = _messaging_sections(site, secrets)
+        sections = _hypervisor_messaging(site, secrets)
         if "nova-metadata" in site.services:
             sections.setdefault("DEFAULT", {}).update(_metadata_secret(secrets))
             if site.tls_everywhere and (metadata := site.external_endpoint(site.services["nova-metadata"])).tls:
@@ -110,14 +118,19 @@ def _tls_files(site: Site, host: Host, services: list[Deployed], secrets: Secret
         yield tls.ca_file(secrets, f"{directory}/ca.pem")
 
 
-def _default_file(site: Site, host: Host, service: Deployed, agent: type[ApiService | RpcService]) -> ConfigFile:
+def _default_file(
+    site: Site, host: Host, service: Deployed, agent: type[ApiService | RpcService], secrets: Secrets
+) -> ConfigFile:
     path, directory = f"/etc/default/{agent.default_file or agent.default_unit}", f"{service.parameters['config']}.d"
+    stable_names = b""
+    if service.project not in _WITHOUT_BROKER and rabbitmq.uses_quorum_queues(site, secrets):
+        stable_names = render_template("queue-manager.default", name=service.name, project=service.project)
     if "uwsgi" not in agent.default_binary:
-        return ConfigFile(path, render_template("daemon.default", directory=directory))
+        return ConfigFile(path, render_template("daemon.default", directory=directory) + stable_names)
     address = site.listen_address(service, host)
     keys = _tls_directory(service.project) if site.tls_everywhere and service.serves_our_certificate else ""
     content = render_template("uwsgi.default", address=address, port=service.port, directory=directory, keys=keys)
-    return ConfigFile(path, content)
+    return ConfigFile(path, content + stable_names)
 
 
 def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> Sections:
@@ -199,12 +212,24 @@ def _messaging_sections(site: Site, secrets: Secrets) -> Sections:
         return {}
     # By default, a client waits for a broker on a powered-off node for more than a minute.
     options = {"kombu_reconnect_delay": "0.5", "heartbeat_timeout_threshold": "15", "rabbit_interval_max": "5"}
-    if broker.parameters["default_queue_type"] == "quorum":
-        options["rabbit_quorum_queue"] = "true"
+    if rabbitmq.uses_quorum_queues(site, secrets):
+        options |= _QUORUM_QUEUES
+    elif broker.parameters["mirror"] == "none" and len(broker.hosts) > 1:
+        site.warnings.add(
+            "services.rabbitmq: with mirror=none, no OpenStack queue is replicated; set 'config: {queues: quorum}'"
+        )
     if site.tls_everywhere:
         options |= {"ssl": "true", "ssl_ca_file": CA_FILE}
     url = rabbitmq.transport_url(site, broker, secrets)
     return {"DEFAULT": {"transport_url": url}, "oslo_messaging_rabbit": options}
+
+
+def _hypervisor_messaging(site: Site, secrets: Secrets) -> Sections:
+    sections = _messaging_sections(site, secrets)
+    if rabbitmq.uses_quorum_queues(site, secrets):
+        # Each daemon of a hypervisor is a program of its own, so the default processname is unique there.
+        sections["oslo_messaging_rabbit"]["use_queue_manager"] = "true"
+    return sections
 
 
 def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets) -> Sections:

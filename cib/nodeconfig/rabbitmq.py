@@ -7,6 +7,7 @@ import struct
 from collections.abc import Iterator
 from urllib.parse import quote
 
+from quorate.agents.rabbitmq.cluster_status import MIRRORING_REMOVED_IN
 from quorate.cib.nodeconfig import tls
 from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.model import ConfigFile
@@ -76,6 +77,19 @@ def transport_url(site: Site, broker: Deployed, secrets: Secrets) -> str:
     hosts = ",".join(f"{prefix}@{bracketed(host.address)}:{port}" for host in broker.hosts.values())
     vhost = services_vhost(broker)
     return f"rabbit://{hosts}/{'' if vhost == '/' else quote(vhost, safe='')}"
+
+
+def uses_quorum_queues(site: Site, secrets: Secrets) -> bool:
+    """Return whether the services declare quorum queues. Raises Problem if they ask for mirrors that do not exist."""
+    broker = site.services.get("rabbitmq")
+    if broker is None:
+        return False
+    has_mirroring = secrets.broker_version < MIRRORING_REMOVED_IN[0]
+    if site.config.queues == "mirrored" and not has_mirroring:
+        raise Problem(f"config.queues: RabbitMQ {secrets.broker_version} has no mirrored queues; remove this key")
+    if site.config.queues:
+        return site.config.queues == "quorum"
+    return not has_mirroring or broker.parameters["default_queue_type"] == "quorum"
 
 
 def _listeners(site: Site, broker: Deployed, host: Host) -> dict[str, str]:

@@ -15,6 +15,8 @@ GENERATION = "account-generation"
 """The file that counts the rotations of the services' passwords. It is absent until the first."""
 NODE_IDS = "node-ids"
 """The directory that keeps each node's Corosync id, so that removing a node does not renumber the others."""
+BROKER_VERSION = "rabbitmq-version"
+"""The file in which a deployment records RabbitMQ's major version, from 4 on, so that every render agrees with it."""
 
 _COROSYNC_KEY_SIZES = range(128, 4097)
 """Bytes, as accepted by ``corosync-keygen --size``."""
@@ -41,6 +43,11 @@ class Secrets:
     def generation(self) -> int:
         """The number of the services' accounts, from 1. Each rotation of the passwords creates new accounts."""
         return self._number(GENERATION) if GENERATION in self._values else 1
+
+    @property
+    def broker_version(self) -> int:
+        """RabbitMQ's major version, which is taken to be 3 unless a deployment has recorded another."""
+        return self._number(BROKER_VERSION) if BROKER_VERSION in self._values else 3
 
     def account(self, name: str) -> str:
         """Return the current user name of the account *name*: at first ``nova``, and then ``nova_2`` and so on.

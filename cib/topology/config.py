@@ -23,8 +23,11 @@ def read_config(entry: Entry) -> Config:
     for item in others:
         if item.string("the name of a service") not in SERVICE_NAMES:
             raise item.place.problem(f"unknown service {item.text!r}{suggest(item.text, SERVICE_NAMES)}")
+    queues = items.pop("queues", None)
+    if queues is not None and queues.string("a queue type") not in keys.QUEUE_TYPES:
+        raise queues.place.problem(f"must be {' or '.join(keys.QUEUE_TYPES)}, not {queues.text!r}")
     settings = [each for key, item in items.items() for each in _settings(item, (key,), 3 if key == "openstack" else 1)]
-    return Config(tuple(settings), tuple(item.text for item in others))
+    return Config(tuple(settings), tuple(item.text for item in others), "" if queues is None else queues.text)
 
 
 def _settings(entry: Entry, path: tuple[str, ...], depth: int) -> Iterator[tuple[tuple[str, ...], str]]:

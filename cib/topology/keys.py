@@ -207,6 +207,7 @@ FRONTEND = Record(
     }
 )
 
+QUEUE_TYPES = ("mirrored", "quorum")
 CONFIG = Record(
     {
         "corosync": Key(Table(VALUE), "Options of the totem section of corosync.conf."),
@@ -216,6 +217,9 @@ CONFIG = Record(
         "rabbitmq-env": Key(Table(VALUE), "Variables of rabbitmq-env.conf."),
         "memcached": Key(Table(VALUE), "Long options of memcached, if a clone in `resources` runs it."),
         "openstack": Key(Table(Table(Table(VALUE))), "oslo.config options, by project and section."),
+        "queues": Key(
+            Scalar(choices=QUEUE_TYPES), "The type of OpenStack's queues. By default, RabbitMQ's version decides."
+        ),
         "other-services": Key(_NAMES, "Services to configure on every node although other agents manage them."),
     }
 )

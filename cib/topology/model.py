@@ -169,11 +169,13 @@ class Config:
     """The ``config`` section.
 
     *settings* holds (path, value) pairs such as ``(("galera", "max_connections"), "400")``, of which later ones take
-    precedence. *other_services* are configured although no ocf:quorate agent manages them.
+    precedence. *other_services* are configured although no ocf:quorate agent manages them. *queues* is
+    ``mirrored``, ``quorum``, or empty if the topology does not say.
     """
 
     settings: tuple[tuple[tuple[str, ...], str], ...] = ()
     other_services: tuple[str, ...] = ()
+    queues: str = ""
 
     def options(self, *path: str) -> dict[str, str]:
         """Return the settings directly below *path*, by name."""

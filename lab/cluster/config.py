@@ -10,7 +10,7 @@ from quorate.cib import yaml_source
 from quorate.cib.nodeconfig import dns
 from quorate.cib.nodeconfig.render import HYPERVISORS, Rendered
 from quorate.cib.topology.config import read_config
-from quorate.cib.topology.model import Config, Placement, Topology
+from quorate.cib.topology.model import Placement, Topology
 from quorate.lab.layout import HYPERVISOR
 
 FENCING_SECRET = "/etc/quorate/fencing.secret"
@@ -50,6 +50,6 @@ def with_lab_settings(topology: Topology) -> Topology:
     services = (*defaults.other_services, *topology.config.other_services, "ndb-sql" if on_ndb else "galera")
     return replace(
         topology,
-        config=Config(defaults.settings + topology.config.settings, services),
+        config=replace(topology.config, settings=defaults.settings + topology.config.settings, other_services=services),
         frontend=replace(topology.frontend, proxy=topology.frontend.proxy or Placement()),
     )

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from quorate.admin.deploy.identity import ADMIN_PASSWORD
 from quorate.cib.nodeconfig import output
-from quorate.cib.nodeconfig.secrets import GENERATION, NODE_IDS
+from quorate.cib.nodeconfig.secrets import BROKER_VERSION, GENERATION, NODE_IDS
 from quorate.lib.errors import Failed
 
 SITE = "site"
@@ -57,7 +57,7 @@ class Secrets:
     def values(self) -> tuple[str, ...]:
         """Return every secret, for redaction and leak checks. A binary key is in base64."""
         public = (
-            name for name in self.files if name.startswith((NODE_IDS, GENERATION)) or name.endswith(("ca.pem", ".crt"))
+            name for name in self.files if name.startswith((NODE_IDS, GENERATION, BROKER_VERSION)) or name.endswith(("ca.pem", ".crt"))
         )
         found = []
         for name in sorted(self.files.keys() - set(public)):
