@@ -215,12 +215,19 @@ class Planner:
             found = replace(found, warnings=(*found.warnings, *check_change(staying, final, allowed)))
         return found
 
-    def _queue_outages(self, running: Sequence[NodePlan], live: etree._Element, status: ClusterStatus) -> dict[str, str]:
+    def _queue_outages(
+        self, running: Sequence[NodePlan], live: etree._Element, status: ClusterStatus
+    ) -> dict[str, str]:
         """Return the brokers and their clients if the type of the queues changes. See :mod:`.queues`."""
-        files = [file for node in running for file in queues.changed_files(self.facts[node.name], self.files(node.name))]
+        files = [
+            file for node in running for file in queues.changed_files(self.facts[node.name], self.files(node.name))
+        ]
         if not files:
             return {}
-        broker, vhost = configuration.primitive_of(live, "rabbitmq"), rabbitmq.services_vhost(self.site.services["rabbitmq"])
+        broker, vhost = (
+            configuration.primitive_of(live, "rabbitmq"),
+            rabbitmq.services_vhost(self.site.services["rabbitmq"]),
+        )
         for node in [each.node for each in status.instances if each.resource == broker and each.healthy][:1]:
             ctl = Ctl(Gateway(self.cluster.remote, node))
             queues.require_no_obstacle(ctl.rows("list_queues", "--vhost", vhost, "name", "type", "durable"), files[0])

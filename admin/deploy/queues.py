@@ -19,15 +19,13 @@ from quorate.lib.errors import Problem
 GUIDE = "the guide 'Migrate to quorum queues'"
 CAUSE = f"the type of OpenStack's queues changes (first stop the hypervisors' services, as in {GUIDE})"
 
-_VERSION_IN = {"debian 12": 3, "debian 13": 4}
-
 
 def with_broker_version(site: Site, secrets: Mapping[str, bytes], facts: Mapping[str, Facts]) -> dict[str, bytes]:
     """Return the site's *secrets* with the version of RabbitMQ that the machines have, or will get from Debian."""
 
     def major(machine: Facts) -> int:
         installed = re.match(r"(?:\d+:)?(\d{1,3})\.", machine.broker_version)
-        return int(installed[1]) if installed else _VERSION_IN[machine.system]
+        return int(installed[1]) if installed else 3 if machine.system == "debian 12" else 4
 
     hosts = site.services["rabbitmq"].hosts if "rabbitmq" in site.services else {}
     version = max((major(machine) for name, machine in facts.items() if name in hosts), default=0)

@@ -97,7 +97,13 @@ class Control:
         timeout = self._deadline.at_most(TIMEOUT)
         program = self._program if tool == "rabbitmqctl" else f"{self._program.rpartition('/')[0]}/{tool}"
         return self._host.run(
-            [tool if tool.startswith("/") else program, "--quiet", "--timeout", str(max(1, int(_BROKER_SHARE * timeout))), *args],
+            [
+                tool if tool.startswith("/") else program,
+                "--quiet",
+                "--timeout",
+                str(max(1, int(_BROKER_SHARE * timeout))),
+                *args,
+            ],
             timeout=timeout,
             user=self._user,
             env=self._environment,

@@ -8,6 +8,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.rabbitmq.broker import Broker
     from quorate.lib.ocf.log import Log
+    from quorate.lib.system.deadline import Deadline
 
     # (virtual host, queue name)
     QueueId = tuple[str, str]

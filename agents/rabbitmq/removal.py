@@ -6,7 +6,13 @@ These functions run during a start and raise OcfError if a command fails.
 from __future__ import annotations
 
 from quorate.agents.rabbitmq import policies, queue_repair
-from quorate.agents.rabbitmq.cluster_status import abbreviate, exists_only_on, is_stream_without, members_of, string_list
+from quorate.agents.rabbitmq.cluster_status import (
+    abbreviate,
+    exists_only_on,
+    is_stream_without,
+    members_of,
+    string_list,
+)
 from quorate.agents.rabbitmq.ctl import ControlError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
@@ -106,7 +112,9 @@ def finish_join(broker: Broker) -> None:
         streams = [
             (vhost, str(row.get("name")))
             for vhost in policies.managed_vhosts(broker.params)
-            for row in broker.control(deadline.within(10)).rows("list_queues", "--vhost", vhost, "name", "type", "members")
+            for row in broker.control(deadline.within(10)).rows(
+                "list_queues", "--vhost", vhost, "name", "type", "members"
+            )
             if is_stream_without(row, broker.name())
         ]
     except ControlError as error:

@@ -85,7 +85,9 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
     if site.tls_everywhere and site.services.keys() & {"nova-conductor", "neutron-rpc-server"}:
         yield tls.ca_file(secrets)
     if "nova-conductor" in site.services:
-        sections = _hypervisor_messaging(site, secrets) | _client_sections(site, "nova", site.external_endpoint, secrets)
+        sections = _hypervisor_messaging(site, secrets) | _client_sections(
+            site, "nova", site.external_endpoint, secrets
+        )
         if console := site.services.get("nova-novncproxy"):
             # Nova hands this URL to the user's browser.
             sections["vnc"] = {"novncproxy_base_url": f"{site.external_endpoint(console).url}/vnc_lite.html"}

@@ -57,7 +57,9 @@ class Secrets:
     def values(self) -> tuple[str, ...]:
         """Return every secret, for redaction and leak checks. A binary key is in base64."""
         public = (
-            name for name in self.files if name.startswith((NODE_IDS, GENERATION, BROKER_VERSION)) or name.endswith(("ca.pem", ".crt"))
+            name
+            for name in self.files
+            if name.startswith((NODE_IDS, GENERATION, BROKER_VERSION)) or name.endswith(("ca.pem", ".crt"))
         )
         found = []
         for name in sorted(self.files.keys() - set(public)):

@@ -17,10 +17,13 @@ from quorate.admin.cluster import Cluster, File
 from quorate.admin.cluster_health import clones_of
 from quorate.admin.deploy.deployment import Deployment
 from quorate.admin.deploy.identity import User
+from quorate.admin.deploy.machines import Facts
+from quorate.admin.deploy.queues import with_broker_version
 from quorate.admin.progress import Progress
 from quorate.cib.canonical.exact import difference
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.nodeconfig.output import render_to
+from quorate.cib.nodeconfig.output import read_secrets, render_to, replace_secrets
+from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.lab import paths
@@ -184,7 +187,7 @@ def _create_machines(
             progress.detail(f"continuing without data disks: {reason}")
     with progress.step("creating the network and nodes"):
         try:
-            created = _create_containers(lab, image, layer, topology_text)
+            created = _create_containers(lab, record.release, image, layer, topology_text)
         except Problem:
             # The conflicting object is not ours, and the error names it. Remove only what we created.
             containers.remove(lab.client, lab.name)
@@ -213,14 +216,18 @@ def _check_conflicts(lab: Lab) -> None:
     containers.check_range(lab.client, lab.layout)
 
 
-def _create_containers(lab: Lab, image: str, layer: str, topology_text: str) -> tuple[str, ...]:
+def _create_containers(lab: Lab, release: int, image: str, layer: str, topology_text: str) -> tuple[str, ...]:
     """Create the network and the containers, and return their ids. Only the gateway and the DNS server are started."""
     containers.create_network(lab.client, lab.layout)
     state.save_topology(lab.name, topology_text)
     shutil.rmtree(lab.folder / SITE, ignore_errors=True)
     secrets = lab.secrets
     # As an operator would, render first to get the key of the DNS server and the files of the hypervisor.
-    rendered, _ = render_to(_deployed_topology(lab), lab.folder / SITE)
+    # The hypervisor must get the type of queues that the deployment will choose.
+    topology, machines = _deployed_topology(lab), dict.fromkeys(lab.nodes, Facts(system=f"debian {release}"))
+    stored = read_secrets(lab.folder / SITE / "secrets")
+    replace_secrets(lab.folder / SITE, with_broker_version(Site(topology), stored, machines))
+    rendered, _ = render_to(topology, lab.folder / SITE)
     gateway = containers.create_gateway(lab.client, lab.layout, image, layer)
     accounts = archive.read_accounts(gateway)
     archive.put_files(gateway, gateway_files(secrets, _GATEWAY_SOURCE.read_bytes()), accounts)

@@ -6,6 +6,7 @@ import json
 from collections.abc import Sequence
 
 from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.agents.rabbitmq.cluster_status import string_list
 from quorate.agents.rabbitmq.datadir import DETS_MAGIC
 from quorate.lib.rc import Rc
 from quorate.lib.system.host import Result
@@ -49,6 +50,7 @@ class RabbitNode:
         self.host.commands["touch"] = self.touch
         for tool in ("rabbitmqctl", "rabbitmq-queues", "rabbitmq-diagnostics"):
             self.host.commands[f"{TOOLS}/{tool}"] = self.ctl
+        self.host.commands["/usr/lib/rabbitmq/bin/rabbitmq-streams"] = self.ctl
         self.queues: list[dict[str, object]] = []
         self.raft: list[dict[str, object]] = []
         self.certificates = Result(0, '{"result":"ok"}', "")
@@ -145,6 +147,11 @@ class RabbitNode:
         if tuple(map(int, self.release.split(".")[:2])) < (3, 11):
             return NO_SUCH_COMMAND
         self.vhosts[args[0]] = args[2]
+        return Result(0, "", "")
+
+    def ctl_add_replica(self, args: list[str], vhost: str) -> Result:
+        (row,) = (row for row in self.queues if (row.get("vhost", "/"), row["name"]) == (vhost, args[-2]))
+        row["members"] = [*string_list(row["members"]), args[-1]]
         return Result(0, "", "")
 
     def ctl_list_queues(self, args: list[str], vhost: str) -> Result:

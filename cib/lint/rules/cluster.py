@@ -80,6 +80,22 @@ def quorum_service_members(context: Context) -> Iterator[Violation]:
 
 
 @rule(
+    "queues-not-replicated",
+    NOTE,
+    "nothing in the CIB replicates RabbitMQ's queues",
+    why="A classic queue without a mirroring policy is lost with its broker. This is a note, because the CIB does not "
+    "show whether the clients declare quorum queues. `quorate status` checks the queues themselves.",
+    fix="use quorum queues (config.queues in a topology), or on RabbitMQ 3 remove mirror=none",
+)
+def queues_not_replicated(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    for resource in cib.services if len(cib.hosts) > 1 else ():
+        mirror, queue_type = (value(resource.parameters, name) for name in ("mirror", "default_queue_type"))
+        if resource.agent == "ocf:quorate:rabbitmq" and mirror == "none" and queue_type != "quorum":
+            yield Violation(resource.element, f"{resource.id} has mirror=none, so its classic queues have one replica")
+
+
+@rule(
     "data-service-on-remote-node",
     WARNING,
     "nothing keeps a database or broker off the remote nodes",
@@ -449,6 +465,7 @@ RULES = (
     quorum_needs_third_vote,
     quorum_even_nodes,
     quorum_service_members,
+    queues_not_replicated,
     data_service_on_remote_node,
     maintenance_mode_left,
     stop_all_left,

@@ -90,6 +90,10 @@ PAIRS: dict[str, tuple[str, str]] = {
     "quorum-ignored": (with_property("no-quorum-policy=ignore"), with_property("no-quorum-policy=stop")),
     "quorum-needs-third-vote": (f"{N2}property stonith-watchdog-timeout=10", f"{N2}{FENCE}"),
     "quorum-service-members": (f"{N3}{BROKER} meta clone-max=2", f"{N3}{BROKER}"),
+    "queues-not-replicated": (
+        f"{N3}primitive mq ocf:quorate:rabbitmq params mirror=none",
+        f"{N3}primitive mq ocf:quorate:rabbitmq params mirror=none default_queue_type=quorum",
+    ),
     "data-service-on-remote-node": (
         f"{N3}{REMOTE}{BROKER}",
         f"{N3}{REMOTE}{BROKER}\nlocation l mq-clone rule -inf: #kind ne cluster",

@@ -258,6 +258,14 @@ def test_missing_safeguard_warns_but_leaves_the_resource_available() -> None:
     assert (found.summary, found.unavailable) == ("WARNING: n1, n2, n3: No guard", ())
 
 
+def test_unreplicated_queues_warn_but_leave_the_resource_available() -> None:
+    found = report(crm_mon(), n1=Check(True, True, unreplicated="One replica"))
+    assert ([(row.pacemaker, row.cause) for row in found.problems], found.unavailable) == (
+        [("unreplicated", "One replica")],
+        (),
+    )
+
+
 def test_a_hung_crm_mon_is_unknown_and_keeps_the_checks() -> None:
     late = "crm_mon did not answer in time"
     assert build_report([Observation("n1", checks={"db": SYNCED}, error=late)]).verdict is Verdict.UNKNOWN

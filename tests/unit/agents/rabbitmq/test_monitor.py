@@ -579,6 +579,14 @@ def mirrored(name: str, **more: object) -> dict[str, object]:
     return {**row, "slave_pids": ["<n2>", "<n3>"], "synchronised_slave_pids": ["<n3>"], **more}
 
 
+def test_missing_stream_replica_is_added_once(cluster: FakeCluster) -> None:
+    node = started(cluster, release="4.0.5")
+    node.queues = [{"name": "scheduler_fanout", "type": "stream", "members": ["rabbit@n2", "rabbit@n3"]}]
+    for _ in range(2):
+        assert node.act("monitor", depth=20) == (SUCCESS, "")
+    assert node.queues[0]["members"] == ["rabbit@n2", "rabbit@n3", "rabbit@n1"]
+
+
 def test_skipped_mirror_is_synchronised(cluster: FakeCluster) -> None:
     node = started(cluster)
     node.vhosts["/nova"] = "undefined"

@@ -715,6 +715,13 @@ def test_new_node_gets_replicas_of_the_quorum_queues(cluster: FakeCluster) -> No
     assert node.calls_to("grow") == [["rabbit@n1", "all"]]
 
 
+def test_new_node_gets_replicas_of_the_streams(cluster: FakeCluster) -> None:
+    node = with_running_peers(cluster)
+    node.queues = [{"name": "scheduler_fanout", "type": "stream", "members": ["rabbit@n2", "rabbit@n3"]}]
+    assert node.act("start") == (SUCCESS, "")
+    assert node.queues[0]["members"] == ["rabbit@n2", "rabbit@n3", "rabbit@n1"]
+
+
 def test_reload_follows_the_peers_without_a_restart(cluster: FakeCluster) -> None:
     node = with_running_peers(cluster)
     assert node.act("start") == (SUCCESS, "")

@@ -74,6 +74,23 @@ def test_clients_use_quorum_queues_if_the_broker_does() -> None:
     assert "rabbit_quorum_queue" not in files("c")[NOVA]
 
 
+def test_services_that_share_a_fragment_number_their_queues_separately() -> None:
+    node = files(
+        "c", services="{rabbitmq: {}, keystone: {}, nova-api: {}, nova-metadata: {}}", config="{queues: quorum}"
+    )
+    names = re.findall(r"PROCESSNAME=(\S+)", "".join(node.values()))
+    assert sorted(names) == ["nova-api", "nova-metadata"]
+    assert "use_queue_manager" not in node[NOVA]
+
+
+def test_queues_that_nothing_replicates_cause_a_warning() -> None:
+    services = "{rabbitmq: {parameters: {mirror: none}}, nova-api: {}}"
+    for config, expected in (("", True), ("{queues: quorum}", False)):
+        assert any("mirror=none" in each for each in rendered(services=services, config=config).warnings) == expected
+    with pytest.raises(Problem, match="mirrored or quorum"):
+        rendered(config="{queues: classic}")
+
+
 def test_ndb_gets_durable_commits_and_no_galera_options() -> None:
     node = files("a", services="{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}, nova-api: {}}")
     assert GALERA_OPTIONS not in node
