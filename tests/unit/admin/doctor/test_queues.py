@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from quorate.admin.doctor.model import WARNING
@@ -24,7 +26,9 @@ def is_reported(broker: RabbitNode) -> bool:
     node = Node(broker.host, Request("n1", [resource]), registry.BY_NAME)
     findings, agent = examine(QUEUES, node), node.services()[0].agent
     assert isinstance(agent, RabbitMQ)
-    *_, result = check(agent, node)
+    # The readiness check would write to the real disk.
+    with patch.object(RabbitMQ, "check_readiness"):
+        *_, result = check(agent, node)
     assert [(each.message, each.severity) for each in findings] == [(result.unreplicated, WARNING)] * bool(
         result.unreplicated
     )
