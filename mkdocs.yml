@@ -49,6 +49,7 @@ nav:
       - guides/dns.md
       - guides/compute.md
       - guides/chaos.md
+      - guides/drill.md
       - guides/benchmarks.md
   - Reference:
       - reference/agents.md

@@ -1,40 +1,47 @@
-"""``quorate chaos``: inject faults into the lab and report availability and data loss."""
+"""``quorate chaos``: inject faults into the lab or a real cluster, and report availability and data loss."""
 
 from __future__ import annotations
 
 import random
 import time
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import click
 from rich.console import Console
 
 from quorate.admin.progress import ConsoleProgress
 from quorate.cib.duration import milliseconds
-from quorate.cli import chaos_report
-from quorate.cli.lab.cluster import NAME, SUBNET, TOPOLOGY
+from quorate.cli import chaos_report, drill
+from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
 from quorate.lab import faults, layout, paths, workloads
 from quorate.lab.chaos import scenarios, schedule, suite
-from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.docker import bringup, engine, state
-from quorate.lab.docker.lab import Lab, open_lab
-from quorate.lab.docker.restore import LabRestorer
+from quorate.lab.chaos.scenario import Scenario, with_limits
+from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.drill.leftovers import Caretaker
+from quorate.lab.healing import healed_by
 from quorate.lab.images import apt
 from quorate.lab.interrupt import terminable
 from quorate.lab.report import comparison, html, write
 from quorate.lab.report.markdown import MARKDOWN, markdown
-from quorate.lab.report.model import read_report, write_atomically
+from quorate.lab.report.model import Weakness, read_report, write_atomically
+from quorate.lib.errors import Unavailable
+
+if TYPE_CHECKING:
+    from quorate.lab.docker.lab import Lab
 
 
 @click.group()
 def chaos() -> None:
-    """Inject faults into the lab under client load, and report availability and data loss.
+    """Inject faults into the lab or your own cluster under client load, and report availability and data loss.
 
     \b
     Examples:
       quorate chaos list
       quorate chaos run smoke --report out/
       quorate chaos run all --report out/
+      quorate chaos run --host n1
       quorate chaos compare out/a out/b
     """
 
@@ -66,7 +73,7 @@ def list_(group: str | None) -> None:
 
 @chaos.command(name="run")
 @NAME
-@click.argument("names", nargs=-1, required=True, metavar="SCENARIO|GROUP...")
+@click.argument("names", nargs=-1, metavar="[SCENARIO|GROUP]...")
 @click.option(
     "--report",
     type=click.Path(path_type=Path),
@@ -89,6 +96,26 @@ def list_(group: str | None) -> None:
     default=None,
     help=f"Debian release of the nodes.  [default: that of the existing lab, or {apt.DEFAULT_RELEASE}]",
 )
+@click.option(
+    "--max-gap",
+    type=click.FloatRange(0),
+    metavar="SECONDS",
+    help="Fail a scenario in which a workload goes longer than this without a success.",
+)
+@click.option(
+    "--max-failed",
+    type=click.IntRange(0),
+    metavar="N",
+    help="Fail a scenario in which more than N requests of a workload fail.",
+)
+@click.option(
+    "--max-recovery",
+    type=click.FloatRange(0),
+    metavar="SECONDS",
+    help="Fail a scenario if the cluster needs longer than this to be healthy once the fault has ended.",
+)
+@drill.access_options
+@drill.run_options
 def run_(
     name: str,
     names: tuple[str, ...],
@@ -99,11 +126,16 @@ def run_(
     db: str | None,
     subnet: str | None,
     release: int | None,
+    **options: Any,
 ) -> int:
-    """Run scenarios against the lab and print the path of the HTML report.
+    """Run scenarios against the lab, or with --host against your own cluster, and write an HTML and a JUnit report.
 
-    Starts the lab if necessary, and rebuilds it if it does not recover from a scenario. Exits with 1 if a scenario
-    has an unexpected verdict and with 130 if interrupted. The report is written in both cases.
+    Starts the lab if necessary, and rebuilds it if it does not recover from a scenario. For your own cluster, the
+    default is the group drill. The command shows its plan, asks for the cluster's name, and stops if the cluster is
+    not healthy.
+
+    Exits with 1 if a scenario has an unexpected verdict or exceeds a limit, or if your cluster's configuration has a
+    weak point. Exits with 130 if interrupted. The report is written in both cases.
 
     \b
     Examples:
@@ -113,13 +145,29 @@ def run_(
       quorate chaos run random --seed 7 --duration 1h
       quorate chaos run ndb-data-subsets --db ndb --report out/
       quorate chaos run all --name heartbeat --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
+      quorate chaos run --host n1 --dry-run
+      quorate chaos run --host n1 --allow-power --max-gap 15
     """
-    selected = scenarios.select([each for each in names if each != schedule.NAME])
-    seconds = _random_duration(names, duration)
+    limits = {key: options.pop(key) for key in ("max_gap", "max_failed", "max_recovery")}
     folder = report or Path(time.strftime("chaos-%Y%m%d-%H%M%S"))
-    suite.check_folder(folder)
     console = Console()
     progress = ConsoleProgress(console)
+    if options["hosts"]:
+        _refuse(("name", "duration", "topology", "db", "subnet", "release"), "applies only to the lab, not to --host")
+        if schedule.NAME in names:
+            raise click.UsageError(f"the scenario {schedule.NAME} overlaps faults, so it runs only in the lab")
+        wanted = [with_limits(each, **limits) for each in scenarios.select(names or ["drill"])]
+        return _run_drill(wanted, folder, seed, console, progress, **options)
+    _refuse(tuple(options), "needs --host")
+    if not names:
+        raise click.UsageError("name a scenario or a group for the lab, or your own cluster with --host")
+    selected = scenarios.select([each for each in names if each != schedule.NAME])
+    seconds = _random_duration(names, duration)
+    try:
+        from quorate.lab.docker import engine, state  # noqa: F401
+    except ModuleNotFoundError as error:
+        raise Unavailable(f"the lab needs the Python package {error.name}; install it, or use --host") from None
+    suite.check_folder(folder)
     if release is None:
         release = saved.release if (saved := state.read(name)) else apt.DEFAULT_RELEASE
     source = (
@@ -132,9 +180,62 @@ def run_(
     skipped = suite.skipped(selected, lab) if len(selected) > 1 else {}
     for scenario, reason in skipped.items():
         console.print(f"Skipping {scenario}: {reason}", highlight=False)
-    runs = [scenario for scenario in selected if scenario.name not in skipped]
+    runs = [with_limits(scenario, **limits) for scenario in selected if scenario.name not in skipped]
     console.print(f"Running {len(runs)} scenario(s), about {suite.estimate(runs) / 60:.0f} min; output in {folder}/")
-    return _run(lab, runs, folder, seed, release, console, progress)
+    return _run(lab, _lab_restorer(lab, release, progress), runs, skipped, folder, seed, console, progress)
+
+
+def _refuse(names: Sequence[str], reason: str) -> None:
+    """Raise UsageError if the command line has one of the options *names*."""
+    context = click.get_current_context()
+    for option in (each for each in context.command.params if each.name in names):
+        if context.get_parameter_source(option.name or "") is click.core.ParameterSource.COMMANDLINE:
+            raise click.UsageError(f"{option.opts[0]} {reason}")
+
+
+def _run_drill(
+    wanted: Sequence[Scenario],
+    folder: Path,
+    seed: int | None,
+    console: Console,
+    progress: ConsoleProgress,
+    *,
+    allow_power: bool,
+    allow_outage: bool,
+    confirm: str | None,
+    dry_run: bool,
+    **access: Any,
+) -> int:
+    cluster = drill.connect(**access)
+    caretaker = Caretaker(cluster, progress)
+    with caretaker.locked():
+        runs, skipped, weaknesses = drill.show_plan(cluster, wanted, allow_power=allow_power, allow_outage=allow_outage)
+        if dry_run:
+            return int(bool(weaknesses))
+        drill.confirm(cluster, confirm)
+        suite.check_folder(folder)
+        with terminable(), healed_by(caretaker.clean):
+            caretaker.clean()
+            return _run(cluster, caretaker, runs, skipped, folder, seed, console, progress, weaknesses)
+
+
+@chaos.command()
+@drill.access_options
+def clean(**access: Any) -> None:
+    """Remove what a killed run has left on your own cluster.
+
+    Undoes any fault that is still in place, and deletes the databases, accounts, queues and key pairs whose names
+    begin with quorate_drill_. It does not clear Pacemaker's failure history.
+
+    \b
+    Example:
+      quorate chaos clean --host n1
+    """
+    if not access["hosts"]:
+        raise click.UsageError("name a node of the cluster with --host")
+    caretaker = Caretaker(drill.connect(**access), ConsoleProgress(Console()))
+    with caretaker.locked():
+        caretaker.clean()
 
 
 def _random_duration(names: tuple[str, ...], duration: str | None) -> float:
@@ -150,46 +251,64 @@ def _random_duration(names: tuple[str, ...], duration: str | None) -> float:
     return seconds
 
 
-def _run(
-    lab: Lab,
-    runs: list[Scenario],
-    folder: Path,
-    seed: int | None,
-    release: int,
-    console: Console,
-    progress: ConsoleProgress,
-) -> int:
+def _lab_restorer(lab: Lab, release: int, progress: ConsoleProgress) -> suite.Restorer:
+    from quorate.lab.docker import bringup, state
+    from quorate.lab.docker.restore import LabRestorer
+
     def rebuild_lab() -> None:
         text = state.topology_file(lab.name).read_text(encoding="utf-8")
         with_systemd = lab.has_systemd
         bringup.down(lab.name, lab.client)
         bringup.up(lab, release, text, with_systemd=with_systemd)
 
+    return LabRestorer(lab, rebuild_lab, progress)
+
+
+def _run(
+    cluster: ClusterUnderTest,
+    restorer: suite.Restorer,
+    runs: Sequence[Scenario],
+    skipped: Mapping[str, str],
+    folder: Path,
+    seed: int | None,
+    console: Console,
+    progress: ConsoleProgress,
+    weaknesses: Sequence[Weakness] = (),
+) -> int:
+    planned = [each.name for each in runs]
+    writer = write.ReportWriter(folder, cluster, planned=planned, skipped=skipped, weaknesses=weaknesses)
     interrupted = False
-    with terminable(), write.ReportWriter(folder, lab) as writer:
-        outcomes = suite.run_all(
-            runs, lab, folder, LabRestorer(lab, rebuild_lab, progress), seed=seed, progress=progress
-        )
-        for number, outcome in enumerate(outcomes, 1):
-            chaos_report.print_outcome(console, outcome, number, len(runs))
-            writer.add(outcome)
-            interrupted = outcome.interrupted
-    chaos_report.print_summary(console, writer.entries)
-    if writer.entries:
-        click.echo(f"Report: {(folder / write.PAGE).absolute()}")
+    try:
+        with terminable(), writer:
+            outcomes = suite.run_all(runs, cluster, folder, restorer, seed=seed, progress=progress)
+            for number, outcome in enumerate(outcomes, 1):
+                chaos_report.print_outcome(console, outcome, number, len(runs))
+                writer.add(outcome)
+                interrupted = outcome.interrupted
+    finally:
+        # Also if the run ends because the cluster has not recovered.
+        chaos_report.print_summary(console, writer.entries)
+        if writer.report:
+            chaos_report.print_conclusion(console, writer.report)
+            click.echo(f"Report: {(folder / write.PAGE).absolute()}")
     if interrupted:
         return 130
-    return 0 if all(entry.expected for entry in writer.entries) else 1
+    return 0 if writer.report is None or writer.report.passed else 1
 
 
 def _saved_topology(name: str) -> Path | None:
     """Return the topology file that the lab *name* was created from, if any."""
+    from quorate.lab.docker import state
+
     saved = state.topology_file(name)
     return saved if saved.exists() else None
 
 
 def _bring_up(name: str, source: Path, subnet: str | None, release: int, progress: ConsoleProgress) -> Lab:
     """Start and provision the lab. A running lab with the same topology and release is reused."""
+    from quorate.lab.docker import bringup, engine, state
+    from quorate.lab.docker.lab import open_lab
+
     apt.suite_of(release)
     text = layout.topology_text(source, subnet)
     lab = open_lab(name, engine.connect(), source, subnet)

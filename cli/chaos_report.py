@@ -12,11 +12,12 @@ from rich.text import Text
 
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
-from quorate.lab.report import summary
+from quorate.lab.report import conclusion, summary
 from quorate.lab.report.comparison import Comparison, Metric
 from quorate.lab.report.formatting import NONE, seconds
-from quorate.lab.report.model import Entry, WorkloadStats
+from quorate.lab.report.model import Entry, Report, WorkloadStats
 from quorate.lab.report.write import build_entry
+from quorate.lib.untrusted import printable
 
 _STYLES = {VALID: "green", INVALID: "bold red", UNKNOWN: "bold yellow"}
 _SYMBOLS = {VALID: "\u2713", INVALID: "\u2717", UNKNOWN: "?"}
@@ -43,7 +44,7 @@ def print_outcome(console: Console, outcome: Outcome, number: int, total: int) -
     line = Text(f"{number}/{total} ") + Text(entry.name, style="bold") + Text(": ") + _verdict(entry)
     console.print(line + Text(f"  {summary.describe_recovery(entry)}", style="dim"), soft_wrap=True)
     for message in _problems(entry):
-        console.print(Text(f"  {message}", style="red"), soft_wrap=True)
+        console.print(Text(f"  {printable(message)}", style="red"), soft_wrap=True)
 
 
 def print_summary(console: Console, entries: Sequence[Entry]) -> None:
@@ -55,8 +56,17 @@ def print_summary(console: Console, entries: Sequence[Entry]) -> None:
     wide.print(_summary_table(entries))
     for entry in entries:
         for message in _problems(entry):
-            console.print(Text(f"{entry.name}: ", style="bold") + Text(message), soft_wrap=True)
+            console.print(Text(f"{entry.name}: ", style="bold") + Text(printable(message)), soft_wrap=True)
     console.print(Text(summary.headline(entries), style="bold"))
+
+
+def print_conclusion(console: Console, report: Report) -> None:
+    """Print the weak points, the likely cause of each unexpected verdict, and whether the cluster passed."""
+    lines = [f"Weak point: {each.message}" for each in report.weaknesses]
+    for entry in (each for each in report.entries if not each.expected):
+        lines.append(f"Likely cause for {entry.name}: {conclusion.likely_cause(entry, report.weaknesses)}")
+    for line in (*lines, conclusion.conclusion(report)):
+        console.print(Text(printable(line)), soft_wrap=True)
 
 
 def _summary_table(entries: Sequence[Entry]) -> Table:

@@ -10,6 +10,7 @@ import click
 from rich.console import Console
 
 from quorate.admin.progress import ConsoleProgress
+from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
 from quorate.lab import layout, paths
 from quorate.lab.cluster import catalog, cloud
 from quorate.lab.docker import bringup, engine, state
@@ -17,15 +18,6 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt
 from quorate.lab.services import PROFILES
 
-NAME = click.option(
-    "--name", default=layout.DEFAULT_NAME, show_default=True, envvar="QUORATE_LAB", help="The lab's name."
-)
-TOPOLOGY = click.option(
-    "--topology",
-    type=click.Path(path_type=Path),
-    default=None,
-    help="Topology file for the lab.  [default: the bundled topology for --release and --db]",
-)
 DB = click.option(
     "--db",
     type=click.Choice(paths.DATABASES),
@@ -40,7 +32,6 @@ PROFILE = click.option(
     show_default=True,
     help="Services to add to the topology. cloud can boot servers, and full also has Cinder, Heat and Ceilometer.",
 )
-SUBNET = click.option("--subnet", default=None, metavar="CIDR", help="Move the nodes' addresses to this /24.")
 RELEASE = click.option(
     "--release", default=apt.DEFAULT_RELEASE, show_default=True, help="The Debian release of the nodes."
 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from quorate.agents.common.sql_readiness import TABLE as READINESS_TABLE
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query
@@ -137,3 +137,5 @@ AUDITS = (
     Audit("galera component", component, (STATE,), "galera"),
     Audit("galera data", data, (STATE,), "galera"),
 )
+LIGHT = Audit("galera component", component, (replace(STATE, stdin=GALERA_STATUS),), "galera")
+"""The same check without the checksums, which would read every table."""

@@ -21,6 +21,9 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
 AUDITS: tuple[Audit, ...] = (*pacemaker.AUDITS, *rabbitmq.AUDITS, *galera.AUDITS, *machine.AUDITS)
+_GENERAL = ("membership", "failures", "cib copies", "rabbitmq cluster", "power")
+REAL_AUDITS = (*(each for each in AUDITS if each.name in _GENERAL), galera.LIGHT)
+"""Those for a real cluster. The others assume a lab's accounts, placement, processes and empty firewall."""
 SETTLE_TIMEOUT = 10.0
 """Seconds for transient states to clear."""
 _RETRY_INTERVAL = 1.0
@@ -41,11 +44,14 @@ def audit(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = SETT
     With *cib_before*, also check that the configuration is unchanged. Never raises: anything that cannot be checked,
     such as a powered-off node, gives an unknown verdict.
     """
-    audits = (*AUDITS, *([pacemaker.unchanged(cib_before)] if cib_before else []))
+    audits = (
+        *(AUDITS if cluster.disposable else REAL_AUDITS),
+        *([pacemaker.unchanged(cib_before)] if cib_before else []),
+    )
     reason = ""
     try:
         clones = cluster.clones()
-        services = frozenset(each.name for each in SERVICES if each.clone in clones)
+        services = frozenset(each.name for each in SERVICES if cluster.clone_of(each.name) in clones)
     except Exception as error:  # whatever the error, the verdict is unknown
         services, reason = frozenset(each.name for each in SERVICES), f"cannot read the cluster's resources: {error}"
     applicable = [check for check in audits if check.service in services or not check.service]

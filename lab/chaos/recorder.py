@@ -18,10 +18,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, OK, HistoryLog, Op
 from quorate.lab.workloads.base import (
     Call,
-    Endpoint,
     Follower,
     Interruptible,
     LoadProfile,

@@ -15,6 +15,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from quorate.admin.bundle import mask
 from quorate.admin.progress import Progress
 from quorate.admin.status.command import collect as collect_status
 from quorate.lab import history, workloads
@@ -35,8 +36,8 @@ from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import events, run_logs
-from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
-from quorate.lab.workloads.endpoints import resolver
+from quorate.lab.workloads.base import LoadProfile, Workload
+from quorate.lab.workloads.endpoints import Resolver, resolver
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 from quorate.lib.errors import Failed, Problem, Unavailable, with_notes
 
@@ -108,7 +109,6 @@ class _Run:
 
     def execute(self, loads: Sequence[Workload]) -> None:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
-        endpoints = [Endpoint.of(self.cluster, node) for node in self.cluster.nodes]
         with self.progress.step("preparing tables, queues and users"):
             for workload in loads:
                 workload.prepare(self.cluster)
@@ -116,9 +116,9 @@ class _Run:
             Recorder(
                 self.log,
                 workload,
-                endpoints,
+                self.cluster.endpoints(workload.service),
                 self.scenario.profiles.get(workload.name),
-                resolver(self.cluster.topology, workload.service, self.cluster.ca_file),
+                self._resolver(workload.service),
             )
             for workload in loads
         ]
@@ -145,10 +145,15 @@ class _Run:
         if failure is not None:
             raise failure
 
+    def _resolver(self, service: str) -> Resolver | None:
+        path = self.cluster.client_path(service)
+        return (lambda: path) if path else resolver(self.cluster.topology, service, self.cluster.ca_file)
+
     def _verify(self, timeout: float) -> None:
         """Run the final reads and, if the scenario asks for them, the audits."""
         self.log.mark(history.FINAL)
-        if self.scenario.audit and any(recorder.workload.service == "rabbitmq" for recorder in self.recorders):
+        uses_broker = any(recorder.workload.service == "rabbitmq" for recorder in self.recorders)
+        if self.scenario.audit and uses_broker and self.cluster.disposable:
             self._restore_amqp_user()
         with self.progress.step("final reads"):
             for recorder in self.recorders:
@@ -332,7 +337,7 @@ def _run(
     with progress.step("waiting for the cluster to be healthy"):
         health.wait_serving(cluster)
     cib = cluster.cib()
-    (folder / CIB_BEFORE).write_text(cib, encoding="utf-8")
+    _save_cib(cluster, folder / CIB_BEFORE, cib)
     log_offsets = run_logs.log_offsets(cluster)
     header = {
         "scenario": scenario.name,
@@ -368,6 +373,11 @@ def _run(
     return Outcome(scenario, seed, folder, recorded, verdicts, error, bool(caught.received))
 
 
+def _save_cib(cluster: ClusterUnderTest, path: Path, cib: str) -> None:
+    """The CIB of a real cluster often has the passwords of its fence devices."""
+    path.write_text(cib if cluster.disposable else mask(cib, cluster.secrets.values()), encoding="utf-8")
+
+
 def _record_healing(log: HistoryLog, fault: str, injected: Injected) -> None:
     """Record what the *fault* has learned while it was held and healed."""
     _record_events(log, injected.events)
@@ -394,7 +404,7 @@ def _collect_evidence(
     with progress.step("collecting logs"):
         try:
             _record_events(log, events.cluster_events(cluster, began))
-            (folder / "cib-after.xml").write_text(cluster.cib(), encoding="utf-8")
+            _save_cib(cluster, folder / "cib-after.xml", cluster.cib())
         except (Failed, OSError, Unavailable) as failure:
             log.mark(history.HARNESS_ERROR, message=f"cannot read the cluster's events and CIB: {failure}")
         for error in run_logs.collect_run(cluster, folder, log_offsets, began):
@@ -404,14 +414,14 @@ def _collect_evidence(
 def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ...]:
     """Return the checkers for a run: cluster-wide ones, then consistency and availability per workload."""
     return (
-        Recovery(),
+        Recovery(limit=scenario.max_recovery),
         *([Fencing()] if scenario.requires_fencing else []),
         *([FalseGreen()] if scenario.samples_status else []),
         *scenario.checkers,
         *([Audits()] if scenario.audit else []),
         *(checker for workload in loads for checker in workload.checkers()),
         *(
-            Availability(workload.name, scenario.max_gap, uninterrupted=workload.name in scenario.uninterrupted)
+            Availability(workload.name, scenario.max_gap, scenario.max_failed, workload.name in scenario.uninterrupted)
             for workload in loads
         ),
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from typing import Any
 
 from quorate.cib.topology.model import Topology
 from quorate.lab.checkers.base import VALID, Checker
@@ -32,6 +33,8 @@ class Scenario:
         audit: Whether to audit the cluster after the recovery.
         uninterrupted: Workloads in which no request that starts after the injection may fail.
         max_gap: The most seconds that any workload may go without a success, or None for no limit.
+        max_failed: The most requests of any workload that may fail after the fault, or None.
+        max_recovery: The most seconds from the healing to full health, or None. Unlike *recovery*, it ends no wait.
         requires_fencing: Whether the cluster must fence the affected nodes.
         samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
         checkers: Further checkers, beside those that the other attributes and the workloads imply.
@@ -52,6 +55,8 @@ class Scenario:
     requires_fencing: bool = False
     samples_status: bool = False
     checkers: tuple[Checker, ...] = ()
+    max_failed: int | None = None
+    max_recovery: float | None = None
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         """Return why *cluster* cannot run this scenario, or an empty string."""
@@ -60,6 +65,13 @@ class Scenario:
         if "sql-proxy" in self.workloads and cluster.topology.frontend.proxy is None:
             return f"the {cluster.kind} has no HAProxy"
         return unavailable_reason(self.fault, cluster)
+
+
+def with_limits(scenario: Scenario, **limits: Any) -> Scenario:
+    """Apply *limits* such as ``max_gap``. None is no limit, and a stricter one of the scenario stays."""
+    given = {name: limit for name, limit in limits.items() if limit is not None}
+    own = {name: value for name in given if (value := getattr(scenario, name)) is not None}
+    return replace(scenario, **{name: min(limit, own.get(name, limit)) for name, limit in given.items()})
 
 
 def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:

@@ -191,6 +191,14 @@ SUBSET = (
 )
 """A representative selection with one scenario per kind of fault."""
 
+_DRILL = (
+    *(f"kill-{name}" for name in ("keystone", "nova-api", "rabbitmq", "galera", "ndb-data", "ndb-sql")),
+    "hang-keystone",
+    # A partition needs the fencing, so that is tested first.
+    "power-off",
+    "partition-isolate",
+)
+
 _NODE_NUMBERS = (1, 2, 3)
 LOADS = {"rabbitmq": _QUEUES, "galera": _SQL, "ndb-data": _SQL}
 """The stateful services, and the workloads that detect data loss in them."""
@@ -287,6 +295,10 @@ REGRESSIONS = (
 GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "all": ("every scenario above", SCENARIOS),
     "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
+    "drill": (
+        "ten minutes, one node at a time; the default for your own cluster",
+        tuple(each for name in _DRILL for each in SCENARIOS if each.name == name),
+    ),
     "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
     "services": (
         "kill, terminate and hang each service of the profiles cloud and full",

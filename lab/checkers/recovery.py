@@ -27,10 +27,11 @@ class Recovery:
 
     The metrics are seconds from the start of the injection until detection, until the first instance recovered, and
     until all had. The first instance is the next start (or promotion) of the failed resource on an affected node, as
-    far as resource and nodes are known.
+    far as resource and nodes are known. With a *limit*, all must have recovered that many seconds after the healing.
     """
 
     name: str = "recovery"
+    limit: float | None = None
 
     def check(self, history: History) -> Verdict:
         gave_up = history.mark(GAVE_UP)
@@ -65,6 +66,9 @@ class Recovery:
         if healed:
             metrics["healed to recovered (s)"] = round(recovered.t - healed.t, 3)
         phrases.append(f"fully recovered {recovered.t - fault.t:.1f} s after the fault")
+        if self.limit is not None and (seconds := recovered.t - (healed or injected).t) > self.limit:
+            message = f"the recovery took {seconds:.1f} s after the fault had ended, which is above {self.limit:g} s"
+            return Verdict(self.name, INVALID, message, metrics)
         return Verdict(self.name, VALID, ", ".join(phrases), metrics)
 
 

@@ -15,8 +15,8 @@ from quorate.admin.deploy.projects import REGION
 from quorate.admin.progress import Progress
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lab.cluster import catalog
+from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.cluster.users import DEMO_PROJECT, DEMO_USER
 from quorate.lab.layout import HYPERVISOR
 from quorate.lib.errors import Failed
 

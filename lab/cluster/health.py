@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.lab.cluster import database, ndb
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.services import SERVICES, service
+from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed
 
 RECOVERY_TIMEOUT = 180.0
@@ -25,16 +25,10 @@ def health_problems(cluster: ClusterUnderTest) -> tuple[str, ...]:
         clones = cluster.clones()
     except Failed as failure:
         return (str(failure),)
-    unreachable = tuple(
-        f"{service.name} on {node} {problem}"
-        for service in SERVICES
-        if service.clone in clones
-        for node in cluster.nodes
-        if (problem := service.connection_problem(cluster.address(node), ca_file=cluster.ca_file))
-    )
-    if not unreachable and service("ndb-sql").clone in clones:
+    unreachable = cluster.connection_problems([each for each in SERVICES if cluster.clone_of(each.name) in clones])
+    if not unreachable and cluster.clone_of("ndb-sql") in clones:
         return ndb.health_problems(cluster)
-    if unreachable or service("galera").clone not in clones:
+    if unreachable or cluster.clone_of("galera") not in clones:
         return unreachable
     return tuple(f"galera on {node} {problem}" for node in cluster.nodes if (problem := _galera_problem(cluster, node)))
 

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
 from quorate.admin.cluster import Cluster
+from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster import lock
+from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, Endpoint, Login
 from quorate.lab.cluster.power import Machines, Power
 from quorate.lab.cluster.secrets import Secrets
+from quorate.lab.services import Service, service
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Unavailable
 
@@ -20,12 +23,19 @@ NEEDS_MACHINES = "this needs the Docker lab, which controls the machines from ou
 class ClusterUnderTest(Cluster):
     """A :class:`Cluster` that can be broken and loaded with clients.
 
+    The defaults are those of a lab. :mod:`quorate.lab.drill.cluster` replaces them by what it finds on a real cluster.
+
     Attributes:
         power: The nodes' power switches.
         folder: A private directory on this host, for locks and generated files.
         ca_file: The file on this host that verifies the services' certificates, or "" without ``tls: all``.
         machines: The host of the nodes, or None on a real cluster.
     """
+
+    disposable = True
+    """Whether the cluster exists only for tests, so that all of its data, accounts and firewall rules are ours."""
+    prefix = ""
+    """The beginning of the name of every database, queue and other object that a workload creates."""
 
     def __init__(
         self,
@@ -56,6 +66,11 @@ class ClusterUnderTest(Cluster):
         """Whether the nodes boot systemd."""
         return True
 
+    @property
+    def by_corosync_id(self) -> Sequence[str]:
+        """The names of the nodes with the Corosync ids 1, 2 and so on."""
+        return self.nodes
+
     def require_machines(self) -> Machines:
         """Return :attr:`machines`. Raises Unavailable on a real cluster."""
         if self.machines is None:
@@ -65,3 +80,47 @@ class ClusterUnderTest(Cluster):
     def exclusive_lock(self) -> AbstractContextManager[None]:
         """Lock the cluster for fault injection or a benchmark. Raises Failed if it is already locked."""
         return lock.exclusive_lock(self.folder, str(self))
+
+    def clone_of(self, name: str) -> str:
+        """Return the id that the clone of the service *name* has, if the cluster runs it."""
+        return service(name).clone
+
+    def connection_problems(self, services: Sequence[Service]) -> tuple[str, ...]:
+        """Describe the instances of *services* that a client could not connect to."""
+        return tuple(
+            f"{each.name} on {node} {problem}"
+            for each in services
+            for node in self.nodes
+            if (problem := each.connection_problem(self.address(node), ca_file=self.ca_file))
+        )
+
+    def endpoints(self, name: str) -> Sequence[Endpoint]:
+        """Return where workloads reach the service *name*. For a database, there is one for each node's server."""
+        return [Endpoint.of(self, node) for node in self.nodes]
+
+    def client_path(self, name: str) -> Sequence[Endpoint]:
+        """Return where to send the requests to *name* that need no certain node, unless the topology decides that."""
+        return ()
+
+    def api_login(self, role: str = "user") -> Login:
+        """Return the Keystone login for the *role* ``user``, ``admin`` or ``service``."""
+        if role == "admin":
+            return Login.named("admin", self.secrets.admin_password, "admin")
+        if role == "service":
+            return Login.named("nova", self.secrets.service_password("nova"), "service")
+        return Login.named(DEMO_USER, self.secrets.demo_password, DEMO_PROJECT)
+
+    def amqp_login(self) -> tuple[str, str]:
+        """Return the workloads' user in the broker, and its password."""
+        return AMQP_USER, self.secrets.amqp_password
+
+    def undo_timer(self, nodes: Sequence[str], script: str) -> AbstractContextManager[object]:
+        """Make *nodes* run the idempotent shell *script* if this program dies or loses them during the block.
+
+        A lab needs none, because it is recreated if it does not recover.
+        """
+        return nullcontext()
+
+    def clock(self, node: str) -> tuple[float, float]:
+        """Return the seconds by which the clock of *node* is ahead of this host's, and its time zone ahead of UTC."""
+        return 0.0, 0.0

@@ -7,9 +7,6 @@ from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.cluster.secrets import load_or_generate
 from quorate.lab.cluster.under_test import ClusterUnderTest
 
-DEMO_USER = "demo"
-DEMO_PROJECT = "demo"
-
 
 def ensure_amqp_user(cluster: ClusterUnderTest, node: str) -> bool:
     """Create the services' AMQP user again if a scenario has lost it, and return whether it was missing."""

@@ -28,9 +28,9 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.lab import paths
 from quorate.lab.cluster import cloud, health, iptables
+from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER
 from quorate.lab.cluster.config import FENCING_SECRET, server_files, with_lab_settings
 from quorate.lab.cluster.secrets import SITE, Secrets
-from quorate.lab.cluster.users import DEMO_PROJECT, DEMO_USER
 from quorate.lab.docker import archive, containers, disks, engine, state, systemd
 from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.state import Record

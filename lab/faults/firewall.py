@@ -142,7 +142,9 @@ class PacketFilter:
         if off:
             raise NotInjected(f"cannot inject a network fault: {', '.join(off)} is not running")
         self._on_all_nodes(self._apply)
-        self._reboot_watcher.start()
+        # A reboot also ends a node's undo timer, so a real node does not get its rules again.
+        if cluster.disposable:
+            self._reboot_watcher.start()
         return self._verify()
 
     def remove(self) -> None:
@@ -215,7 +217,8 @@ class PacketFilter:
         for node, peers in reachability.items():
             for other, reachable in peers.items():
                 cut = self._drops.disconnects(node, other)
-                if reachable == cut:
+                # A real node's own firewall may block the port that was tried.
+                if reachable == cut and (cut or self._cluster.disposable):
                     yield node, other, cut
 
     def _pairs_without_drops(self, counts: Mapping[str, Mapping[str, int]]) -> list[Pair]:
@@ -271,5 +274,5 @@ class PacketFilter:
 def dropping(cluster: ClusterUnderTest, drops: Drops) -> Iterator[str]:
     """Apply *drops* for the duration of the block, and yield a summary of the dropped packets."""
     packet_filter = PacketFilter(cluster, drops)
-    with healed_by(packet_filter.remove):
+    with cluster.undo_timer(cluster.nodes, REMOVE), healed_by(packet_filter.remove):
         yield packet_filter.install()

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.healing import HEALING_TIMEOUT, retry
-from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -57,7 +56,7 @@ def choose(cluster: ClusterUnderTest, rng: random.Random, which: NodeSelection) 
 
 def missing_service_reason(cluster: ClusterUnderTest, name: str) -> str:
     """Return a message if the live CIB has no clone of the service *name*, or an empty string."""
-    return "" if service(name).clone in cluster.clones() else f"{name} is not in the {cluster.kind}'s topology"
+    return "" if cluster.clone_of(name) in cluster.clones() else f"{name} is not in the {cluster.kind}'s topology"
 
 
 def is_off(cluster: ClusterUnderTest, node: str) -> bool:

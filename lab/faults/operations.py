@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import random
+import shlex
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -15,7 +16,6 @@ from quorate.lab.cluster import health
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by, retry
-from quorate.lab.services import service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -26,11 +26,22 @@ _ACTION_TIMEOUT = 120.0
 _RECOVERY_TIMEOUT = 400.0
 """Seconds to wait for full recovery before the next node goes into standby."""
 _POLL_INTERVAL = 0.5
+_CLEAR = ("crm_resource", "--clear", "--resource")
 
 
 def run_on_any_node(cluster: ClusterUnderTest, argv: list[str]) -> str:
     """Run *argv* on the first running node and return its output. Raises Failed on error."""
     return cluster.exec(cluster.any_node(), argv, timeout=60).out
+
+
+def _undo_timer(cluster: ClusterUnderTest, *commands: list[str]) -> AbstractContextManager[object]:
+    """A change of the CIB survives a reboot, so every node gets a timer that runs *commands*."""
+    return cluster.undo_timer(cluster.nodes, "\n".join(map(shlex.join, commands)))
+
+
+def _standby(cluster: ClusterUnderTest, node: str, *action: str) -> list[str]:
+    """On a real cluster the attribute is transient, so that the operator's own one stays as it is."""
+    return ["crm_standby", "--node", node, *([] if cluster.disposable else ["--lifetime", "reboot"]), *action]
 
 
 def active_nodes(cluster: ClusterUnderTest, clone: str) -> set[str]:
@@ -74,10 +85,13 @@ class RollingRestart:
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         clones = tuple(cluster.clones())
         durations: dict[str, float] = {}
-        with healed_by(*(partial(retry, partial(self._leave_standby, cluster, node)) for node in cluster.nodes)):
+        with (
+            _undo_timer(cluster, *(_standby(cluster, node, "--delete") for node in cluster.nodes)),
+            healed_by(*(partial(retry, partial(self._leave_standby, cluster, node)) for node in cluster.nodes)),
+        ):
             for node in cluster.nodes:
                 started = time.monotonic()
-                run_on_any_node(cluster, ["crm_standby", "--node", node, "--update", "on"])
+                run_on_any_node(cluster, _standby(cluster, node, "--update", "on"))
                 await_state(
                     f"node {node} in standby without services", partial(self._is_drained, cluster, node, clones)
                 )
@@ -96,7 +110,7 @@ class RollingRestart:
             yield Injected(cluster.nodes, _describe_restarts(durations), durations)
 
     def _leave_standby(self, cluster: ClusterUnderTest, node: str) -> None:
-        run_on_any_node(cluster, ["crm_standby", "--node", node, "--delete"])
+        run_on_any_node(cluster, _standby(cluster, node, "--delete"))
 
     def _is_drained(self, cluster: ClusterUnderTest, node: str, clones: tuple[str, ...]) -> bool:
         health = cluster.health()
@@ -129,8 +143,8 @@ class Move:
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         (node,) = helpers.choose(cluster, rng, 1)
-        clone = service(self.service).clone
-        with healed_by(partial(retry, partial(_clear, cluster, clone))):
+        clone = cluster.clone_of(self.service)
+        with _undo_timer(cluster, [*_CLEAR, clone]), healed_by(partial(retry, partial(_clear, cluster, clone))):
             run_on_any_node(cluster, ["crm_resource", "--move", "--resource", clone, "--node", node])
             if not (constraint := _constraint(cluster, "cli-prefer", clone)):
                 raise NotInjected(f"no constraint prefers {node} for {clone}")
@@ -159,8 +173,8 @@ class Ban:
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         nodes = helpers.choose(cluster, rng, self.which)
-        clone = service(self.service).clone
-        with healed_by(partial(retry, partial(_clear, cluster, clone))):
+        clone = cluster.clone_of(self.service)
+        with _undo_timer(cluster, [*_CLEAR, clone]), healed_by(partial(retry, partial(_clear, cluster, clone))):
             for node in nodes:
                 run_on_any_node(cluster, ["crm_resource", "--ban", "--resource", clone, "--node", node])
             await_state(f"{clone} stopped on {', '.join(nodes)}", lambda: not {*nodes} & active_nodes(cluster, clone))
@@ -168,7 +182,7 @@ class Ban:
 
 
 def _clear(cluster: ClusterUnderTest, clone: str) -> None:
-    run_on_any_node(cluster, ["crm_resource", "--clear", "--resource", clone])
+    run_on_any_node(cluster, [*_CLEAR, clone])
     if left := _constraint(cluster, "cli-", clone):
         raise Failed(f"crm_resource --clear did not remove the constraint {left}")
 
@@ -200,7 +214,7 @@ class Refresh:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        clone = service(self.service).clone
+        clone = cluster.clone_of(self.service)
         before = self._probes(cluster)
         run_on_any_node(cluster, ["crm_resource", "--refresh", "--resource", clone])
 
@@ -234,7 +248,8 @@ class Maintenance:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        with healed_by(partial(retry, partial(_leave_maintenance, cluster))):
+        undo = ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--delete"]
+        with _undo_timer(cluster, undo), healed_by(partial(retry, partial(run_on_any_node, cluster, undo))):
             run_on_any_node(
                 cluster, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--update", "true"]
             )
@@ -246,10 +261,6 @@ class Maintenance:
 
 
 _MAINTENANCE = "maintenance-mode"
-
-
-def _leave_maintenance(cluster: ClusterUnderTest) -> None:
-    run_on_any_node(cluster, ["crm_attribute", "--type", "crm_config", "--name", _MAINTENANCE, "--delete"])
 
 
 @dataclass(frozen=True)
@@ -272,11 +283,10 @@ class Restart:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        clone = service(self.service).clone
+        clone = cluster.clone_of(self.service)
         role = ["crm_resource", "--resource", clone, "--meta"]
-        with healed_by(
-            partial(retry, partial(run_on_any_node, cluster, [*role, "--delete-parameter", "target-role"])),
-        ):
+        undo = [*role, "--delete-parameter", "target-role"]
+        with _undo_timer(cluster, undo), healed_by(partial(retry, partial(run_on_any_node, cluster, undo))):
             run_on_any_node(cluster, [*role, "--set-parameter", "target-role", "--parameter-value", "Stopped"])
             await_state(f"{clone} inactive everywhere", lambda: not active_nodes(cluster, clone))
             yield Injected(cluster.nodes, f"{clone} is stopped on every node")

@@ -117,8 +117,10 @@ class PowerFault:
         helpers.wait_until(f"node {node} powered off", went_down, _STATE_CHANGE_TIMEOUT)
         if self.kind == "reset":
             cluster.power.on(node)
-            helpers.wait_until(
-                f"node {node} on again", lambda: cluster.power.state(node).status == RUNNING, _STATE_CHANGE_TIMEOUT
-            )
+            # A real node is known to be on only when it has booted, which is part of the recovery.
+            if cluster.disposable:
+                helpers.wait_until(
+                    f"node {node} on again", lambda: cluster.power.state(node).status == RUNNING, _STATE_CHANGE_TIMEOUT
+                )
             return "reset"
         return "powered off"

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import random
+import shlex
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -161,8 +162,16 @@ class Processes:
         """Send SIGCONT to the stopped processes on *node*. Raises Failed if any stays stopped."""
         self._run(cluster, node, _CONTINUE, 10)
 
+    @property
+    def resume_script(self) -> str:
+        """A shell script that does what :meth:`resume` does."""
+        return shlex.join(["/usr/bin/python3", "-I", "-S", "-c", _CONTINUE, self._request()])
+
+    def _request(self, **options: Any) -> str:
+        return json.dumps({"user": self.user, "commands": self.commands, "argument": self.argument, **options})
+
     def _run(self, cluster: ClusterUnderTest, node: str, script: str, timeout: float, **options: Any) -> str:
-        request = json.dumps({"user": self.user, "commands": self.commands, "argument": self.argument, **options})
+        request = self._request(**options)
         return cluster.exec(node, ["/usr/bin/python3", "-I", "-S", "-", request], stdin=script, timeout=timeout).out
 
 
@@ -201,7 +210,8 @@ class Signal:
             for node in nodes
             if self.signal == "STOP"
         ]
-        with healed_by(*healing):
+        timer = cluster.undo_timer(nodes, processes.resume_script) if healing else nullcontext()
+        with timer, healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
                 outcomes = list(pool.map(lambda node: processes.send_signal(cluster, node, self.signal), nodes))
             results = dict(zip(nodes, outcomes, strict=True))

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from itertools import chain, repeat
 from typing import TYPE_CHECKING
 
 from quorate.lab.logs import files
@@ -85,8 +86,11 @@ def parse_timestamp(stamp: str, near: float) -> float:
     return best + float(f"0.{fraction or 0}")
 
 
-def lines(text: str, pattern: re.Pattern[str], since: float) -> Iterator[Line]:
-    """Yield the log lines that match *pattern* and were written at or after Unix time *since*."""
+def lines(text: str, pattern: re.Pattern[str], since: float, ahead: float = 0.0) -> Iterator[Line]:
+    """Yield the log lines that match *pattern* and were written at or after Unix time *since*.
+
+    The log's timestamps are *ahead* of this host's clock, in UTC, by that many seconds.
+    """
     last, wall = "", 0.0
     for raw in text.splitlines():
         match = pattern.match(raw)
@@ -94,7 +98,7 @@ def lines(text: str, pattern: re.Pattern[str], since: float) -> Iterator[Line]:
             continue
         stamp, node, source, message = match.groups()
         if stamp != last:
-            last, wall = stamp, parse_timestamp(stamp, since)
+            last, wall = stamp, parse_timestamp(stamp, since) - ahead
         # Log timestamps are truncated to milliseconds.
         if wall >= since - 0.001:
             yield Line(wall, node, source, message)
@@ -309,17 +313,20 @@ def merge(events: Iterable[Event]) -> list[Event]:
     return merged
 
 
-def read_events(texts: Iterable[Mapping[str, str]], nodes: Sequence[str], since: float) -> list[Event]:
+def read_events(
+    texts: Iterable[Mapping[str, str]], nodes: Sequence[str], since: float, offsets: Iterable[float] = ()
+) -> list[Event]:
     """Return the merged events since Unix time *since*.
 
     *texts* has one mapping of log path to content per node. *nodes* is in Corosync node id order, starting at 1.
+    *offsets* has, for each of *texts*, the seconds by which its timestamps are ahead.
     """
     ids = {str(number): name for number, name in enumerate(nodes, 1)}
     events: list[Event] = []
     memberships: list[View] = []
-    for text in texts:
-        events += pacemaker_events(lines(text.get(PACEMAKER, ""), _PACEMAKER_LINE, since), ids)
-        corosync_lines = list(lines(text.get(COROSYNC, ""), _COROSYNC_LINE, since))
+    for text, ahead in zip(texts, chain(offsets, repeat(0.0)), strict=False):
+        events += pacemaker_events(lines(text.get(PACEMAKER, ""), _PACEMAKER_LINE, since, ahead), ids)
+        corosync_lines = list(lines(text.get(COROSYNC, ""), _COROSYNC_LINE, since, ahead))
         memberships += views(corosync_lines, ids)
         events += quorum_events(corosync_lines)
     return merge([*events, *membership_events(memberships)])
@@ -330,17 +337,18 @@ def cluster_events(cluster: ClusterUnderTest, since: float) -> Iterator[Event]:
 
     Nodes whose logs cannot be read are skipped. Raises Failed if none can be read.
     """
+    ahead = {node: sum(cluster.clock(node)) for node in cluster.nodes}
     with ThreadPoolExecutor(len(cluster.nodes)) as pool:
-        futures = [pool.submit(_recent, cluster, node, since) for node in cluster.nodes]
-    texts, last_error = [], ""
-    for future in futures:
+        futures = {node: pool.submit(_recent, cluster, node, since + ahead[node]) for node in cluster.nodes}
+    texts, last_error = {}, ""
+    for node, future in futures.items():
         try:
-            texts.append(future.result())
+            texts[node] = future.result()
         except Exception as error:  # whatever the error, still use the other nodes' logs
             last_error = str(error)
     if not texts:
         raise Failed(f"no node's logs can be read: {last_error}")
-    yield from read_events(texts, cluster.nodes, since)
+    yield from read_events(texts.values(), cluster.by_corosync_id, since, [ahead[node] for node in texts])
 
 
 def _recent(cluster: ClusterUnderTest, node: str, since: float) -> dict[str, str]:

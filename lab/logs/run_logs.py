@@ -62,7 +62,9 @@ def _collect_since(
     texts["actions.log"] = "".join(f"{line}\n" for line in pacemaker.splitlines() if _ACTION.match(line))
     texts |= _node_state(cluster, node)
     if cluster.has_systemd:
-        texts["journal.log"] = _command_output(cluster, node, f"{JOURNAL} --since=@{int(since)}")
+        texts["journal.log"] = _command_output(
+            cluster, node, f"{JOURNAL} --since=@{int(since + cluster.clock(node)[0])}"
+        )
     if cluster.machines:
         texts["boot.log"] = cluster.machines.console(node, since=since)
     for name, text in texts.items():

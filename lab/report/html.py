@@ -12,7 +12,7 @@ import jinja2
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import MAX_QUOTED
 from quorate.lab.history import History
-from quorate.lab.report import formatting, summary
+from quorate.lab.report import conclusion, formatting, summary
 from quorate.lab.report.comparison import Comparison
 from quorate.lab.report.model import Entry, Report
 from quorate.lab.report.timeline import timeline
@@ -33,6 +33,7 @@ def render_report(report: Report, history_of: Callable[[Entry], History | None])
         history_of=history_of,
         timeline=timeline,
         summary=summary,
+        conclusion=conclusion,
         availability_checkers={Availability(workload).name for workload in report.workloads},
         max_quoted=MAX_QUOTED,
     )

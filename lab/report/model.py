@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from math import isfinite
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -177,9 +177,28 @@ class Entry:
 
 
 @dataclass(frozen=True)
+class Weakness:
+    """A setting that defeats a failover of *subject*, which is a service or ``fencing``. *code* names its kind."""
+
+    code: str
+    subject: str
+    message: str
+
+
+@dataclass(frozen=True)
 class Report:
+    """*skipped* has the reason for each scenario that could not run. The run ended before those in *unfinished*."""
+
     header: Header
     entries: tuple[Entry, ...]
+    weaknesses: tuple[Weakness, ...] = ()
+    skipped: Mapping[str, str] = field(default_factory=dict)
+    unfinished: tuple[str, ...] = ()
+
+    @property
+    def passed(self) -> bool:
+        """Whether every planned scenario had its expected verdict, and no weakness was found."""
+        return all(entry.expected for entry in self.entries) and not self.weaknesses and not self.unfinished
 
     @property
     def value(self) -> str:

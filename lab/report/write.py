@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -10,9 +11,9 @@ from types import TracebackType
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.history import INJECTED, History, read_history
-from quorate.lab.report import header, metrics, model
+from quorate.lab.report import header, junit, metrics, model
 from quorate.lab.report.html import render_report
-from quorate.lab.report.model import Entry, Header, Report
+from quorate.lab.report.model import Entry, Header, Report, Weakness
 from quorate.lib.errors import Problem
 
 PAGE = "index.html"
@@ -23,10 +24,24 @@ class ReportWriter:
     """Context manager that updates ``report.json`` after each scenario and writes the HTML page on exit.
 
     The page is also written after an exception. If the process is killed, :func:`rebuild` can create it later. Without
-    *known_header*, the cluster is queried after the first scenario.
+    *known_header*, the cluster is queried after the first scenario. *planned* names the scenarios that are to run.
+    ``report`` is None until one has.
     """
 
-    def __init__(self, folder: Path, cluster: ClusterUnderTest, known_header: Header | None = None) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        cluster: ClusterUnderTest,
+        known_header: Header | None = None,
+        *,
+        planned: Sequence[str] = (),
+        skipped: Mapping[str, str] | None = None,
+        weaknesses: Sequence[Weakness] = (),
+    ) -> None:
+        self.report: Report | None = None
+        self._planned = planned
+        self._skipped = skipped or {}
+        self._weaknesses = tuple(weaknesses)
         self._folder = folder
         self._cluster = cluster
         self._header = known_header
@@ -42,9 +57,11 @@ class ReportWriter:
         if self._header is None or not self._header.versions:
             self._header = header.header(self._cluster, [outcome])
         self._header = replace(self._header, seed=header.seed(self._entries))
-        report = Report(self._header, self.entries)
-        model.write_report(self._folder, report)
-        return report
+        done = {entry.name for entry in self._entries}
+        unfinished = tuple(name for name in self._planned if name not in done)
+        self.report = Report(self._header, self.entries, self._weaknesses, self._skipped, unfinished)
+        model.write_report(self._folder, self.report)
+        return self.report
 
     def close(self) -> None:
         """Write the HTML page, unless no scenario ran. Raises :class:`Problem`."""
@@ -67,13 +84,14 @@ class ReportWriter:
 
 
 def rebuild(folder: Path) -> Report:
-    """Write the HTML page from ``report.json`` and the histories. Raises :class:`Problem` if they are unreadable."""
+    """Write the HTML page and the JUnit file from ``report.json`` and the histories. Raises :class:`Problem`."""
     report = model.read_report(folder)
 
     def history_of(entry: Entry) -> History | None:
         path = folder / entry.folder / HISTORY
         return read_history(path) if path.exists() else None
 
+    model.write_atomically(folder / junit.FILE, junit.junit(report))
     model.write_atomically(folder / PAGE, render_report(report, history_of))
     return report
 

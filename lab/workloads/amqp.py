@@ -11,8 +11,9 @@ import pika.exceptions
 from pika.adapters.blocking_connection import BlockingChannel
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.services import client_port, tls_context
-from quorate.lab.workloads.base import CONNECT_TIMEOUT, Endpoint, Refused
+from quorate.lab.workloads.base import CONNECT_TIMEOUT, Refused
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, shut_down
 
 PORT = 5672
@@ -58,9 +59,11 @@ class ChannelPool:
             except ERRORS:
                 pass
             self.drop(endpoint)
+        host, port = endpoint.target(client_port(PORT, endpoint.ca_file))
         parameters = pika.ConnectionParameters(
-            endpoint.address,
-            client_port(PORT, endpoint.ca_file),
+            host,
+            port,
+            virtual_host=endpoint.root or "/",
             ssl_options=pika.SSLOptions(tls_context(endpoint.ca_file), endpoint.address) if endpoint.ca_file else None,
             credentials=self._credentials,
             heartbeat=HEARTBEAT,

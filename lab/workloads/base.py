@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+
+from quorate.lab.cluster.clients import Endpoint
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
@@ -33,24 +35,6 @@ class Uncertain(Exception):
     def __init__(self, reason: str, result: Any) -> None:
         super().__init__(reason)
         self.result = result
-
-
-class Endpoint(NamedTuple):
-    """The name and IP address of a node. With a *ca_file*, clients use TLS and verify the address."""
-
-    node: str
-    address: str
-    ca_file: str = ""
-
-    @classmethod
-    def of(cls, cluster: ClusterUnderTest, node: str) -> Endpoint:
-        """Return the endpoint of *node* in *cluster*."""
-        return cls(node, cluster.address(node), cluster.ca_file)
-
-    @property
-    def scheme(self) -> str:
-        """The scheme of its HTTP URLs."""
-        return "https" if self.ca_file else "http"
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,8 +10,8 @@ from collections.abc import Generator, Iterator
 from http.cookies import CookieError, SimpleCookie
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.cluster.users import DEMO_USER
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
+from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.workloads.base import Call, LoadProfile
 from quorate.lab.workloads.http import Http, Reply
 
 if TYPE_CHECKING:
@@ -41,13 +41,13 @@ class Dashboard:
     profile = LoadProfile(rate=0.7, workers=3)
 
     def __init__(self) -> None:
-        self._password = ""
+        self._login = Login({}, "", {})
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
-        self._password = cluster.secrets.demo_password
+        self._login = cluster.api_login()
 
     def open(self) -> DashboardSession:
-        return DashboardSession(self._password)
+        return DashboardSession(self._login)
 
     def ops(self) -> Iterator[Call]:
         for number in itertools.count():
@@ -61,8 +61,8 @@ class Dashboard:
 
 
 class DashboardSession:
-    def __init__(self, password: str) -> None:
-        self._password = password
+    def __init__(self, login: Login) -> None:
+        self._login = login
         self._http = Http(PORT)
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
@@ -74,14 +74,14 @@ class DashboardSession:
         form = {
             "csrfmiddlewaretoken": csrf_token[1],
             "region": region[1] if region else "default",
-            "username": DEMO_USER,
-            "password": self._password,
+            "username": self._login.user.get("name"),
+            "password": self._login.password,
         }
         if browser.request("POST", LOGIN, urllib.parse.urlencode(form)).status != 302:
             raise NotLoggedIn("the login was rejected")
         protected = browser.request("GET", PROTECTED_PAGE)
         # Without a session there is a redirection to the login page.
-        if protected.status != 200 or LOGOUT.encode() not in protected.body:
+        if protected.status != 200 or b"/auth/logout/" not in protected.body:
             raise NotLoggedIn(f"status {protected.status} for {PROTECTED_PAGE}")
         browser.request("GET", LOGOUT).expect(200, 302)
 

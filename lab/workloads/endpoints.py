@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from quorate.cib.topology.model import Topology
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.services import client_port, service
-from quorate.lab.workloads.base import Endpoint
 from quorate.lib.probes.dns import address_records
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.services import client_port
-from quorate.lab.workloads.base import Endpoint
 from quorate.lab.workloads.link import connect, shut_down, start_tls
 
 
@@ -57,9 +57,14 @@ class Http:
         headers: Mapping[str, str] | None = None,
         body: str | bytes | None = None,
     ) -> Reply:
-        """Send one request. Raises :class:`Refused` if the connection cannot be established."""
+        """Send one request. Raises :class:`Refused` if the connection cannot be established.
+
+        The endpoint's root, if it has one, replaces the first segment of *path*.
+        """
         deadline = time.monotonic() + timeout
-        port = client_port(self._port, endpoint.ca_file)
+        port = endpoint.port or client_port(self._port, endpoint.ca_file)
+        if endpoint.root is not None:
+            path = f"{endpoint.root}/{path.split('/', 2)[2]}"
         sock = connect(endpoint, port, timeout)
         if endpoint.ca_file:
             sock = start_tls(sock, endpoint, timeout)

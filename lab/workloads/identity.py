@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from quorate.lab.cluster.users import DEMO_PROJECT, DEMO_USER
-from quorate.lab.workloads.base import Endpoint, Refused
+from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.workloads.base import Refused
 from quorate.lab.workloads.http import Http, UnexpectedStatus
 from quorate.lib.errors import Failed
 
@@ -18,18 +18,10 @@ TOKENS = "/v3/auth/tokens"
 _SETUP_TIMEOUT = 20.0
 
 
-def issue(http: Http, endpoint: Endpoint, timeout: float, user: str, password: str, project: str) -> str:
+def issue(http: Http, endpoint: Endpoint, timeout: float, login: Login) -> str:
     """Return a project-scoped token. Raises :class:`UnexpectedStatus` if keystone does not issue one."""
-    domain = {"id": "default"}
-    body = {
-        "auth": {
-            "identity": {
-                "methods": ["password"],
-                "password": {"user": {"name": user, "domain": domain, "password": password}},
-            },
-            "scope": {"project": {"name": project, "domain": domain}},
-        }
-    }
+    identity = {"methods": ["password"], "password": {"user": {**login.user, "password": login.password}}}
+    body = {"auth": {"identity": identity, "scope": {"project": login.project}}}
     headers = {"Content-Type": "application/json"}
     reply = http.request(endpoint, "POST", TOKENS, timeout, headers, json.dumps(body)).expect(201)
     token = reply.header("X-Subject-Token")
@@ -38,24 +30,25 @@ def issue(http: Http, endpoint: Endpoint, timeout: float, user: str, password: s
     return token
 
 
-def _token(cluster: ClusterUnderTest, user: str, password: str, project: str) -> str:
-    endpoint = Endpoint.of(cluster, cluster.nodes[0])
+def _token(cluster: ClusterUnderTest, role: str) -> str:
+    endpoint, login = cluster.endpoints("keystone")[0], cluster.api_login(role)
     try:
-        return issue(Http(PORT), endpoint, _SETUP_TIMEOUT, user, password, project)
+        return issue(Http(PORT), endpoint, _SETUP_TIMEOUT, login)
     except (UnexpectedStatus, Refused, OSError) as error:
-        raise Failed(f"node {endpoint.node}: cannot obtain a keystone token for {user}: {error}") from None
+        user = login.user.get("name") or login.user.get("id")
+        raise Failed(f"{endpoint.node}: cannot obtain a keystone token for {user}: {error}") from None
 
 
 def demo_token(cluster: ClusterUnderTest) -> str:
     """Return a token for the demo user. Raises :class:`Failed`."""
-    return _token(cluster, DEMO_USER, cluster.secrets.demo_password, DEMO_PROJECT)
+    return _token(cluster, "user")
 
 
 def admin_token(cluster: ClusterUnderTest) -> str:
     """Return a token for the administrator. Raises :class:`Failed`."""
-    return _token(cluster, "admin", cluster.secrets.admin_password, "admin")
+    return _token(cluster, "admin")
 
 
 def service_token(cluster: ClusterUnderTest) -> str:
     """Return a service token, which may validate other users' tokens. Raises :class:`Failed`."""
-    return _token(cluster, "nova", cluster.secrets.service_password("nova"), "service")
+    return _token(cluster, "service")

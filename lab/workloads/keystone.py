@@ -11,9 +11,9 @@ from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.checkers.tokens import TokenChecker
-from quorate.lab.cluster.users import DEMO_PROJECT, DEMO_USER
+from quorate.lab.cluster.clients import Endpoint, Login
 from quorate.lab.history import OK
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Rejected
+from quorate.lab.workloads.base import Call, LoadProfile, Rejected
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.identity import PORT, TOKENS, issue, service_token
 
@@ -39,7 +39,7 @@ class Keystone:
 
     def __init__(self) -> None:
         self._random = random.Random()
-        self._password = ""
+        self._login = Login({}, "", {})
         self._auth = ""
         self._nodes: tuple[str, ...] = ()
         self._tokens: dict[int, str] = {}
@@ -49,7 +49,7 @@ class Keystone:
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
         self._nodes = cluster.nodes
-        self._password = cluster.secrets.demo_password
+        self._login = cluster.api_login()
         self._auth = service_token(cluster)
 
     def open(self) -> KeystoneSession:
@@ -91,7 +91,7 @@ class Keystone:
     # -- for the sessions --------------------------------------------------------------------------------
 
     def issue(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> None:
-        self._tokens[number] = issue(http, endpoint, timeout, DEMO_USER, self._password, DEMO_PROJECT)
+        self._tokens[number] = issue(http, endpoint, timeout, self._login)
 
     def validate(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> str:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}

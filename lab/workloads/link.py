@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import socket
 
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.services import tls_context
-from quorate.lab.workloads.base import CONNECT_TIMEOUT, Endpoint, Refused
+from quorate.lab.workloads.base import CONNECT_TIMEOUT, Refused
 
 HANDSHAKE_TIMEOUT = 3.0
 """Seconds to wait for the protocol handshake after the TCP connection is established."""
 
 
 def connect(endpoint: Endpoint, port: int, timeout: float) -> socket.socket:
-    """Connect to *port* on *endpoint*. Raises :class:`Refused` if that fails."""
+    """Connect to *endpoint*, by default to *port*. Raises :class:`Refused` if that fails."""
     try:
-        sock = socket.create_connection((endpoint.address, port), max(0.05, min(CONNECT_TIMEOUT, timeout)))
+        sock = socket.create_connection(endpoint.target(port), max(0.05, min(CONNECT_TIMEOUT, timeout)))
     except OSError as error:
         raise Refused(str(error)) from None
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -11,8 +11,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.checkers.catalogue import CatalogueChecker
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import OK
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected
+from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected
 from quorate.lab.workloads.http import Http, Reply, UnexpectedStatus
 from quorate.lab.workloads.identity import admin_token, demo_token
 from quorate.lib.errors import Failed
@@ -76,6 +77,7 @@ class NovaApi:
 
     def __init__(self) -> None:
         self._nodes: tuple[str, ...] = ()
+        self._prefix = ""
         self._catalogues = {
             "keypair": _Catalogue("keypair", "/v2.1/os-keypairs", re.compile(r"k\d+")),
             "flavor": _Catalogue("flavor", "/v2.1/flavors", re.compile(r"f\d+")),
@@ -83,15 +85,21 @@ class NovaApi:
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
         self._nodes = cluster.nodes
-        endpoint, http = Endpoint.of(cluster, cluster.nodes[0]), Http(PORT)
+        self._prefix = cluster.prefix
+        endpoint, http = cluster.endpoints(self.service)[0], Http(PORT)
         self._catalogues["keypair"].token = demo_token(cluster)
-        self._catalogues["flavor"].token = admin_token(cluster)
+        self._catalogues["keypair"].name = re.compile(rf"{cluster.prefix}k\d+")
+        if cluster.disposable:
+            self._catalogues["flavor"].token = admin_token(cluster)
+        else:
+            # Every user of the cloud would see the flavors.
+            self._catalogues.pop("flavor", None)
         try:
             for kind in self._catalogues:
                 for name in self.list(http, kind, endpoint, _SETUP_TIMEOUT):
                     self.delete(http, kind, name, endpoint, _SETUP_TIMEOUT)
         except (Refused, Rejected, UnexpectedStatus, OSError) as error:
-            raise Failed(f"node {endpoint.node}: cannot delete the nova objects of an earlier run: {error}") from None
+            raise Failed(f"{endpoint.node}: cannot delete the nova objects of an earlier run: {error}") from None
 
     def open(self) -> NovaSession:
         return NovaSession(self)
@@ -102,7 +110,7 @@ class NovaApi:
             for step in _CYCLE:
                 for kind, catalogue in self._catalogues.items():
                     if step == "create":
-                        yield Call(f"create-{kind}", f"{kind[0]}{number}")
+                        yield Call(f"create-{kind}", f"{self._prefix}{kind[0]}{number}")
                     elif step == "delete" and len(catalogue.created) > _KEEP:
                         yield Call(f"delete-{kind}", catalogue.created.pop(0))
                     elif step == "list" and catalogue.leftovers:

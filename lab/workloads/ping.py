@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 import pika
 import pymysql
 
-from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.workloads import dashboard, identity, nova_api
 from quorate.lab.workloads.amqp import ERRORS, ChannelPool
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Session, Workload
+from quorate.lab.workloads.base import Call, LoadProfile, Session, Workload
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.sql import ConnectionPool, make_database
 
@@ -102,8 +102,8 @@ class HttpSession:
 class DatabaseSession:
     """Inserts and commits one row."""
 
-    def __init__(self, password: str) -> None:
-        self._pool = ConnectionPool(DATABASE, password)
+    def __init__(self, database: str, password: str) -> None:
+        self._pool = ConnectionPool(database, password)
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         connection = self._pool.get(endpoint, timeout)
@@ -123,14 +123,15 @@ class DatabaseSession:
 class QueueSession:
     """Publishes a persistent message, waits for the publisher confirm, and consumes one message."""
 
-    def __init__(self, password: str) -> None:
-        self._channels = ChannelPool(AMQP_USER, password, QUEUE)
+    def __init__(self, login: tuple[str, str], queue: str) -> None:
+        self._channels = ChannelPool(*login, queue)
+        self._queue = queue
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         channel = self._channels.get(endpoint, timeout)
         try:
-            channel.basic_publish("", QUEUE, b"quorate", pika.BasicProperties(delivery_mode=2))
-            channel.basic_get(QUEUE, auto_ack=True)
+            channel.basic_publish("", self._queue, b"quorate", pika.BasicProperties(delivery_mode=2))
+            channel.basic_get(self._queue, auto_ack=True)
         except ERRORS:
             self._channels.drop(endpoint)
             raise
@@ -157,14 +158,15 @@ def _dashboard(cluster: ClusterUnderTest) -> Callable[[], Session]:
 
 
 def _rabbitmq(cluster: ClusterUnderTest) -> Callable[[], Session]:
-    password = cluster.secrets.amqp_password
-    return lambda: QueueSession(password)
+    login = cluster.amqp_login()
+    return lambda: QueueSession(login, cluster.prefix + QUEUE)
 
 
 def _database(cluster: ClusterUnderTest) -> Callable[[], Session]:
     table = "CREATE TABLE rows_written (id BIGINT AUTO_INCREMENT PRIMARY KEY, node VARCHAR(64))"
-    password = make_database(cluster, DATABASE, f"{table};\n")
-    return lambda: DatabaseSession(password)
+    database = cluster.prefix + DATABASE
+    password = make_database(cluster, database, f"{table};\n")
+    return lambda: DatabaseSession(database, password)
 
 
 PING_WORKLOADS: tuple[Callable[[], Workload], ...] = (

@@ -16,10 +16,10 @@ import pika
 import pika.exceptions
 from pika.adapters.blocking_connection import BlockingChannel
 
-from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.checkers.queue import QueueChecker
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.workloads.amqp import ERRORS, ChannelPool
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected, Uncertain
+from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Uncertain
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -52,14 +52,15 @@ class Queue:
         self._kind = kind
         # A unique name isolates this run from the leftovers of earlier ones.
         self._queue = f"{_PREFIX}{kind}-{secrets.token_hex(4)}"
-        self._password = ""
+        self._login = ("", "")
         self._next_number = 0
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
-        self._password = cluster.secrets.amqp_password
-        endpoint = Endpoint.of(cluster, cluster.nodes[0])
+        self._login = cluster.amqp_login()
+        self._queue = cluster.prefix + self._queue.removeprefix(cluster.prefix)
+        endpoint = cluster.endpoints(self.service)[0]
         arguments = {"x-queue-type": self._kind, "x-expires": _EXPIRES}
-        channels = ChannelPool(AMQP_USER, self._password)
+        channels = ChannelPool(*self._login)
         # queue_declare has no timeout of its own.
         watchdog = threading.Timer(_SETUP_TIMEOUT, channels.interrupt)
         watchdog.start()
@@ -72,7 +73,7 @@ class Queue:
             channels.close()
 
     def open(self) -> QueueSession:
-        return QueueSession(ChannelPool(AMQP_USER, self._password), self._queue)
+        return QueueSession(ChannelPool(*self._login), self._queue)
 
     def ops(self) -> Iterator[Call]:
         while True:

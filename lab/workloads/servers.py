@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.lab.checkers.servers import ACTIVE, ALLOCATIONS, CREATE, DELETE, LIST, Server, ServerChecker
 from quorate.lab.cluster import cloud
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import OK
 from quorate.lab.workloads import link, nova_api
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Rejected
+from quorate.lab.workloads.base import Call, LoadProfile, Rejected
 from quorate.lab.workloads.identity import demo_token
 from quorate.lib.errors import Failed
 

@@ -11,8 +11,9 @@ from pymysql.constants import ER
 
 from quorate.cib.nodeconfig import durable
 from quorate.cib.nodeconfig.site import LOOPBACK
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.services import tls_context
-from quorate.lab.workloads.base import Endpoint, Refused, Rejected
+from quorate.lab.workloads.base import Refused, Rejected
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, connect, shut_down
 
 if TYPE_CHECKING:
@@ -89,20 +90,20 @@ class Connection(_Connection):
 
 
 class ConnectionPool:
-    """One persistent connection per node, pinged before each use. Another *port* than the server's is a relay's."""
+    """One persistent connection per endpoint, pinged before each use. Another *port* than the server's is a relay's."""
 
     def __init__(self, database: str, password: str, init: str = "", port: int = PORT) -> None:
         self._port = port
         self._database = database
         self._password = password
         self._init = init or None
-        self._connections: dict[str, Connection] = {}
-        self._sockets: dict[str, socket.socket] = {}
+        self._connections: dict[Endpoint, Connection] = {}
+        self._sockets: dict[Endpoint, socket.socket] = {}
 
     def get(self, endpoint: Endpoint, timeout: float) -> Connection:
         """Return the connection to *endpoint*, connecting if necessary. Raises :class:`Refused` if that fails."""
         handshake_timeout = min(HANDSHAKE_TIMEOUT, timeout)
-        connection = self._connections.get(endpoint.node)
+        connection = self._connections.get(endpoint)
         if connection is not None:
             try:
                 connection.with_timeout(handshake_timeout).ping(reconnect=False)
@@ -110,7 +111,7 @@ class ConnectionPool:
             except (pymysql.MySQLError, OSError):
                 self.drop(endpoint)
         sock = connect(endpoint, self._port, timeout)
-        self._sockets[endpoint.node] = sock
+        self._sockets[endpoint] = sock
         connection = Connection(
             # The name in the certificate. Behind HAProxy, any server may answer.
             host=endpoint.address if self._port == PORT else LOOPBACK,
@@ -125,14 +126,14 @@ class ConnectionPool:
             ssl_disabled=not endpoint.ca_file,
             ssl=tls_context(endpoint.ca_file) if endpoint.ca_file else None,
         )
-        self._connections[endpoint.node] = connection
+        self._connections[endpoint] = connection
         try:
             connection.with_timeout(handshake_timeout).connect(sock)
         except (pymysql.MySQLError, OSError) as error:
             self.drop(endpoint)
             raise Refused(str(error)) from None
         # TLS replaces the socket object.
-        self._sockets[endpoint.node] = getattr(connection, "_sock", sock)
+        self._sockets[endpoint] = getattr(connection, "_sock", sock)
         return connection.with_timeout(timeout)
 
     def handle_error(self, endpoint: Endpoint, error: pymysql.MySQLError) -> Exception:
@@ -147,9 +148,9 @@ class ConnectionPool:
 
     def drop(self, endpoint: Endpoint) -> None:
         """Abort the connection to *endpoint*, which rolls back its open transaction."""
-        sock = self._sockets.pop(endpoint.node, None)
+        sock = self._sockets.pop(endpoint, None)
         shut_down(sock)
-        connection = self._connections.pop(endpoint.node, None)
+        connection = self._connections.pop(endpoint, None)
         if connection is not None:
             try:
                 connection.close()
@@ -163,13 +164,12 @@ class ConnectionPool:
             shut_down(sock)
 
     def close(self) -> None:
-        for node in list(self._connections):
-            connection = self._connections[node]
+        for endpoint, connection in list(self._connections.items()):
             try:
                 connection.close()
             except (pymysql.MySQLError, OSError):
                 pass
-            self.drop(Endpoint(node, ""))
+            self.drop(endpoint)
 
 
 def code_of(error: pymysql.MySQLError) -> int:

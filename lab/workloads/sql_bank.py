@@ -11,7 +11,8 @@ import pymysql
 from pymysql.constants import ER
 
 from quorate.lab.checkers.bank import BankChecker
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected
+from quorate.lab.cluster.clients import Endpoint
+from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected
 from quorate.lab.workloads.sql import (
     NOT_READY,
     ROLLED_BACK,
@@ -47,6 +48,7 @@ class SqlBank:
 
     def __init__(self) -> None:
         self._random = random.Random()
+        self._database = _DATABASE
         self._password = ""
         self._nodes: tuple[str, ...] = ()
 
@@ -54,10 +56,11 @@ class SqlBank:
         self._nodes = cluster.nodes
         rows = ", ".join(f"({account}, {INITIAL_BALANCE})" for account in range(ACCOUNTS))
         table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL)"
-        self._password = make_database(cluster, _DATABASE, f"{table};\nINSERT INTO accounts VALUES {rows};\n")
+        self._database = cluster.prefix + _DATABASE
+        self._password = make_database(cluster, self._database, f"{table};\nINSERT INTO accounts VALUES {rows};\n")
 
     def open(self) -> SqlBankSession:
-        return SqlBankSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))
+        return SqlBankSession(ConnectionPool(self._database, self._password, SYNC_READS))
 
     def ops(self) -> Iterator[Call]:
         while True:

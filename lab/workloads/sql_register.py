@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 
 from quorate.lab.checkers.register import RegisterChecker
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile
+from quorate.lab.cluster.clients import Endpoint
+from quorate.lab.workloads.base import Call, LoadProfile
 from quorate.lab.workloads.sql import SYNC_READS, ConnectionPool, make_database
 
 if TYPE_CHECKING:
@@ -35,6 +36,7 @@ class SqlRegister:
 
     def __init__(self) -> None:
         self._random = random.Random()
+        self._database = _DATABASE
         self._password = ""
         self._nodes: tuple[str, ...] = ()
         self._next = dict.fromkeys(range(KEYS), 1)
@@ -45,10 +47,11 @@ class SqlRegister:
     def prepare(self, cluster: ClusterUnderTest) -> None:
         self._nodes = cluster.nodes
         table = "CREATE TABLE registers (k INT PRIMARY KEY, n BIGINT NOT NULL)"
-        self._password = make_database(cluster, _DATABASE, f"{table};\n")
+        self._database = cluster.prefix + _DATABASE
+        self._password = make_database(cluster, self._database, f"{table};\n")
 
     def open(self) -> SqlRegisterSession:
-        return SqlRegisterSession(ConnectionPool(_DATABASE, self._password, SYNC_READS))
+        return SqlRegisterSession(ConnectionPool(self._database, self._password, SYNC_READS))
 
     def ops(self) -> Iterator[Call]:
         while True:

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 
 from quorate.lab.checkers.sets import SetChecker
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected
+from quorate.lab.cluster.clients import Endpoint
+from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected
 from quorate.lab.workloads.sql import PORT, SYNC_READS, ConnectionPool, make_database
 
 if TYPE_CHECKING:
@@ -42,16 +43,18 @@ class SqlSet:
     database = "chaos_set"
 
     def __init__(self) -> None:
+        self._database = self.database
         self._password = ""
         self._nodes: tuple[str, ...] = ()
         self._next = 0
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
         self._nodes = cluster.nodes
-        self._password = make_database(cluster, self.database, "CREATE TABLE numbers (n BIGINT PRIMARY KEY);\n")
+        self._database = cluster.prefix + self.database
+        self._password = make_database(cluster, self._database, "CREATE TABLE numbers (n BIGINT PRIMARY KEY);\n")
 
     def open(self) -> SqlSetSession:
-        return SqlSetSession(ConnectionPool(self.database, self._password, SYNC_READS))
+        return SqlSetSession(ConnectionPool(self._database, self._password, SYNC_READS))
 
     def ops(self) -> Iterator[Call]:
         for number in itertools.count():
@@ -87,7 +90,7 @@ class ProxiedSqlSet(SqlSet):
             cluster.exec(node, ["sh", "-c", _START_RELAY, "relay", cluster.address(node), *ports], timeout=20)
 
     def open(self) -> SqlSetSession:
-        return ProxiedSession(ConnectionPool(self.database, self._password, port=_RELAY_PORT), super().open())
+        return ProxiedSession(ConnectionPool(self._database, self._password, port=_RELAY_PORT), super().open())
 
     def ops(self) -> Iterator[Call]:
         for call, node in zip(super().ops(), itertools.cycle(self._nodes or ("",))):

@@ -100,6 +100,7 @@ class SshRemote:
             weakref.finalize(self, shutil.rmtree, sockets, ignore_errors=True)
             path = f"{sockets}/%C"
         # ssh uses the first value of an option, so those in the command take precedence.
+        self._command = [program, *options]
         self._ssh = [program, *options, "-T", *(f"-o{each}" for each in (*_OPTIONS, f"ControlPath={path}"))]
 
     def run(
@@ -114,10 +115,7 @@ class SshRemote:
             TimedOut: The command did not finish in time. It was killed with its process group.
             Unreachable: The connection was lost, or the command printed more than MAX_OUTPUT bytes.
         """
-        # The name may come from another node. ssh would take it for an option, or pass it to a ProxyCommand's shell.
-        if not re.fullmatch(_HOST, node, re.ASCII):
-            raise LoginFailed(f"{node[:80]!r} is not a host name")
-        login = self._users.get(node, next(iter(self._users.values()), ""))
+        destination = self._destination(node)
         marker = secrets.token_hex(16)
         # To timeout(1), 0 means no limit.
         framed = ["sh", "-c", _FRAME, "sh", marker, f"{max(timeout, 0.01):.2f}", *argv]
@@ -125,9 +123,7 @@ class SshRemote:
         out, err = _Stream(marker), _Stream(marker)
         started = time.monotonic()
         try:
-            in_time = _exchange(
-                [*self._ssh, "--", f"{login}@{node}" if login else node, command], stdin or b"", out, err, timeout
-            )
+            in_time = _exchange([*self._ssh, "--", destination, command], stdin or b"", out, err, timeout)
         except OSError as error:
             raise Unreachable(f"{node}: cannot run {self._ssh[0]}: {error.strerror}") from None
         label = f"`{' '.join(argv)[:120]}`"
@@ -142,6 +138,24 @@ class SshRemote:
         if out.rc is None:
             raise Unreachable(f"{node}: the connection was lost during {label}: {err.last_line()}")
         return Result(out.rc, out.text(), err.text())
+
+    def forward(self, node: str, local_port: int, host: str, port: int) -> subprocess.Popen[bytes]:
+        """Start an ssh that forwards *local_port* on the loopback address to *host* and *port*, as *node* sees them.
+
+        It ends with its connection, and when its standard input is closed, as happens if this program dies.
+        """
+        options = ("ClearAllForwardings=no", "ControlPath=none", *_OPTIONS)
+        argv = [*self._command, "-T", *(f"-o{each}" for each in options), f"-L127.0.0.1:{local_port}:[{host}]:{port}"]
+        argv += ["--", self._destination(node), "cat"]
+        null = subprocess.DEVNULL
+        return subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=null, stderr=null, start_new_session=True)
+
+    def _destination(self, node: str) -> str:
+        # The name may come from another node. ssh would take it for an option, or pass it to a ProxyCommand's shell.
+        if not re.fullmatch(_HOST, node, re.ASCII):
+            raise LoginFailed(f"{node[:80]!r} is not a host name")
+        login = self._users.get(node, next(iter(self._users.values()), ""))
+        return f"{login}@{node}" if login else node
 
 
 class _Stream:

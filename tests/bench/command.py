@@ -15,7 +15,7 @@ import rich.table
 from rich.console import Console
 
 from quorate.admin.progress import ConsoleProgress
-from quorate.cli.lab.cluster import NAME
+from quorate.cli.lab.options import NAME
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.services import service

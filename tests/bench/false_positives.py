@@ -26,6 +26,7 @@ from quorate.admin.progress import Progress
 from quorate.cib.safe_xml import parse_xml
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import health
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.cluster.power import PAUSED
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers, operations
@@ -33,7 +34,7 @@ from quorate.lab.healing import healed_by, retry
 from quorate.lab.history import OK, HistoryLog
 from quorate.lab.logs import files
 from quorate.lab.logs.events import PACEMAKER, Event
-from quorate.lab.workloads.base import Endpoint, LoadProfile
+from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lib.errors import Failed
 from tests.bench.results import Table

@@ -16,10 +16,11 @@ from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.runner import WARM_UP
 from quorate.lab.chaos.scenario import MIRRORED
 from quorate.lab.checkers.base import INVALID, run_checker
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker import state
 from quorate.lab.docker.lab import Lab
 from quorate.lab.history import FAULT, HARNESS_ERROR, OK, HistoryLog, read_history
-from quorate.lab.workloads.base import Endpoint, LoadProfile, Workload
+from quorate.lab.workloads.base import LoadProfile, Workload
 from tests.support.lab.release import HAS_MIRRORS
 
 pytestmark = [pytest.mark.usefixtures("exclusive"), pytest.mark.usefixtures("polling")]

@@ -9,10 +9,10 @@ from contextlib import suppress
 from itertools import pairwise
 
 from quorate.lab.cluster import health
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lab.services import service
-from quorate.lab.workloads.base import Endpoint
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.identity import PORT, admin_token
 from tests.support.lab import sentinels

@@ -32,7 +32,7 @@ systemctl stop ssh; rm -r ~/.ssh /etc/ssh/ssh_host_ed25519_key /etc/sudoers.d/{O
 userdel --force --remove {OPERATOR}; userdel --force --remove {GUEST}
 """
 # None in sys.modules makes every import of that package fail.
-_WITHOUT_DOCKER = "import sys; sys.modules['docker'] = None; from quorate.cli.main import main; main()"
+WITHOUT_DOCKER = "import sys; sys.modules['docker'] = None; from quorate.cli.main import main; main()"
 
 
 class SshWorkstation:
@@ -43,7 +43,7 @@ class SshWorkstation:
 
     def quorate(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run the command in a process that cannot import ``docker``. CIB backups go to ``state/``."""
-        argv = ["env", f"XDG_STATE_HOME={self.directory}/state", sys.executable, "-c", _WITHOUT_DOCKER, *arguments]
+        argv = ["env", f"XDG_STATE_HOME={self.directory}/state", sys.executable, "-c", WITHOUT_DOCKER, *arguments]
         argv += ["--ssh", "ssh -F ssh"]
         return subprocess.run(argv, cwd=self.directory, capture_output=True, text=True, timeout=600, check=False)
 

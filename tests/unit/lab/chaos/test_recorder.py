@@ -14,9 +14,10 @@ import pytest
 
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.checkers.base import Checker
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker.lab import Lab
 from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, OK, History, HistoryLog, Op, read_history
-from quorate.lab.workloads.base import Call, Endpoint, LoadProfile, Refused, Rejected, Session, Uncertain
+from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Session, Uncertain
 
 ENDPOINTS = tuple(Endpoint(name, f"10.0.0.{number}") for number, name in enumerate("abc", 1))
 Handler = Callable[[Call, Endpoint], Any]

@@ -18,10 +18,11 @@ from pika.exceptions import ChannelClosedByBroker
 from quorate.lab import workloads
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, SERVER_WORKLOADS
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import FAIL, INFO, OK, HistoryLog, Op, read_history
 from quorate.lab.services import SERVICES
 from quorate.lab.workloads import amqp, dashboard, identity, keystone, nova_api, sql
-from quorate.lab.workloads.base import Call, Endpoint, Interruptible, LoadProfile, Refused, Workload
+from quorate.lab.workloads.base import Call, Interruptible, LoadProfile, Refused, Workload
 from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.queue import queue_quorum

@@ -1,0 +1,114 @@
+"""The options of ``quorate chaos`` for an operator's own cluster, its plan, and the confirmation."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+import click
+
+from quorate.admin.access import SSH_HELP
+from quorate.cli.output import echo
+from quorate.lab import workloads
+from quorate.lab.chaos import suite
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.cluster import health
+from quorate.lab.drill import plan, undo
+from quorate.lab.drill.access import NamedRemote, read_cloud
+from quorate.lab.drill.cluster import RealCluster
+from quorate.lab.report.conclusion import by_reason
+from quorate.lab.report.model import Weakness
+from quorate.lib.cluster.ssh import SshRemote
+from quorate.lib.errors import Failed, Problem
+
+_Command = Callable[..., Any]
+_SITE_CLOUDS = Path("site/clouds.yaml")
+_SETTLE_TIMEOUT = 15.0
+"""Seconds to wait before refusing a cluster. A monitor that is running for the first time looks like a problem."""
+
+
+def _combined(*options: Callable[[_Command], _Command]) -> Callable[[_Command], _Command]:
+    def add(command: _Command) -> _Command:
+        for option in reversed(options):
+            command = option(command)
+        return command
+
+    return add
+
+
+access_options = _combined(
+    click.option(
+        "--host",
+        "hosts",
+        metavar="[USER@]HOST",
+        multiple=True,
+        help="Use your own cluster, and reach this node over ssh. Nodes that you omit are reached by their names.",
+    ),
+    click.option("--ssh", metavar="COMMAND", default="ssh", help=SSH_HELP),
+    click.option(
+        "--clouds",
+        type=click.Path(path_type=Path),
+        envvar="OS_CLIENT_CONFIG_FILE",
+        help=f"The clouds.yaml for the API clients.  [default: $OS_CLIENT_CONFIG_FILE, or {_SITE_CLOUDS} if it exists]",
+    ),
+    click.option(
+        "--cloud", metavar="NAME", envvar="OS_CLOUD", help="Its cloud.  [default: $OS_CLOUD, or the only one]"
+    ),
+)
+run_options = _combined(
+    click.option("--dashboard", metavar="URL", default="", help="Also log in to Horizon at this URL."),
+    click.option(plan.POWER, is_flag=True, help="Accept faults that power off a node, or make the cluster fence one."),
+    click.option(plan.OUTAGE, is_flag=True, help="Accept faults that affect several nodes, up to a total outage."),
+    click.option("--confirm", metavar="NAME", help="The cluster's name. With it, the command does not ask."),
+    click.option("--dry-run", is_flag=True, help="Show the plan and the weak points, and change nothing."),
+)
+
+
+def connect(hosts: Sequence[str], ssh: str, clouds: Path | None, cloud: str | None, dashboard: str = "") -> RealCluster:
+    """Return the cluster that the options name. Raises Problem."""
+    clouds = clouds or (_SITE_CLOUDS if _SITE_CLOUDS.exists() else None)
+    if dashboard and (not clouds or urlsplit(dashboard).scheme not in ("http", "https")):
+        raise Problem("--dashboard needs a URL such as https://cloud.example.com/horizon, and a login from --clouds")
+    login = read_cloud(clouds, cloud) if clouds else None
+    return RealCluster(NamedRemote(SshRemote(hosts, ssh)), login, dashboard)
+
+
+def show_plan(
+    cluster: RealCluster, wanted: Sequence[Scenario], *, allow_power: bool, allow_outage: bool
+) -> tuple[list[Scenario], dict[str, str], list[Weakness]]:
+    """Print and return what will run, what is skipped, and the weak points. Raises Failed if it is not healthy."""
+    try:
+        health.wait_serving(cluster, _SETTLE_TIMEOUT)
+    except Failed as failure:
+        raise Failed(f"nothing was changed, because {failure}") from None
+    runs, skipped = plan.select(wanted, cluster, [plan.POWER] * allow_power + [plan.OUTAGE] * allow_outage)
+    weaknesses = cluster.weaknesses()
+    echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}), about {suite.estimate(runs) / 60:.0f} min:")
+    for number, scenario in enumerate(runs, 1):
+        echo(f"{number:3}. {scenario.name}: {scenario.description}")
+    for name in dict.fromkeys(workloads.make(name).service for each in runs for name in each.workloads):
+        path = cluster.client_path(name) or cluster.endpoints(name)
+        places = (f"{each.address}:{each.port}{f' through ssh ({each.node})' * bool(each.forwarded)}" for each in path)
+        echo(f"Clients of {name} connect to {cluster.url(name) or ', '.join(dict.fromkeys(places))}")
+    if not cluster.cloud:
+        echo("There are no API clients, because there is no clouds.yaml: name one with --clouds.")
+    for reason, names in by_reason(skipped).items():
+        echo(f"Skipping {names}: {reason}")
+    for weakness in weaknesses:
+        echo(f"Weak point: {weakness.message}", colour="yellow")
+    if not runs:
+        raise Problem("none of the scenarios can run on this cluster, for the reasons above")
+    echo(f"The clients create objects named {cluster.prefix}*, which are removed at the end.")
+    echo(f"If this command dies, the nodes undo the fault after {undo.LEASE} s. Your users may see errors meanwhile.")
+    return runs, skipped, weaknesses
+
+
+def confirm(cluster: RealCluster, answer: str | None) -> None:
+    """Raise Problem unless *answer*, or else what the operator types, is the name of *cluster*."""
+    if answer is None and not sys.stdin.isatty():
+        raise Problem("nothing was changed, because there is no terminal to confirm the plan; add --confirm NAME")
+    if (click.prompt("To inject these faults, type the cluster's name") if answer is None else answer) != cluster.name:
+        raise Problem(f"nothing was changed, because this is {cluster}")

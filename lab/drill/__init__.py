@@ -1,0 +1,1 @@
+"""Run the scenarios on an operator's own cluster, over ssh."""

@@ -1,0 +1,132 @@
+"""Reach a real cluster from the workstation: its nodes by name, its ports through ssh, and its cloud as a user."""
+
+from __future__ import annotations
+
+import socket
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import yaml
+
+from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import Unreachable
+from quorate.lib.cluster.ssh import SshRemote
+from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.host import Result
+
+_LOOPBACK = ("127.0.0.1", "::1", "localhost")
+_FORWARD_TIMEOUT = 30.0
+
+
+class NamedRemote:
+    """Takes Pacemaker's node names. A node that is not among the hosts of *ssh* is reached by that name."""
+
+    def __init__(self, ssh: SshRemote) -> None:
+        self._ssh = ssh
+        self._hosts = {name: host for host, name in call_each(self._name_of, ssh.nodes).items()}
+        self._forwards: dict[tuple[str, str, int], int] = {}
+        self.nodes = tuple(self._hosts)
+
+    def _name_of(self, host: str) -> str:
+        with suppress(Unreachable):
+            result = self._ssh.run(host, ["crm_node", "--name"], timeout=20)
+            return result.out.strip() if result.rc == 0 else host
+        return host
+
+    def run(
+        self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
+    ) -> Result:
+        return self._ssh.run(self._hosts.get(node, node), argv, timeout=timeout, stdin=stdin, user=user)
+
+    def reach(self, endpoint: Endpoint, through: Sequence[str]) -> list[Endpoint]:
+        """Return *endpoint* if this host can connect to it, and otherwise a forwarding *through* each of the nodes."""
+        if endpoint.address not in _LOOPBACK and _accepts(endpoint.address, endpoint.port):
+            return [endpoint]
+        return [
+            endpoint._replace(
+                node=node if endpoint.node == node else f"{endpoint.node} via {node}",
+                forwarded=self._forward(node, endpoint.address, endpoint.port),
+            )
+            for node in through
+        ]
+
+    def _forward(self, node: str, host: str, port: int) -> int:
+        """Return the local port of a forwarding that lasts as long as this program, also if *node* reboots."""
+        if known := self._forwards.get((node, host, port)):
+            return known
+        with socket.create_server((_LOOPBACK[0], 0)) as unused:
+            local: int = unused.getsockname()[1]
+
+        def keep_open() -> None:
+            while True:
+                with self._ssh.forward(self._hosts.get(node, node), local, host, port) as process:
+                    process.wait()
+                time.sleep(1)
+
+        threading.Thread(target=keep_open, daemon=True, name="ssh-forward").start()
+        deadline = time.monotonic() + _FORWARD_TIMEOUT
+        while not _accepts(_LOOPBACK[0], local):
+            if time.monotonic() > deadline:
+                raise Failed(f"ssh cannot forward to {host}:{port} through {node}: allow TCP forwarding in its sshd")
+            time.sleep(0.1)
+        self._forwards[node, host, port] = local
+        return local
+
+
+def _accepts(host: str, port: int) -> bool:
+    try:
+        socket.create_connection((host, port), 2).close()
+    except OSError:
+        return False
+    return True
+
+
+@dataclass(frozen=True)
+class Cloud:
+    """An entry of ``clouds.yaml``. *urls* has its ``auth_url`` and its endpoint overrides, by catalog type."""
+
+    login: Login
+    urls: Mapping[str, str]
+    ca_file: str = ""
+    region: str = ""
+    interface: str = "public"
+
+
+def read_cloud(path: Path, name: str | None) -> Cloud:
+    """Read the cloud *name*, or the only one, from the ``clouds.yaml`` at *path*. Raises Problem."""
+    try:
+        clouds = yaml.safe_load(path.read_bytes())["clouds"]
+        chosen = name or (next(iter(clouds)) if len(clouds) == 1 else None)
+        if chosen not in clouds:
+            raise Problem(f"{path}: choose one of its clouds with --cloud: {', '.join(map(str, clouds))}")
+        entry = clouds[chosen]
+        auth = {key: str(value) for key, value in entry["auth"].items()}
+        login = Login(
+            _reference(auth, "user", "username"), auth["password"], _reference(auth, "project", "project_name")
+        )
+        suffix = "_endpoint_override"
+        urls = {key.removesuffix(suffix): str(url) for key, url in entry.items() if key.endswith(suffix)}
+        urls["identity"] = auth["auth_url"].rstrip("/").removesuffix("/v3") + "/v3"
+        return Cloud(
+            login, urls, entry.get("cacert", ""), entry.get("region_name", ""), entry.get("interface", "public")
+        )
+    except OSError as error:
+        raise Problem(f"{path}: cannot be read: {error.strerror}") from None
+    except KeyError as error:
+        raise Problem(f"{path}: {error} is missing; the cloud needs a login with a password and a project") from None
+    except (yaml.YAMLError, AttributeError, TypeError):
+        # The parser's message could quote a password.
+        raise Problem(f"{path}: this is not a valid clouds.yaml") from None
+
+
+def _reference(auth: Mapping[str, str], kind: str, name_key: str) -> dict[str, object]:
+    if f"{kind}_id" in auth:
+        return {"id": auth[f"{kind}_id"]}
+    keys = ((field, f"{prefix}domain_{field}") for prefix in (f"{kind}_", "") for field in ("id", "name"))
+    domain = next(({field: auth[key]} for field, key in keys if key in auth), {"id": "default"})
+    return {"name": auth[name_key], "domain": domain}

@@ -1,0 +1,290 @@
+"""The :class:`RealCluster`: an operator's cluster, described by what its nodes say about themselves."""
+
+from __future__ import annotations
+
+import re
+import secrets
+import socket
+import ssl
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, closing, suppress
+from dataclasses import replace
+from functools import cached_property
+from urllib.parse import urlsplit
+
+from quorate.admin import bundle, cluster_health, node_files
+from quorate.admin.rabbitmq.ctl import Ctl
+from quorate.cib.query.cluster import read_cib
+from quorate.cib.query.nvpairs import value
+from quorate.cib.safe_xml import parse_xml
+from quorate.lab import paths
+from quorate.lab.cluster import database
+from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.secrets import Secrets
+from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.drill import discovery, review
+from quorate.lab.drill.access import Cloud, NamedRemote
+from quorate.lab.drill.discovery import Client
+from quorate.lab.drill.undo import FencingPower, UndoTimer
+from quorate.lab.report.model import Weakness
+from quorate.lab.services import Service, client_port
+from quorate.lab.workloads import identity
+from quorate.lab.workloads.base import Refused
+from quorate.lab.workloads.http import Http, UnexpectedStatus
+from quorate.lib.cluster.gateway import Gateway, first_answering
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import run_checked
+from quorate.lib.errors import Failed
+from quorate.lib.redact import find_secrets
+from quorate.lib.untrusted import decode_json
+
+_CATALOG = {"catalog": [{"type": str, "endpoints": [{"url": str, "interface": str, "region": (str, type(None))}]}]}
+_DATABASES = ("galera", "ndb-sql")
+
+
+class RealCluster(ClusterUnderTest):
+    """The cluster behind *remote*. Its users log in to *cloud*, and open the URL *dashboard*. Either may be missing.
+
+    Creating it changes nothing. It raises Failed or Unavailable if no node returns the CIB.
+    """
+
+    disposable = False
+    prefix = "quorate_drill_"
+
+    def __init__(self, remote: NamedRemote, cloud: Cloud | None = None, dashboard: str = "") -> None:
+        first = first_answering(remote, ["cibadmin", "--query"]).node
+        text = run_checked(remote, first, ["cibadmin", "--query"], timeout=30).out
+        self.view = read_cib(parse_xml(text))
+        topology = discovery.topology_of(self.view, run_checked(remote, first, ["corosync-cmapctl"], timeout=30).out)
+        self.switches = FencingPower(remote, [node.name for node in topology.nodes])
+        folder = paths.state() / "drills" / re.sub(r"\W", "_", topology.name)
+        super().__init__(topology, remote, power=self.switches, load_secrets=lambda: self._secrets, folder=folder)
+        self.cloud = cloud
+        self.services = {service.name: service.clone_id for service in topology.services}
+        self._named = remote
+        self._dashboard = dashboard
+        self._clones = discovery.clones_on_all_nodes(self.view)
+        self._amqp_password = secrets.token_hex(20)
+        self._known_secrets = {secret for _, secret in find_secrets(text)} | {cloud.login.password if cloud else ""}
+        self._endpoints: dict[str, Sequence[Endpoint]] = {}
+        self._listeners: dict[str, set[str]] = {}
+        self._clocks: dict[str, tuple[float, float]] = {}
+
+    # -- what the nodes say -------------------------------------------------------------------------------------------
+
+    @cached_property
+    def _files(self) -> dict[str, dict[str, str]]:
+        def read(node: str) -> dict[str, str]:
+            return node_files.read(self.remote, node, bundle.CONFIGURATION, each=bundle.MAX_FILE, follow_links=True)
+
+        return call_each(read, self.running())
+
+    @cached_property
+    def _secrets(self) -> Secrets:
+        texts = {text for files in self._files.values() for path, text in files.items() if "policy" not in path}
+        found = {
+            *self._known_secrets,
+            self._amqp_password,
+            *(each for text in texts for each in bundle.secrets_in(text)),
+        }
+        return Secrets({str(number): each.encode(errors="replace") for number, each in enumerate(found) if each})
+
+    @cached_property
+    def clients(self) -> list[Client]:
+        """The OpenStack services' settings for the database and the brokers."""
+        return [
+            each for node, files in self._files.items() for each in discovery.clients_on(node, files, self.services)
+        ]
+
+    @cached_property
+    def broker_client(self) -> Client:
+        """The service that the AMQP workloads imitate: the one that is least able to fail over."""
+        users = [each for each in self.clients if each.brokers]
+        if users:
+            return min(users, key=lambda each: (len(each.brokers), each.quorum_queues))
+        brokers = tuple((self.address(node), 5672) for node in self.nodes)
+        return Client("", "", brokers=brokers, quorum_queues=not self._is_mirrored("/"))
+
+    def ctl(self) -> Ctl:
+        """Return rabbitmqctl on a running node."""
+        return Ctl(Gateway(self.remote, self.any_node()))
+
+    def _is_mirrored(self, vhost: str) -> bool:
+        version = self.exec(self.any_node(), ["rabbitmqctl", "version"]).out
+        return review.is_mirrored(self.ctl().rows("list_policies", "--vhost", vhost), version)
+
+    @cached_property
+    def _catalog(self) -> list[tuple[str, str, str]]:
+        """The type, interface and URL of the endpoints in the cloud's region. Those of ``clouds.yaml`` come first."""
+        if self.cloud is None:
+            return []
+        headers, region = {"X-Auth-Token": identity.demo_token(self)}, self.cloud.region
+        try:
+            reply = Http(identity.PORT).request(self.endpoints("keystone")[0], "GET", "/v3/auth/catalog", 30, headers)
+            return [(kind, self.cloud.interface, url) for kind, url in self.cloud.urls.items()] + [
+                (service["type"], each["interface"], each["url"])
+                for service in decode_json(reply.expect(200).body.decode(), _CATALOG)["catalog"]
+                for each in service["endpoints"]
+                if region in ("", each.get("region"))
+            ]
+        except (Refused, UnexpectedStatus, OSError, ValueError, KeyError) as error:
+            raise Failed(f"cannot read Keystone's catalog: {error}") from None
+
+    def url(self, name: str) -> str:
+        """Return where users reach the HTTP service *name*, or an empty string."""
+        if self.cloud is None or name not in ("keystone", "nova-api"):
+            return self._dashboard if self.cloud and name == "dashboard" else ""
+        if name == "keystone":
+            return self.cloud.urls["identity"]
+        return next((url for *key, url in self._catalog if key == ["compute", self.cloud.interface]), "")
+
+    def weaknesses(self) -> list[Weakness]:
+        """Return the settings that defeat a failover. The cluster must be healthy."""
+        found = [
+            *review.endpoints([(kind, url) for kind, _, url in self._catalog], self._owner),
+            *review.clients(self.clients, self._owner),
+            *review.fencing(self.view),
+            *self._broken_fence_devices(),
+        ]
+        if "rabbitmq" in self.services:
+            vhosts = {each.vhost for each in self.clients if each.brokers and not each.quorum_queues}
+            found += review.queues(self.clients, {vhost: self._is_mirrored(vhost) for vhost in vhosts})
+        return found
+
+    def _broken_fence_devices(self) -> Iterator[Weakness]:
+        running = {each.resource: each.node for each in self.health().instances if each.node in self.nodes}
+        for device in (each.id for each in self.view.devices if each.id in running):
+            result = self.exec(running[device], ["stonith_admin", f"--query={device}", "--timeout=30"], check=False)
+            if result.rc:
+                message = (
+                    f"The fence device {device} does not work: `stonith_admin --query` fails on {running[device]}."
+                )
+                yield Weakness("broken-fence-device", "fencing", f"{message} Check its address and its password.")
+
+    def _owner(self, host: str) -> str:
+        """Return the one node to which *host* leads, or an empty string."""
+        addresses = {host}
+        with suppress(OSError, UnicodeError):
+            addresses = {str(each[4][0]) for each in socket.getaddrinfo(host, None)}
+        return next((node for node in self.nodes if host == node or addresses == {self.address(node)}), "")
+
+    # -- health -------------------------------------------------------------------------------------------------------
+
+    def clone_of(self, name: str) -> str:
+        return self.services.get(name, "")
+
+    def clones(self) -> dict[str, int]:
+        return dict(self._clones)
+
+    def health_problems(self) -> tuple[str, ...]:
+        """Also report what Pacemaker would not recover, but not what the operator has disabled."""
+        try:
+            status = self.health()
+        except Failed as failure:
+            return (str(failure),)
+        status = replace(status, instances=tuple(each for each in status.instances if not each.disabled))
+        return (
+            *cluster_health.health_problems(status, self.nodes, self._clones),
+            *dict.fromkeys(f"{each.resource} is not managed" for each in status.instances if not each.managed),
+            *(f"fencing ({action}) of {node} is pending" for action, node in status.pending_fencing),
+        )
+
+    def connection_problems(self, services: Sequence[Service]) -> tuple[str, ...]:
+        """Compare the listening sockets with those at the first call. The workstation may not reach them."""
+        ports = {str(client_port(each.port, tls)): each.name for each in services for tls in ("", "tls")}
+        floating = {value(each.parameters, "ip") for each in self.view.primitives}
+
+        def problems(node: str) -> list[str]:
+            try:
+                now = set(re.findall(r"^(?:\S+\s+){3}(\S+)", self.exec(node, ["ss", "-Hltn"], timeout=10).out, re.M))
+            except Failed as failure:
+                return [str(failure)]
+            missing = (each.rpartition(":") for each in sorted(self._listeners.setdefault(node, now) - now))
+            return [
+                f"{ports[port]} on {node} does not listen on {address}:{port}"
+                for address, _, port in missing
+                if port in ports and address.strip("[]") not in floating
+            ]
+
+        return tuple(problem for found in call_each(problems, self.nodes).values() for problem in found)
+
+    # -- clients ------------------------------------------------------------------------------------------------------
+
+    def endpoints(self, name: str) -> Sequence[Endpoint]:
+        if name not in self._endpoints:
+            self._endpoints[name] = [
+                each for endpoint, through in self._servers(name) for each in self._named.reach(endpoint, through)
+            ]
+        return self._endpoints[name]
+
+    def _servers(self, name: str) -> Iterator[tuple[Endpoint, Sequence[str]]]:
+        """Yield each server of the service *name*, and the nodes that can forward to it."""
+        if name in _DATABASES:
+            ca_file = next((self._ca(each.node, each.database_ca) for each in self.clients if each.database), "")
+            for node in self.nodes:
+                answer = self.exec(node, database.CLIENT, stdin="SELECT @@port, @@bind_address;").out
+                port, bound = re.split("[\t,]", answer.strip("\n"))[:2]
+                address = self.address(node) if bound in ("", "NULL", "*", "0.0.0.0", "::") else bound
+                yield Endpoint(node, address, ca_file, int(port)), [node]
+        elif name == "rabbitmq":
+            client = self.broker_client
+            ca_file = self._ca(client.node, client.broker_ca)
+            for host, port in client.brokers:
+                node = self._owner(host)
+                yield Endpoint(node or host, host, ca_file, port, client.vhost), [node] if node else self.nodes
+        else:
+            assert self.cloud, "without a cloud, no HTTP workload is selected"
+            url = urlsplit(self.url(name))
+            ca_file = (self.cloud.ca_file or self._ca("", "system")) if url.scheme == "https" else ""
+            host, port = url.hostname or "", url.port or client_port(80, ca_file)
+            yield Endpoint(self._owner(host) or host, host, ca_file, port, url.path.rstrip("/")), self.nodes
+
+    def client_path(self, name: str) -> Sequence[Endpoint]:
+        """SQL clients connect as the services on each node do, usually through HAProxy."""
+        path: dict[str, list[Endpoint]] = {}
+        for client in self.clients if name in _DATABASES else ():
+            if client.database and client.node not in path:
+                (host, port), node = client.database, client.node
+                path[node] = self._named.reach(Endpoint(node, host, self._ca(node, client.database_ca), port), [node])
+        return [each for found in path.values() for each in found]
+
+    def _ca(self, node: str, path: str) -> str:
+        """Return a file on this host with the CA certificates that *path* on *node* stands for."""
+        if path in ("", "system"):
+            return path and (ssl.get_default_verify_paths().cafile or "/etc/ssl/certs/ca-certificates.crt")
+        copy = self.folder / re.sub(r"\W", "_", f"{node}{path}")
+        self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        copy.write_text(self.exec(node, ["sed", "-n", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", "--", path]).out)
+        return str(copy)
+
+    def api_login(self, role: str = "user") -> Login:
+        """A user may validate and revoke its own tokens, so one login is enough."""
+        assert self.cloud, "without a cloud, no HTTP workload is selected"
+        return self.cloud.login
+
+    def amqp_login(self) -> tuple[str, str]:
+        return f"{self.prefix}client", self._amqp_password
+
+    # -- faults and logs ----------------------------------------------------------------------------------------------
+
+    def undo_timer(self, nodes: Sequence[str], script: str) -> AbstractContextManager[object]:
+        return closing(UndoTimer(self.remote, nodes, script))
+
+    @property
+    def by_corosync_id(self) -> Sequence[str]:
+        names = {node.id: node.name for node in self.view.nodes}
+        return [names.get(str(number), str(number)) for number in range(1, 256)]
+
+    def clock(self, node: str) -> tuple[float, float]:
+        """Measure once, keeping the fastest of three exchanges. A node that does not answer counts as exact."""
+        if node not in self._clocks:
+            with suppress(Failed, ValueError):
+                self._clocks[node] = min(self._read_clock(node) for _ in range(3))[1:]
+        return self._clocks.get(node, (0.0, 0.0))
+
+    def _read_clock(self, node: str) -> tuple[float, float, float]:
+        sent = time.time()
+        now, zone = self.exec(node, ["date", "+%s.%N %z"], timeout=10).out.split()
+        delay = time.time() - sent
+        return delay, float(now) - sent - delay / 2, int(f"{zone[0]}1") * (int(zone[1:3]) * 3600 + int(zone[3:]) * 60)

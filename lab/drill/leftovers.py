@@ -1,0 +1,97 @@
+"""Prepare a real cluster for each scenario, and remove what a run has created. Nothing else is ever repaired."""
+
+from __future__ import annotations
+
+import re
+from contextlib import AbstractContextManager
+from functools import partial
+
+from quorate.admin.deploy.accounts import sql
+from quorate.admin.progress import Progress
+from quorate.admin.rabbitmq.ctl import text
+from quorate.lab.cluster import health, iptables, lock
+from quorate.lab.drill import undo
+from quorate.lab.drill.cluster import RealCluster
+from quorate.lab.healing import healed_by
+from quorate.lab.workloads.nova_api import NovaApi
+from quorate.lib.errors import Failed, with_notes
+
+_UNDO_FAULTS = f"""set -e; set -- {undo.DIRECTORY}/*; ({undo.FIRE}); rm -rf {undo.DIRECTORY}
+{iptables.REMOVE}"""
+
+
+class Caretaker:
+    """The suite's Restorer for a real cluster: it waits for health, and ends the run if that does not come."""
+
+    def __init__(self, cluster: RealCluster, progress: Progress) -> None:
+        self._cluster = cluster
+        self._progress = progress
+
+    def locked(self) -> AbstractContextManager[None]:
+        """Keep another run or cleanup on this host from removing the objects of this one. Raises Failed."""
+        return lock.locked(self._cluster.folder / "drill.lock", f"{self._cluster} is being tested")
+
+    def restore(self, cib_before: str = "", *, audited: bool = False) -> str:
+        self.settle()
+        cluster = self._cluster
+        if "rabbitmq" in cluster.services:
+            # An earlier queue could expire during this fault.
+            self._delete_queues()
+            # Some agents reset a broker to recover it, which loses its users.
+            if not self._has_broker_user():
+                user, password = cluster.amqp_login()
+                cluster.exec(cluster.any_node(), ["rabbitmqctl", "add_user", user], stdin=f"{password}\n")
+                own, vhost = f"^{cluster.prefix}", cluster.broker_client.vhost
+                cluster.ctl().text("set_permissions", "--vhost", vhost, user, own, rf"{own}|^amq\.default$", own)
+        return ""
+
+    def settle(self) -> None:
+        with self._progress.step("checking that the cluster is healthy"):
+            try:
+                health.wait_serving(self._cluster)
+            except Failed as failure:
+                raise Failed(f"no further fault is injected, because {failure}") from None
+        for node in self._cluster.nodes:
+            self._cluster.switches.forget(node)
+
+    def clean(self) -> None:
+        """Undo all faults, and delete every object whose name has the drill's prefix. Raises Failed at the end."""
+        cluster = self._cluster
+        steps = [partial(cluster.exec, node, ["sh", "-c", _UNDO_FAULTS], timeout=180) for node in cluster.nodes]
+        try:
+            with (
+                self._progress.step(f"removing timers, and objects named {cluster.prefix}*"),
+                healed_by(*steps, self._clean_database, self._clean_broker, self._clean_cloud),
+            ):
+                pass
+        except Failed as failure:
+            raise Failed(f"{with_notes(failure)}. Run `quorate chaos clean` when the cluster is healthy") from None
+
+    def _clean_database(self) -> None:
+        cluster = self._cluster
+        ours = re.compile(rf"^{cluster.prefix}\w+$", re.MULTILINE | re.ASCII).findall
+        # NDB shares databases between its SQL nodes, but not users.
+        for node in cluster.nodes if cluster.on_ndb else [cluster.any_node()] * ("galera" in cluster.services):
+            names = ours(sql(cluster, node, "SHOW DATABASES; SELECT user FROM mysql.user;"))
+            if drops := [f"DROP DATABASE IF EXISTS {each}; DROP USER IF EXISTS '{each}'@'%';" for each in set(names)]:
+                sql(cluster, node, "\n".join(drops))
+
+    def _clean_broker(self) -> None:
+        if "rabbitmq" in self._cluster.services:
+            self._delete_queues()
+            if self._has_broker_user():
+                self._cluster.ctl().text("delete_user", self._cluster.amqp_login()[0])
+
+    def _delete_queues(self) -> None:
+        ctl, vhost = self._cluster.ctl(), self._cluster.broker_client.vhost
+        for name in (text(row, "name") for row in ctl.rows("list_queues", "--vhost", vhost, "name")):
+            if name.startswith(self._cluster.prefix):
+                ctl.text("delete_queue", "--vhost", vhost, name)
+
+    def _has_broker_user(self) -> bool:
+        return self._cluster.amqp_login()[0] in {text(row, "user") for row in self._cluster.ctl().rows("list_users")}
+
+    def _clean_cloud(self) -> None:
+        if self._cluster.url("nova-api"):
+            # It begins by deleting the key pairs of earlier runs.
+            NovaApi().prepare(self._cluster)

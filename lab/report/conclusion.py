@@ -1,0 +1,90 @@
+"""Say in plain words whether a cluster passed, and what probably made a scenario fail."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from quorate.lab.checkers.availability import Availability
+from quorate.lab.checkers.base import INVALID, VALID
+from quorate.lab.checkers.recovery import Fencing, Recovery
+from quorate.lab.logs.events import FAILED, FENCING
+from quorate.lab.report.formatting import count, listed, seconds
+from quorate.lab.report.model import Entry, Report, Weakness
+
+_SERVICES = {"queue": "rabbitmq", "sql": "galera"}
+"""The service of the workloads whose names begin like this. The others are named after their service."""
+_VIOLATIONS = {
+    "rabbitmq": "The queue had no synchronised replica, or a broker confirmed messages while it was cut off. Check "
+    "the queue type, the ha-mode policy and cluster_partition_handling.",
+    "galera": "A database server accepted writes outside the cluster, or the cluster started again from a server "
+    "that did not have the newest data. Check how the resource agent chooses the bootstrap node.",
+    "keystone": "The nodes have different Fernet keys, clocks or caches.",
+    "nova-api": "The API servers read from database servers that have different data.",
+}
+
+
+def conclusion(report: Report) -> str:
+    """Return a few sentences: whether the cluster passed, why not, and the worst that its clients saw."""
+    entries = report.entries
+    reasons = []
+    if failed := [entry.name for entry in entries if not entry.expected and entry.value == INVALID]:
+        reasons.append(f"It failed {listed(failed)}.")
+    if unproven := [entry.name for entry in entries if not entry.expected and entry.value != INVALID]:
+        reasons.append(f"Nothing was proved by {listed(unproven)}.")
+    if report.weaknesses:
+        reasons.append(f"Its configuration has {count(len(report.weaknesses), 'weak point')}.")
+    if report.unfinished:
+        reasons.append(f"The run ended early, with {count(len(report.unfinished), 'scenario')} still to go.")
+    sentences = ["The cluster did not pass.", *reasons] if reasons else ["The cluster passed."]
+    if lost := sum(entry.lost or 0 for entry in entries):
+        sentences.append(f"It lost {count(lost, 'acknowledged write')}.")
+    elif not reasons and any(entry.lost is not None for entry in entries):
+        sentences.append("It lost no acknowledged write.")
+    if gaps := [(stats.gap, stats.workload, entry.name) for entry in entries for stats in entry.workloads]:
+        gap, workload, name = max(gaps)
+        sentences.append(f"Clients went without a success for at most {seconds(gap)} ({workload} during {name}).")
+    if report.skipped:
+        sentences.append(f"This does not cover the {count(len(report.skipped), 'skipped scenario')}.")
+    return " ".join(sentences)
+
+
+def by_reason(skipped: Mapping[str, str]) -> dict[str, str]:
+    """Map each reason in *skipped* to the list of its scenarios."""
+    return {reason: listed([name for name in skipped if skipped[name] == reason]) for reason in skipped.values()}
+
+
+def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
+    """Return the best explanation of an unexpected verdict. Direct evidence comes before guesses."""
+    bad = {verdict.checker: verdict for verdict in entry.verdicts if verdict.value != VALID}
+    invalid = {name for name, verdict in bad.items() if verdict.value == INVALID}
+    failures = [event for event in entry.events if event.kind == FAILED]
+    if fencing := [event.text for event in failures if event.text.startswith(FENCING)]:
+        return f"A fence device does not work: {fencing[-1]}. Test it with `stonith_admin --reboot NODE`."
+    if not entry.injected:
+        return f"The fault was not injected: {entry.error or 'no reason is recorded'}."
+    workloads = [stats.workload for stats in entry.workloads]
+    violated = [_service(name) for name in workloads if name in invalid]
+    interrupted = [_service(name) for name in workloads if Availability(name).name in invalid]
+    subjects = {*violated, *interrupted, *(["fencing"] if Fencing().name in invalid else [])}
+    if known := [each.message for each in weaknesses if each.subject in subjects]:
+        return " ".join(known)
+    if guesses := [_VIOLATIONS[name] for name in dict.fromkeys(violated) if name in _VIOLATIONS]:
+        return " ".join(guesses)
+    if Recovery().name in invalid and entry.all_recovered_s is None:
+        if failures:
+            return (
+                f"Pacemaker did not bring a resource back. The last failure was on {failures[-1].node}: "
+                f"{failures[-1].text}. Check that service's log, and the resource's migration-threshold."
+            )
+        return "Pacemaker logged no failed action. A resource may lack a monitor, or a node does not rejoin at boot."
+    if interrupted or Recovery().name in invalid:
+        noticed = "never" if entry.detected_s is None else f"after {seconds(entry.detected_s)}"
+        return (
+            f"The failover is slower than the limit allows. Pacemaker noticed the fault {noticed}. Check the "
+            "intervals and timeouts of the resource's monitor and of the load balancer's health checks."
+        )
+    return entry.error or "; ".join(verdict.message for verdict in bad.values()) or "No check failed."
+
+
+def _service(workload: str) -> str:
+    return _SERVICES.get(workload.partition("-")[0], workload.removeprefix("ping-"))

@@ -1,0 +1,288 @@
+"""Discovering a real cluster, choosing its scenarios, and the timers that undo their faults."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from quorate.cib.document import document_of
+from quorate.cib.query.cluster import CibView, read_cib
+from quorate.cib.safe_xml import parse_xml
+from quorate.cli import drill
+from quorate.lab import paths
+from quorate.lab.chaos import scenarios
+from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.under_test import NEEDS_MACHINES
+from quorate.lab.drill import discovery, plan, review, undo
+from quorate.lab.drill.access import Cloud, read_cloud
+from quorate.lab.drill.cluster import RealCluster
+from quorate.lab.drill.discovery import Client
+from quorate.lab.faults.base import NotInjected
+from quorate.lab.logs import events
+from quorate.lab.services import service
+from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.host import Result
+from tests.support.lab.fake_cluster import crm_mon_xml, run_here
+from tests.support.remote import Call, FakeRemote
+
+NODES = ("n1", "n2", "n3")
+CMAP = "".join(f"runtime.members.{n}.ip (str) = r(0) ip(192.0.2.1{n}) \n" for n in (1, 3, 5))
+STOPPED = '<meta_attributes id="m"><nvpair id="m1" name="target-role" value="Stopped"/></meta_attributes>'
+FOREIGN = f"""<cib><configuration>
+<crm_config><cluster_property_set id="o"><nvpair id="o1" name="cluster-name" value="shop"/></cluster_property_set></crm_config>
+<nodes><node id="5" uname="n3"/><node id="1" uname="n1"/><node id="3" uname="n2"/></nodes>
+<resources>
+<primitive id="ipmi" class="stonith" type="fence_ipmilan"/>
+<master id="ms_db"><primitive id="p_db" class="ocf" provider="heartbeat" type="galera"/></master>
+<clone id="cl_mq"><primitive id="p_mq" class="ocf" provider="heartbeat" type="rabbitmq-cluster"/></clone>
+<clone id="cl_identity"><primitive id="identity" class="systemd" type="openstack-keystone.service"/></clone>
+<clone id="cl_compute"><primitive id="compute" class="systemd" type="nova-api"/></clone>
+<clone id="cl_web">{STOPPED}<primitive id="web" class="systemd" type="apache2"/></clone>
+<clone id="cl_lb"><primitive id="lb" class="systemd" type="haproxy"/></clone>
+<primitive id="glance-api" class="systemd" type="glance-api"/>
+</resources>
+<constraints><rsc_location id="l" rsc="cl_compute" node="n3" score="-INFINITY"/></constraints>
+</configuration><status/></cib>"""  # noqa: E501
+NOVA = {
+    "/etc/nova/nova.conf": "[DEFAULT]\ntransport_url = rabbit://guest:@localhost\n[database]\nconnection = sqlite:///x",
+    "/etc/nova/nova.conf.d/60.conf": """[DEFAULT]
+#transport_url = rabbit://commented
+transport_url = rabbit://u:se,c/ret@192.0.2.11:5673,u:se,c/ret@[2001:db8::1]/cell%2F1
+[database]
+connection = mysql+pymysql://nova:secret@127.0.0.1:3307/nova?charset=utf8&ssl_ca=/etc/ca.pem
+[oslo_messaging_rabbit]
+ssl = true
+rabbit_quorum_queue = True""",
+    "/etc/nova/nova.conf.dpkg-old": "[DEFAULT]\ntransport_url = rabbit://old",
+}
+
+
+def view(text: str) -> CibView:
+    return read_cib(parse_xml(text))
+
+
+def owner(host: str) -> str:
+    return {"192.0.2.11": "n1", "192.0.2.13": "n2"}.get(host, "")
+
+
+class Remote(FakeRemote):
+    def reach(self, endpoint: Endpoint, through: Sequence[str]) -> list[Endpoint]:
+        return [endpoint]
+
+
+def real(cib: str = FOREIGN, *, cloud: bool = True) -> tuple[RealCluster, Remote]:
+    """A healthy cluster without OpenStack's configuration files, on which every process exists."""
+
+    def python(call: Call) -> str:
+        return "{}" if "paths" in json.loads(call.argv[-1]) else "[[7, 7]]"
+
+    remote: Any = Remote(default="")
+    clones = discovery.clones_on_all_nodes(view(cib))
+    status = crm_mon_xml(NODES, [(clone, node) for clone in clones for node in NODES])
+    remote.on("cibadmin", cib).on("corosync-cmapctl", CMAP).on("/usr/bin/python3", python)
+    remote.on("crm_mon", status.replace('id="ms_db" role="Started"', 'id="p_db" role="Promoted"'))
+    remote.on("rabbitmqctl version", "4.0.5\n").on("mariadb", "3306\tNULL\n")
+    cluster = RealCluster(
+        remote, Cloud(Login.named("u", "p", "p"), {"identity": "http://192.0.2.10/v3"}) if cloud else None
+    )
+    cluster._catalog = [("compute", "public", "http://192.0.2.11:8774/v2.1")] * cloud
+    return cluster, remote
+
+
+@pytest.mark.parametrize("path", [paths.HEARTBEAT_TOPOLOGY, paths.DEFAULT_TOPOLOGY], ids=lambda path: path.stem)
+def test_the_lab_services_are_found_with_either_agents(path: Path) -> None:
+    cib = view(document_of(str(path)).xml())
+    names = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
+    assert discovery.service_clones(cib) == {name: f"{name}-clone" for name in names}
+    assert discovery.clones_on_all_nodes(cib).keys() >= {f"{name}-clone" for name in (*names, "haproxy")}
+    assert list(review.fencing(cib)) == []
+
+
+def test_only_enabled_clones_on_all_nodes_are_services() -> None:
+    cluster, _ = real()
+    assert cluster.services == {"galera": "ms_db", "rabbitmq": "cl_mq", "keystone": "cl_identity"}
+    assert cluster.clones() == {"ms_db": 1, "cl_mq": 0, "cl_identity": 0, "cl_lb": 0}
+    assert (cluster.name, cluster.nodes, cluster.address("n3")) == ("shop", NODES, "192.0.2.15")
+    assert cluster.by_corosync_id[:5] == ["n1", "2", "n2", "4", "n3"]
+
+
+def test_the_last_fragment_decides_how_a_service_connects() -> None:
+    brokers = (("192.0.2.11", 5673), ("2001:db8::1", 5671))
+    expected = Client("nova", "n1", ("127.0.0.1", 3307), "/etc/ca.pem", brokers, "system", "cell/1", True)
+    assert list(discovery.clients_on("n1", NOVA, ["nova-api"])) == [expected]
+    assert list(discovery.clients_on("n1", NOVA, ["galera"])) == [expected]
+    assert list(discovery.clients_on("n1", NOVA, ["keystone"])) == []
+
+
+def test_only_addresses_of_one_node_are_weak_points() -> None:
+    urls = [("identity", "http://192.0.2.10:5000/v3"), ("compute", "http://192.0.2.11:8774/v2.1")]
+    assert [(each.code, each.subject) for each in review.endpoints(urls, owner)] == [
+        ("endpoint-on-one-node", "nova-api")
+    ]
+    good = [
+        Client("nova", "n1", ("192.0.2.11", 3306), brokers=(("192.0.2.10", 5672),)),
+        Client("nova", "n2", ("127.0.0.1", 3307), brokers=(("192.0.2.11", 5672), ("192.0.2.13", 5672))),
+    ]
+    assert list(review.clients(good, owner)) == []
+    bad = Client("heat", "n2", ("192.0.2.11", 3306), brokers=(("192.0.2.11", 5672),))
+    found = list(review.clients([*good, bad], owner))
+    assert [(each.code, "heat on n2" in each.message) for each in found] == [
+        ("one-broker", True),
+        ("one-database-server", True),
+    ]
+
+
+def test_queues_are_mirrored_only_by_the_winning_policy_before_rabbitmq_4() -> None:
+    mirror = {"pattern": r"^(?!amq\.).*", "apply-to": "queues", "priority": -5, "definition": '{"ha-mode":"all"}'}
+    other = {"pattern": ".*", "apply-to": "all", "priority": 0, "definition": {"max-length": 5}}
+    assert review.is_mirrored([mirror, other | {"pattern": "^logs"}], "3.10.8\n")
+    assert not review.is_mirrored([mirror, other], "3.10.8\n")
+    assert not review.is_mirrored([mirror], "4.0.5\n")
+    assert not review.is_mirrored([], "3.10.8\n")
+    clients = [Client("nova", "n1", brokers=(("a", 1),), quorum_queues=quorum) for quorum in (True, False)]
+    assert [len(list(review.queues([each], {"/": False}))) for each in clients] == [0, 1]
+
+
+def select(
+    names: Sequence[str], *allowed: str, cluster: RealCluster | None = None
+) -> tuple[dict[str, Any], dict[str, str]]:
+    runs, skipped = plan.select(scenarios.select(names), cluster or real()[0], allowed)
+    return {each.name: each.workloads for each in runs}, skipped
+
+
+def test_the_default_drill_leaves_out_power_faults_and_absent_services() -> None:
+    runs, skipped = select(["drill"])
+    assert list(runs) == ["kill-keystone", "kill-rabbitmq", "kill-galera", "hang-keystone"]
+    assert (runs["kill-keystone"], runs["kill-rabbitmq"]) == (("keystone", "nova-api"), ("queue-quorum",))
+    assert [name for name, reason in skipped.items() if plan.POWER in reason] == ["power-off", "partition-isolate"]
+    assert select(["drill"], plan.POWER)[0].keys() - runs.keys() == {"power-off", "partition-isolate"}
+
+
+def test_an_outage_needs_its_own_option() -> None:
+    names = ["kill-galera-on-all", "kill-galera-on-1-2", "restart-galera", "partition-total", "loss-10"]
+    assert select(names, plan.POWER)[0] == {}
+    assert list(select(names, plan.OUTAGE)[0]) == names[:3]
+    assert list(select(names, plan.OUTAGE, plan.POWER)[0]) == names
+
+
+def test_no_option_allows_damage_or_faults_that_cannot_be_undone() -> None:
+    names = ["damaged-files", "incidents", "health", "cloud", "cleanup-galera", "power-off-on-all", "pause"]
+    runs, skipped = select(names, plan.POWER, plan.OUTAGE)
+    assert runs == {}
+    assert skipped["pause"] == NEEDS_MACHINES
+
+
+def test_a_scenario_is_skipped_if_the_cluster_lacks_what_it_needs() -> None:
+    cluster, remote = real(FOREIGN.replace('id="l"', 'id="cli-ban-x"'), cloud=False)
+    remote.on("systemctl is-enabled", Result(1, "disabled", ""), node="n2")
+    runs, skipped = select(["kill-keystone", "ban-rabbitmq", "reset", "kill-galera"], plan.POWER, cluster=cluster)
+    assert runs == {"kill-galera": ("sql-set", "sql-bank", "sql-register")}
+    assert ["--clouds" in skipped["kill-keystone"], "not enabled" in skipped["reset"]] == [True, True]
+
+
+def test_the_plan_names_weak_points_and_the_wrong_name_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
+    cluster, remote = real()
+    remote.on("mariadb --batch", lambda call: "WSREP_READY\tON\n" if b"WSREP" in (call.stdin or b"") else None)
+    *_, weaknesses = drill.show_plan(cluster, scenarios.select(["drill"]), allow_power=False, allow_outage=False)
+    assert [each.code for each in weaknesses] == ["endpoint-on-one-node"]
+    assert "Clients of galera connect to 192.0.2.11:3306, 192.0.2.13:3306" in capsys.readouterr().out
+    drill.confirm(cluster, "shop")
+    with pytest.raises(Problem, match="nothing was changed"):
+        drill.confirm(cluster, "quorate")
+
+
+def test_a_killed_service_is_noticed_before_pacemaker_does() -> None:
+    cluster, remote = real()
+    remote.on("ss", "LISTEN 0 80 0.0.0.0:3306 0.0.0.0:*\nLISTEN 0 80 [::1]:6010 [::]:*\n")
+    assert cluster.connection_problems([service("galera")]) == ()
+    remote.on("ss", "", node="n2")
+    assert cluster.connection_problems([service("galera")]) == ("galera on n2 does not listen on 0.0.0.0:3306",)
+
+
+def test_log_times_allow_for_the_clock_and_the_time_zone() -> None:
+    cluster, remote = real()
+    remote.on("date", lambda call: f"{time.time() + 100} -0330\n")
+    assert cluster.clock("n1") == (pytest.approx(100, abs=1), -12600)
+    line = "Jan 02 01:00:07.000 n1 pacemaker-controld  [9] (do_dc_takeover) \tinfo: Taking over DC status"
+    (event,) = events.read_events([{events.PACEMAKER: line}], NODES, 86400.0, [3605.0])
+    assert event.wall == 86402.0
+
+
+def test_clouds_yaml_is_read_without_quoting_it_in_errors(tmp_path: Path) -> None:
+    path = tmp_path / "clouds.yaml"
+    auth = "{auth_url: 'https://c/identity/', username: me, password: 123, user_domain_name: corp, project_id: p}"
+    path.write_text(f"clouds: {{a: {{auth: {auth}}}, b: {{auth: {{}}}}}}")
+    login = Login({"name": "me", "domain": {"name": "corp"}}, "123", {"id": "p"})
+    assert read_cloud(path, "a") == Cloud(login, {"identity": "https://c/identity/v3"})
+    for name, message in ((None, "--cloud: a, b"), ("b", "'username' is missing")):
+        with pytest.raises(Problem, match=message):
+            read_cloud(path, name)
+    path.write_text("clouds: {a: [hunter2")
+    with pytest.raises(Problem, match=r"not a valid clouds\.yaml$"):
+        read_cloud(path, None)
+
+
+def test_a_node_that_cannot_be_fenced_keeps_no_timer() -> None:
+    remote = FakeRemote(default="").on("stonith_admin", Result(1, "", "Timer expired"))
+    with pytest.raises(Failed, match="the fence device of n1 does not work"):
+        undo.FencingPower(remote, NODES).off("n1")
+    assert [call.node for call in remote.calls if call.argv[0] == "stonith_admin"] == ["n2"]
+    assert sorted(call.node for call in remote.calls if call.argv[0] == "rm") == ["n2", "n3"]
+
+
+@pytest.fixture
+def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeRemote:
+    """A node that is this machine. Its systemd-run only starts the command in the background."""
+    (tmp_path / "systemd-run").write_text('#!/bin/sh\nshift 3; "$@" >/dev/null 2>&1 </dev/null &\n')
+    (tmp_path / "systemd-run").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setattr(undo, "DIRECTORY", str(tmp_path / "timers"))
+    monkeypatch.setattr(undo, "LEASE", 2)
+    monkeypatch.setattr(undo, "_RENEWAL_INTERVAL", 0.2)
+    return FakeRemote(default=run_here)
+
+
+def test_a_timer_acts_only_when_the_runner_is_gone(here: FakeRemote, tmp_path: Path) -> None:
+    timer = undo.UndoTimer(here, ["n1"], f"touch {tmp_path}/undone")
+    time.sleep(3)
+    assert not (tmp_path / "undone").exists()
+    here.unreachable.add("n1")
+    timer.close()
+    deadline = time.monotonic() + 30
+    while any((tmp_path / "timers").iterdir()) and time.monotonic() < deadline:
+        time.sleep(0.1)
+    assert (tmp_path / "undone").exists()
+
+
+def test_closing_a_timer_acts_at_once_and_cancelling_does_not(here: FakeRemote, tmp_path: Path) -> None:
+    undo.UndoTimer(here, ["n1"], f"touch {tmp_path}/closed").close()
+    undo.UndoTimer(here, ["n1"], f"touch {tmp_path}/cancelled").cancel()
+    assert [(tmp_path / name).exists() for name in ("closed", "cancelled")] == [True, False]
+    assert list((tmp_path / "timers").iterdir()) == []
+    here.unreachable.add("n1")
+    with pytest.raises(NotInjected):
+        undo.UndoTimer(here, ["n1"], "true")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "rc", "message"),
+    [
+        ("smoke", 3, "the lab needs the Python package docker"),
+        ("--host n1 --ssh false", 1, "cannot log in"),
+        ("smoke --allow-power", 2, "--allow-power needs --host"),
+        ("--host n1 --db ndb", 2, "--db applies only to the lab"),
+    ],
+)
+def test_the_command_works_without_docker(arguments: str, rc: int, message: str, tmp_path: Path) -> None:
+    code = "import sys; sys.modules['docker'] = None; from quorate.cli.main import main; main()"
+    argv = [sys.executable, "-c", code, "chaos", "run", *arguments.split()]
+    done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert (done.returncode, message in done.stderr) == (rc, True), done.stderr
