@@ -32,9 +32,10 @@ from tests.support.machines import NETWORK, Machines, stock_machines
 
 pytestmark = pytest.mark.timeout(2400)
 
+# The agent's readiness check has a new queue after each restart.
 _OBJECTS = """
 mariadb -NBe 'SHOW DATABASES; SELECT user, host FROM mysql.user ORDER BY 1, 2; SELECT name FROM nova_api.key_pairs'
-rabbitmqctl -q list_users | sort; rabbitmqctl -q list_queues name | sort
+rabbitmqctl -q list_users | sort; rabbitmqctl -q list_queues name | grep -v ^quorate-probe- | sort
 """
 _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
 
