@@ -199,7 +199,9 @@ class Planner:
             new_services=self.services_missing_in(live),
             cib=tuple(f"{change.label} is {change.action}" for change in changes),
         )
-        found = replace(found, outages=self._queue_outages(running, live, status) | self._outages(pacemaker, found, live, target))
+        found = replace(
+            found, outages=self._queue_outages(running, live, status) | self._outages(pacemaker, found, live, target)
+        )
         keystone = configuration.primitive_of(live, "keystone")
         if "keystone" in self.site.services and any(
             each.resource == keystone and each.healthy for each in status.instances
@@ -234,7 +236,9 @@ class Planner:
         clients = sorted({configuration.primitive_of(live, name) for file in files for name in file.read_by})
         return dict.fromkeys(filter(None, (broker, *clients)), queues.CAUSE)
 
-    def _outages(self, pacemaker: Pacemaker, found: Plan, live: etree._Element, target: etree._Element) -> dict[str, str]:
+    def _outages(
+        self, pacemaker: Pacemaker, found: Plan, live: etree._Element, target: etree._Element
+    ) -> dict[str, str]:
         present = configuration.primitives(live)
         if found.restarts_corosync:
             devices = live.xpath("configuration/resources//primitive[@class='stonith']/@id")
