@@ -19,6 +19,8 @@ _RUNNING = "run"
 _JOINING = ("join", "sync", "transfer")
 _PENDING = "-1"
 """The ``op-status`` of an operation that has no result yet."""
+_LONGEST_INTERVAL = 60_000
+"""Milliseconds. The result of a rarer monitor may be minutes old, and is about things that no live check confirms."""
 
 
 @dataclass(frozen=True)
@@ -45,7 +47,7 @@ def published_symptoms(agent: Agent) -> Iterator[Symptom]:
 
 
 def degraded_monitors(cib: Element) -> Iterator[Symptom]:
-    """Yield each instance with a monitor whose latest result is OCF_DEGRADED.
+    """Yield each instance with a frequent monitor whose latest result is OCF_DEGRADED.
 
     crm_mon cannot tell that, because it keeps listing a result after the problem has ended. In the CIB, the monitor's
     own entry is then newer than the entry ``*_last_failure_0``.
@@ -64,7 +66,7 @@ def _number(entry: Element, name: str) -> int:
 
 def _is_degraded(entry: Element) -> bool:
     # A probe is never repeated, so nothing would end its result.
-    return _number(entry, "rc-code") in WARNINGS and _number(entry, "interval") > 0
+    return _number(entry, "rc-code") in WARNINGS and 0 < _number(entry, "interval") <= _LONGEST_INTERVAL
 
 
 def _supersedes(other: Element, entry: Element) -> bool:

@@ -10,7 +10,10 @@ In a partial partition, two brokers lose each other but both reach a third. Both
 each removes the other from the queues, and a mirror can take over from a leader that still confirms. Mirroring allows
 only 100 ms for leaving a partial partition: see the ``DOWN`` handler in ``gm.erl``, in the same directory.
 
-Two Erlang processes in the broker's VM work around this. A channel that opens and publishes in the few milliseconds
+A broker that stops in the minority can hang with Mnesia still running. If the network returns then, its peers resume
+from its tables, which list it as the live leader of its queues. They add empty mirrors, and promote one when it dies.
+
+Two Erlang processes in the broker's VM prevent all three. A channel that opens and publishes in the few milliseconds
 before the listeners close is not covered. Neither process starts on RabbitMQ 4, which has no mirrored queues.
 """
 
@@ -45,10 +48,11 @@ end
 """
 
 # For later channels: close the AMQP listeners and connections at once. The pause can take over a second to do so.
-# RabbitMQ does not pause if the peers return at once. Reopen covers that case, and has no effect after a pause.
+# AwaitPeers ends with the pause, which stops Mnesia. If the peers return earlier, a broker that has begun to stop exits
+# before they can load its tables. One that has not will not pause either, so it reopens its listeners.
 # The first broker to notice a partial partition exits. For the others, that is a crash, so they do not pause.
 # The peer must be connected already, because a new connection could reach a broker that has just restarted or resumed.
-# A failed match is ignored: a paused broker has no listeners, and under Khepri, Mnesia lists no peers.
+# A failed match is ignored: a paused or booting broker has nothing to protect, and under Khepri, Mnesia lists no peers.
 _WATCH_PEERS = """\
 fun() ->
   register(quorate_minority_guard, self()),
@@ -57,27 +61,36 @@ fun() ->
     receive
       {nodedown, Lost} -> catch begin
         {ok, pause_minority} = application:get_env(rabbit, cluster_partition_handling),
-        [_ | _] = Open = [Ref || {Ref, _} <- ranch_server:get_listener_sups(), ranch:get_status(Ref) =:= running,
-          lists:member(rabbit_connection_sup, ranch_server:get_listener_start_args(Ref))],
+        true = lists:member(rabbit_boot_state:get(), [ready, stopping]),
+        Tables = whereis(mnesia_controller),
+        Open = [Ref || {Ref, _} <- ranch_server:get_listener_sups(), (catch ranch:get_status(Ref)) =:= running,
+          (catch lists:member(rabbit_connection_sup, ranch_server:get_listener_start_args(Ref))) =:= true],
         Members = mnesia:system_info(db_nodes),
+        Exit = fun(Cause) ->
+          erlang:display({Cause ++ ": exiting to protect the mirrored queues", {lost, Lost}}),
+          erlang:halt(1, [{flush, false}])
+        end,
         [spawn_opt(fun() ->
           catch lists:member(Lost, rpc:call(Peer, erlang, nodes, []))
             andalso rpc:call(Peer, rpc, call, [Lost, rabbit, is_running, []])
-            andalso erlang:display({"Partial partition: exiting to protect the mirrored queues", {lost, Lost}})
-            andalso erlang:halt(1, [{flush, false}])
-        end, [{priority, high}]) || lists:member(Lost, Members), Peer <- nodes(), lists:member(Peer, Members)],
+            andalso Exit("Partial partition")
+        end, [{priority, high}]) || Open =/= [], lists:member(Lost, Members), Peer <- nodes(), lists:member(Peer, Members)],
         InMinority = fun() -> 2 * length(Members -- [node() | nodes()]) >= length(Members) end,
         true = InMinority(),
         [catch ranch:suspend_listener(Ref) || Ref <- Open],
         catch [catch exit(rabbit_connection_sup:reader(Connection), kill)
           || Ref <- Open, Connection <- ranch:procs(Ref, connections)],
-        spawn(fun Reopen() ->
-          timer:sleep(1000),
-          case InMinority() orelse is_pid(whereis(rabbit_outside_app_process)) of
-            true -> Reopen();
-            false -> [catch ranch:resume_listener(Ref) || Ref <- Open]
+        AwaitPeers = fun AwaitPeers(Delay) ->
+          timer:sleep(Delay),
+          Stopping = rabbit_boot_state:get() =/= ready orelse is_pid(whereis(rabbit_outside_app_process)),
+          case {InMinority(), Stopping, is_process_alive(Tables)} of
+            {_, _, false} -> ok;
+            {true, _, _} -> AwaitPeers(100);
+            {false, true, _} -> Exit("The peers have returned before this broker could stop");
+            {false, false, _} -> [catch ranch:resume_listener(Ref) || Ref <- Open]
           end
-        end)
+        end,
+        spawn_opt(fun() -> catch AwaitPeers(1000) end, [{priority, high}])
       end;
       _ -> ok
     end,

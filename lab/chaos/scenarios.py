@@ -265,6 +265,19 @@ REGRESSIONS = (
         ),
         description="cut the link between two brokers, while both still reach the one that leads the queues",
     ),
+    # The peers resumed from the tables of a broker that hung in its shutdown, and promoted an empty mirror.
+    replace(
+        _for_fault(
+            Schedule(
+                "partition-with-hung-pause",
+                (Step(0, incidents.HUNG_PAUSE, 35, 0), Step(2, incidents.ISOLATED_MIRROR, 33, 0)),
+            ),
+            _QUEUES,
+            35.0,
+            _LONG_RECOVERY,
+        ),
+        description="cut all links between the brokers, and restore them while the queues' leader hangs in its pause",
+    ),
     # The paused broker was restarted while a peer was booting to unpause it, which doubled the outage.
     replace(
         _scenario("power-off-on-two", _QUEUES, _FENCING_HOLD, _LONG_RECOVERY),

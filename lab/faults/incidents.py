@@ -220,6 +220,20 @@ SLOW_PAUSE = Incident(
     f"rabbitmqctl eval 'sys:suspend(rabbit_node_monitor).'; iptables -I {_DISTRIBUTION}",
     f"rabbitmqctl eval 'sys:resume(rabbit_node_monitor).' || true; iptables -D {_DISTRIBUTION}",
 )
+_HANG_QUEUES_WHEN_ALONE = (
+    "spawn(fun Await() -> case nodes() of"
+    " [] -> [catch erlang:suspend_process(amqqueue:get_pid(Q)) || Q <- rabbit_amqqueue:list()], timer:sleep(120000);"
+    " _ -> timer:sleep(10), Await() end end)."
+)
+HUNG_PAUSE = replace(
+    ISOLATED_QUEUE_LEADER,
+    name="isolated-queue-leader-hung-pause",
+    description="cut off the broker that leads the queues, and make its queues hang while it pauses",
+    cause=f"rabbitmqctl eval '{_HANG_QUEUES_WHEN_ALONE}'; iptables -I {_DISTRIBUTION}",
+)
+ISOLATED_MIRROR = replace(
+    ISOLATED_QUEUE_LEADER, name="isolated-mirror", description="cut off the second broker", position=2
+)
 WRONG_COOKIE = Incident(
     "wrong-cookie",
     "change the Erlang cookie on one node, and kill its broker",

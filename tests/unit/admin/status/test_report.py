@@ -143,6 +143,13 @@ def test_a_degraded_result_counts_until_a_later_one_replaces_it(other: str, degr
     assert list(degraded_monitors(cib)) == (expected if degraded else [])
 
 
+def test_the_result_of_a_rare_monitor_is_no_symptom() -> None:
+    cib = ElementTree.fromstring("""<cib><status><node_state uname="n2"><lrm_resource id="mq">
+        <lrm_rsc_op interval="300000" rc-code="190" last-rc-change="200" exit-reason="queues without mirrors"/>
+        </lrm_resource></node_state></status></cib>""")
+    assert not list(degraded_monitors(cib))
+
+
 def answer(call: Call) -> str:
     if call.argv == MEMBERS:
         return f"{call.node}\n{' '.join(NODES)}\n"
