@@ -80,7 +80,7 @@ def _switch(link: Path, snapshot: Path) -> None:
     if link.is_symlink() and link.exists():
         (link.resolve().parent / _LAST_BOOT).write_bytes(_BOOT_ID.read_bytes())
     elif link.is_dir():
-        shutil.rmtree(link)  # version 0.1 installed the code here, and is upgraded with its resources stopped
+        shutil.rmtree(link)  # a copy that followed the link, such as a restored backup
     temporary = link.with_name(".quorate.new")
     temporary.unlink(missing_ok=True)
     temporary.symlink_to(os.path.relpath(snapshot.resolve() / "quorate", link.parent.resolve()))

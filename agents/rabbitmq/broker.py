@@ -94,7 +94,7 @@ class Broker:
         self.state.node_env.write(self._env.encode())
 
     def _configured_env(self) -> NodeEnv:
-        return resolve(self.host, self.params, self.node(), self.deadline().at_most(ENV_TIMEOUT))
+        return resolve(self.host, self.params, self.deadline().at_most(ENV_TIMEOUT))
 
     def last_database(self) -> NodeEnv | None:
         """Return the name and directory of the database that last served on this node, or None if unknown."""

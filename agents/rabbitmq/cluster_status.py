@@ -140,9 +140,13 @@ def has_one_replica(row: Row) -> bool:
 
 
 def is_stream_without(row: Row, broker: str) -> bool:
-    """Return whether a ``list_queues`` row is a stream that has no replica on *broker*."""
+    """Return whether a ``list_queues`` row is a fanout stream of oslo.messaging that has no replica on *broker*.
+
+    Other streams do not count, because their owner may have chosen fewer replicas.
+    """
     members = string_list(row.get("members"))
-    return row.get("type") == "stream" and bool(members) and broker not in members
+    is_fanout = row.get("type") == "stream" and str(row.get("name")).endswith("_fanout")
+    return is_fanout and bool(members) and broker not in members
 
 
 def needs_raft_check(row: Row, cluster_size: int) -> bool:

@@ -67,8 +67,8 @@ def is_node_name(name: str) -> bool:
     return bool(prefix and host) and len(name) < 256 and not (prefix + host).strip(HOST_NAME_CHARACTERS + "_")
 
 
-def resolve(host: Host, params: Params, node: str, timeout: float) -> NodeEnv:
-    """Evaluate ``rabbitmq-env.conf`` on the Pacemaker node *node*.
+def resolve(host: Host, params: Params, timeout: float) -> NodeEnv:
+    """Evaluate ``rabbitmq-env.conf`` on this node.
 
     Raises:
         OcfError: ERR_ARGS if the file cannot be evaluated or gives an invalid node name.
@@ -88,10 +88,6 @@ def resolve(host: Host, params: Params, node: str, timeout: float) -> NodeEnv:
     if forced or (configured and prefix == DEFAULT_PREFIX):
         prefix = own_prefix
     name = f"{prefix}@{own_host or hostname}"
-    # Version 0.1 named the broker after the Pacemaker node. Keep that name while its database is the one in use.
-    legacy, newest = f"{prefix}@{node}", host.files.newest
-    if not (own_host or directory) and legacy != name and newest(f"{base}/{legacy}") > newest(f"{base}/{name}"):
-        name = legacy
     if not is_node_name(name):
         raise OcfError(ERR_ARGS, f"Invalid RabbitMQ node name: check NODENAME in {ENV_FILE} and parameter nodename")
     return NodeEnv(name, base, _absolute(directory or f"{base}/{name}", home))

@@ -44,7 +44,7 @@ def test_code_that_does_not_compile_is_not_activated(tmp_path: Path) -> None:
     assert versions(tmp_path) == {"1"}
 
 
-def test_install_replaces_version_0_1_and_repairs_damage(tmp_path: Path) -> None:
+def test_install_replaces_a_plain_directory_and_repairs_damage(tmp_path: Path) -> None:
     for _ in range(2):
         write_tree(tmp_path / snapshots.LINK, code("other"))
         operations.install(tmp_path)

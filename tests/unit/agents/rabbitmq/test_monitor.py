@@ -581,10 +581,12 @@ def mirrored(name: str, **more: object) -> dict[str, object]:
 
 def test_missing_stream_replica_is_added_once(cluster: FakeCluster) -> None:
     node = started(cluster, release="4.0.5")
-    node.queues = [{"name": "scheduler_fanout", "type": "stream", "members": ["rabbit@n2", "rabbit@n3"]}]
+    names = ("scheduler_fanout", "an operator's own")
+    node.queues = [{"name": name, "type": "stream", "members": ["rabbit@n2", "rabbit@n3"]} for name in names]
     for _ in range(2):
         assert node.act("monitor", depth=20) == (SUCCESS, "")
     assert node.queues[0]["members"] == ["rabbit@n2", "rabbit@n3", "rabbit@n1"]
+    assert node.queues[1]["members"] == ["rabbit@n2", "rabbit@n3"]
 
 
 def test_skipped_mirror_is_synchronised(cluster: FakeCluster) -> None:

@@ -53,7 +53,6 @@ def test_env_file_is_evaluated_as_shell(tmp_path: Path) -> None:
         ({"NODENAME": "rabbit@c1-int"}, "/var/lib/rabbitmq/mnesia/rabbit@c1-int", "rabbit@c1-int"),
         ({"NODENAME": "mq", "MNESIA_BASE": "/srv/"}, "/srv/mq@n1", "mq@n1"),
         ({"host": "c1", "MNESIA_DIR": "/srv/db"}, "/srv/db", "rabbit@c1"),
-        ({"host": "c1"}, DATA, "rabbit@n1"),
     ],
 )
 def test_existing_database_is_used(cluster: FakeCluster, env: dict[str, str], directory: str, name: str) -> None:
@@ -70,7 +69,9 @@ def test_existing_database_is_used(cluster: FakeCluster, env: dict[str, str], di
     assert (node.host.environments[-1] or {})["RABBITMQ_NODENAME"] == name
 
 
-@pytest.mark.parametrize("env", [{"NODENAME": "rabbit@other"}, {"MNESIA_BASE": "/srv"}, {"NODENAME": "../x@y"}])
+@pytest.mark.parametrize(
+    "env", [{"NODENAME": "rabbit@other"}, {"host": "c1"}, {"MNESIA_BASE": "/srv"}, {"NODENAME": "../x@y"}]
+)
 def test_no_empty_start_beside_another_database(cluster: FakeCluster, env: dict[str, str]) -> None:
     node = with_running_peers(cluster)
     node.put_database()
