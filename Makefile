@@ -166,11 +166,12 @@ constraints: $(VENV)/.installed ## Pin the installed versions of the development
 # Debian's python3 cannot create a venv with pip until python3-venv is installed.
 $(VENV)/.installed: pyproject.toml constraints.txt
 	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || lab/setup.sh packages
-	@echo "setup: Python environment in $(VENV) ..."
+	@echo "setup: Python environment in $(VENV) (about a minute; the output is in $(VENV)/pip.log)"
 # The lock serialises concurrent runs of make in this checkout.
 	@set -e; exec 9<pyproject.toml; flock 9; if [ $@ -nt pyproject.toml ] && [ $@ -nt constraints.txt ]; then exit; fi; \
 	  $(BIN)/python -m pip --version >/dev/null 2>&1 || $(PYTHON) -m venv --clear $(VENV); \
-	  $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable '.[dev]'; \
+	  $(BIN)/python -m pip install --disable-pip-version-check --constraint constraints.txt --editable '.[dev]' \
+	    >$(VENV)/pip.log 2>&1 || { tail -n 15 $(VENV)/pip.log >&2; exit 1; }; \
 	  touch $@
 
 .PHONY: install

@@ -11,10 +11,13 @@ set -euo pipefail
 readonly ENGINE_PACKAGES=(docker.io iptables)
 readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
     curl openssh-client)
+# What the lab needs of those packages, for a host without apt.
+readonly PROGRAMS=(debootstrap dpkg-deb dh crm_simulate crm xmllint python3 curl ssh)
 readonly UNWANTED_SERVICES=(pacemaker corosync prometheus ssh)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
 readonly LOCK=/run/quorate-setup.lock
+readonly APT_LOG=/var/log/quorate-setup.log
 readonly ENGINE_START_TIMEOUT=60 # seconds
 readonly APT_LOCK_TIMEOUT=600    # seconds; a freshly booted host may be running unattended upgrades
 
@@ -27,7 +30,7 @@ die() {
 }
 
 need_root() {
-    [ "$(id -u)" = 0 ] || die "$1 needs root: run this as root, or have an administrator do it once"
+    [ "$(id -u)" = 0 ] || die "$1 needs root: repeat this command with sudo"
 }
 
 installed() {
@@ -37,7 +40,7 @@ installed() {
 # apt can wait for the dpkg lock but not for the lock on its package lists, so retry here.
 update_lists() {
     local errors waited=0
-    until { errors=$(LC_ALL=C apt-get -q update 2>&1 >&3); } 3>&1; do
+    until errors=$(LC_ALL=C apt-get -q update 2>&1 >>$APT_LOG); do
         if [[ $errors != *"Could not get lock"* ]] || [ $waited -ge $APT_LOCK_TIMEOUT ]; then
             printf '%s\n' "$errors" >&2
             die "apt-get update failed: see the lines above"
@@ -73,8 +76,19 @@ disable_new_services() {
     done
 }
 
+require_programs() {
+    local program missing=()
+    for program in "$@"; do
+        PATH=$PATH:/usr/sbin command -v "$program" >/dev/null || missing+=("$program")
+    done
+    [ ${#missing[@]} = 0 ] || die "this host has no apt, and lacks the programs ${missing[*]}: install them, and repeat this command"
+}
+
+has_apt() { command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; }
+
 install_missing() {
     local package missing=()
+    has_apt || return 0
     for package in "$@"; do
         # Accept a Docker engine that was not installed from Debian's package.
         case $package in
@@ -83,7 +97,7 @@ install_missing() {
         installed "$package" || missing+=("$package")
     done
     if [ ${#missing[@]} = 0 ]; then
-        log "packages: all present ($*)"
+        log "packages: all present"
         # The images use the host's apt sources, which apt reports only after it has downloaded the lists.
         if [ -z "$(apt-get indextargets 2>/dev/null)" ] && [ "$(id -u)" = 0 ]; then
             update_lists
@@ -91,8 +105,7 @@ install_missing() {
         return
     fi
     need_root "installing ${missing[*]}"
-    command -v apt-get >/dev/null || die "apt-get is not available: install ${missing[*]} manually"
-    log "packages: installing ${missing[*]}"
+    log "packages: installing ${missing[*]} (about a minute; the output is in $APT_LOG)"
     export DEBIAN_FRONTEND=noninteractive
     update_lists
     # policy-rc.d keeps the packages from starting their services. start_engine starts Docker explicitly.
@@ -108,8 +121,11 @@ install_missing() {
     for service in "${UNWANTED_SERVICES[@]}"; do
         installed "${service/#ssh/openssh-server}" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
     done
-    apt-get -q -y -o "DPkg::Lock::Timeout=$APT_LOCK_TIMEOUT" --no-install-recommends install "${missing[@]}" ||
+    apt-get -q -y -o "DPkg::Lock::Timeout=$APT_LOCK_TIMEOUT" --no-install-recommends install "${missing[@]}" \
+        >>$APT_LOG 2>&1 </dev/null || {
+        last_log_lines $APT_LOG
         die "apt-get could not install ${missing[*]}: see the lines above"
+    }
     disable_new_services "${absent[@]}"
     if [ -n "$created_policy" ]; then
         rm -f $policy
@@ -162,8 +178,8 @@ remove_stale_pid_files() {
 }
 
 last_log_lines() {
-    printf 'setup: last lines of %s:\n' "$LOG" >&2
-    tail -n 15 "$LOG" >&2 || true
+    printf 'setup: last lines of %s:\n' "$1" >&2
+    tail -n 15 "$1" >&2 || true
 }
 
 start_engine() {
@@ -178,6 +194,7 @@ start_engine() {
     esac
     [ -z "${DOCKER_HOST:-}" ] || die "no Docker engine answers at DOCKER_HOST=$DOCKER_HOST: start it, or unset DOCKER_HOST"
     need_root "starting the Docker engine"
+    has_apt || require_programs dockerd iptables
     install_missing "${ENGINE_PACKAGES[@]}"
     if [ -d /run/systemd/system ] && systemctl cat docker.service >/dev/null 2>&1; then
         log "engine: starting docker.service"
@@ -196,21 +213,23 @@ start_engine() {
             return
         fi
         if [ -n "${pid:-}" ] && ! kill -0 "$pid" 2>/dev/null; then
-            last_log_lines
+            last_log_lines "$LOG"
             die "dockerd exited during startup"
         fi
         sleep 0.2
     done
-    [ -z "${pid:-}" ] || last_log_lines
+    [ -z "${pid:-}" ] || last_log_lines "$LOG"
     die "the Docker engine did not answer within $ENGINE_START_TIMEOUT s"
 }
 
 case "${1:-}" in
 packages)
+    has_apt || require_programs "${PROGRAMS[@]}"
     acquire_lock
     install_missing "${PACKAGES[@]}" "${@:2}"
     ;;
 engine)
+    has_apt || require_programs "${PROGRAMS[@]}"
     acquire_lock
     install_missing "${PACKAGES[@]}"
     start_engine

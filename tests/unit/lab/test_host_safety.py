@@ -53,12 +53,26 @@ def test_run_logs_stay_in_their_directory(tmp_path: Path, monkeypatch: pytest.Mo
 def test_setup_disables_only_services_that_it_installed(tmp_path: Path) -> None:
     script = (paths.LAB / "setup.sh").read_text()
     script = script.replace("/usr/sbin/policy-rc.d", "policy").replace("/run/quorate-setup.lock", "lock")
+    script = script.replace("/var/log/quorate-setup.log", "log")
     stubs = """
         id() { echo 0; }
-        apt-get() { [[ $* != *" install "* ]] || touch done; }
+        apt-get() { [[ $* != *" install "* ]] || touch done; echo Unpacking; }
         dpkg-query() { if [ "$4" = corosync ] || [ -e done ]; then echo installed; fi; }
         systemctl() { [ "$1" = disable ] && echo "${@:3}" >>disabled; }
     """
     output = subprocess.check_output(["bash", "-c", stubs + script, "setup", "packages"], cwd=tmp_path, text=True)
     assert (tmp_path / "disabled").read_text() == "pacemaker\nprometheus\nssh\nssh.socket\n"
     assert "pacemaker.service" in output
+    assert "Unpacking" not in output
+    assert "Unpacking" in (tmp_path / "log").read_text()
+
+
+def test_setup_lists_the_missing_programs_on_a_host_without_apt(tmp_path: Path) -> None:
+    for program in ("id", "python3"):
+        (tmp_path / program).symlink_to(f"/usr/bin/{program}")
+    argv = ["/bin/bash", str(paths.LAB / "setup.sh"), "engine"]
+    result = subprocess.run(argv, env={"PATH": str(tmp_path)}, capture_output=True, text=True, check=False)
+    assert result.returncode == 3
+    (message,) = result.stderr.splitlines()
+    assert "xmllint curl ssh:" in message
+    assert "python3" not in message
