@@ -52,7 +52,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     } | site.config.options("rabbitmq")
     content = render_template("settings.conf", settings=settings)
     yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, "root", user, 0o640)
-    content = render_template("rabbitmq-env.conf", variables=_environment(site, broker, host))
+    content = render_template("rabbitmq-env.conf", variables=_environment(site, broker, host), inetrc=_INETRC)
     same_protocol = render_template("erlang-tls.sh", user=user, tls=site.tls_everywhere).decode()
     yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content, precondition=same_protocol)
     if site.tls_everywhere:
@@ -144,7 +144,7 @@ def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
         variables["USE_LONGNAME"] = "true"
     variables |= {name.removeprefix("RABBITMQ_"): value for name, value in site.config.options("rabbitmq-env").items()}
     # A running CLI tool accepts distribution connections too.
-    flags = f"-kernel inetrc '{_INETRC}' -kernel inet_dist_use_interface {_erlang_address(host.address)}"
+    flags = f"-kernel inet_dist_use_interface {_erlang_address(host.address)}"
     if site.tls_everywhere:
         flags += f" -proto_dist inet{'6' if site.ipv6 else ''}_tls -ssl_dist_optfile {_TLS}/erlang.config"
     elif site.ipv6:

@@ -21,8 +21,9 @@ wsrep_sst_auth = mysql:
 ENV_FILE, CONFIG_FILE = "/etc/rabbitmq/rabbitmq-env.conf", "/etc/rabbitmq/rabbitmq.conf"
 BOUND = "listeners.tcp.1 = $address:5672\ndistribution.listener.interface = $address\nloopback_users = none"
 INET6 = """
-SERVER_START_ARGS="-kernel inetrc '/etc/rabbitmq/erl_inetrc' -proto_dist inet6_tcp"
-CTL_ERL_ARGS="-kernel inetrc '/etc/rabbitmq/erl_inetrc' -proto_dist inet6_tcp"
+export ERL_INETRC=/etc/rabbitmq/erl_inetrc
+SERVER_START_ARGS="-proto_dist inet6_tcp"
+CTL_ERL_ARGS="-proto_dist inet6_tcp"
 """
 UNSUPPORTED_BROKERS = (
     ("", "", "-proto_dist inet6_tcp"),
