@@ -237,7 +237,7 @@ class Deployment:
             records = [each for each in history_workarounds.probe_records(live) if each[0] in changed]
             for node in self._rollout.order({node for _, node in records}):
                 resources = sorted(resource for resource, where in records if where == node)
-                with self._step(f"restarting {', '.join(resources)} on {node}, so that they can be reloaded"):
+                with self._step(f"restarting {', '.join(resources)} on {node}, to allow a reload"):
                     self._rollout.restart(node, resources)
 
     def _systemctl(self, arguments: Sequence[str], node: NodePlan) -> None:
