@@ -34,6 +34,8 @@ def test_minority_broker_restarts_and_rejoins_the_majority(maintenance: Lab) -> 
     for queue, kind in queues.items():
         fill(lab, "n1", queue, 50, kind)
     before = pid_of(lab, "rabbitmq")
+    # The monitor is all that RabbitMQ 4 and inject_code=false have. The guard often ends the broker before it runs.
+    lab.exec(NODE, ["rabbitmqctl", "-q", "eval", "catch exit(whereis(quorate_minority_guard), kill)."], timeout=30)
     lab.exec(NODE, ["kill", "-STOP", before])
     try:
         time.sleep(HANG_DURATION)
