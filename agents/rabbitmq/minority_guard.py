@@ -74,7 +74,8 @@ fun() ->
           catch lists:member(Lost, rpc:call(Peer, erlang, nodes, []))
             andalso rpc:call(Peer, rpc, call, [Lost, rabbit, is_running, []])
             andalso Exit("Partial partition")
-        end, [{priority, high}]) || Open =/= [], lists:member(Lost, Members), Peer <- nodes(), lists:member(Peer, Members)],
+        end, [{priority, high}]) || Open =/= [], lists:member(Lost, Members),
+          Peer <- nodes(), lists:member(Peer, Members)],
         InMinority = fun() -> 2 * length(Members -- [node() | nodes()]) >= length(Members) end,
         true = InMinority(),
         [catch ranch:suspend_listener(Ref) || Ref <- Open],
