@@ -97,11 +97,16 @@ done
 _PREPARE = """
 set -e
 if [ -d /run/systemd/system ]; then
+    loaded=
     for unit in pacemaker corosync $units; do
         if [ "$(systemctl is-enabled "$unit" 2>/dev/null)" = enabled ]; then systemctl disable "$unit"; fi
-        if [ "$(systemctl show -p LoadState --value "$unit")" = loaded ]; then systemctl stop "$unit"; fi
-        systemctl reset-failed "$unit" 2>/dev/null || true
+        if [ "$(systemctl show -p LoadState --value "$unit")" = loaded ]; then loaded="$loaded $unit"; fi
     done
+    # In one transaction: an unconfigured service that keeps restarting would start the back ends that its unit wants.
+    if [ -n "$loaded" ]; then
+        systemctl stop $loaded
+        systemctl reset-failed $loaded 2>/dev/null || true
+    fi
 fi
 for directory in /var/lib/pacemaker/cib /var/lib/rabbitmq/mnesia; do
     if [ -n "$(ls -A $directory 2>/dev/null)" ]; then
