@@ -44,7 +44,7 @@ class ControlError(OcfError):
             reason = f"{refusal[1]} rejects this node's Erlang cookie or TLS settings: compare them with quorate doctor"
         else:
             before_advice = re.search(r"(Error\b.+)\n[\s\S]*(?:DIAGNOSTICS|Usage)", result.err + result.out)
-            before_dump = re.search(r"(\S.*\S)\s+Crash dump is being written", result.out + result.err)
+            before_dump = re.search(r"(?m)^ *(\S.*\S)\s+Crash dump is being written", result.out + result.err)
             cause = before_advice or before_dump
             reason = f"{command}: {cause[1][:200] if cause else result.last_line()}"
         super().__init__(ERR_GENERIC, reason)
