@@ -157,7 +157,7 @@ def run_(
         if schedule.NAME in names:
             raise click.UsageError(f"the scenario {schedule.NAME} overlaps faults, so it runs only in the lab")
         wanted = [with_limits(each, **limits) for each in scenarios.select(names or ["drill"])]
-        return _run_drill(wanted, folder, seed, console, progress, **options)
+        return _run_drill(wanted, names, folder, seed, console, progress, **options)
     _refuse(tuple(options), "needs --host")
     if not names:
         raise click.UsageError("name a scenario or a group for the lab, or your own cluster with --host")
@@ -177,6 +177,7 @@ def run_(
     if seconds:
         seed = random.SystemRandom().randrange(2**31) if seed is None else seed
         selected.append(schedule.random_scenario(lab, seed, seconds, progress.note))
+    selected = suite.without_other_database(selected, lab, names)
     skipped = suite.skipped(selected, lab) if len(selected) > 1 else {}
     for scenario, reason in skipped.items():
         console.print(f"Skipping {scenario}: {reason}", highlight=False)
@@ -195,6 +196,7 @@ def _refuse(names: Sequence[str], reason: str) -> None:
 
 def _run_drill(
     wanted: Sequence[Scenario],
+    names: Sequence[str],
     folder: Path,
     seed: int | None,
     console: Console,
@@ -207,6 +209,7 @@ def _run_drill(
     **access: Any,
 ) -> int:
     cluster = drill.connect(**access)
+    wanted = suite.without_other_database(wanted, cluster, names)
     caretaker = Caretaker(cluster, progress)
     with caretaker.locked():
         runs, skipped, weaknesses = drill.show_plan(cluster, wanted, allow_power=allow_power, allow_outage=allow_outage)

@@ -65,7 +65,7 @@ def print_conclusion(console: Console, report: Report) -> None:
     lines = [f"Weak point: {each.message}" for each in report.weaknesses]
     for entry in (each for each in report.entries if not each.expected):
         lines.append(f"Likely cause for {entry.name}: {conclusion.likely_cause(entry, report.weaknesses)}")
-    for line in (*lines, conclusion.conclusion(report)):
+    for line in (*lines, *conclusion.conclusion(report).splitlines()):
         console.print(Text(printable(line)), soft_wrap=True)
 
 

@@ -50,6 +50,8 @@ STATUS = "status"
 """A sample of ``quorate status``. Detail: ``healthy``, ``summary``, and ``problems`` with one line per root cause."""
 SET_ASIDE = "set-aside"
 """A node was rebuilt. Detail: ``workload``, and its ``elements`` that the kept copy of the old data has."""
+SATURATED = "saturated"
+"""Other work kept the lab from getting the CPU time that it needed. Detail: ``message``."""
 HARNESS_ERROR = "harness-error"
 """An error that aborted the run or made it less reliable. Detail: ``message``."""
 

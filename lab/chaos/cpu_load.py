@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 _STAT = Path("/proc/stat")
+_SATURATED, _MUCH_OTHER_WORK = 0.9, 0.2
+"""Shares of all CPU time. A recovery alone can use all CPUs, and a failure is then still the cluster's own."""
 
 
 @dataclass(frozen=True)
@@ -29,10 +31,10 @@ def ticks() -> Ticks:
 def parse_ticks(stat: str) -> Ticks:
     """Parse the line ``cpu user nice system idle iowait irq softirq steal ...``.
 
-    Guest time is already included in user time. Nice time counts as free, because other processes preempt it.
+    Guest time is already included in user time. Nice time is busy, because nice has no effect between cgroups.
     """
     numbers = [int(column) for column in stat.splitlines()[0].split()[1:9]]
-    free = numbers[1] + numbers[3] + numbers[4]
+    free = numbers[3] + numbers[4]
     return Ticks(sum(numbers) - free, sum(numbers))
 
 
@@ -42,3 +44,11 @@ def cpu_utilization(seconds: float) -> float:
     time.sleep(seconds)
     after = ticks()
     return (after.busy - before.busy) / max(after.total - before.total, 1)
+
+
+def saturation(before: Ticks, after: Ticks, other_work: int) -> str:
+    """Return why timings between two samples mean nothing, or an empty string. *other_work* is in clock ticks."""
+    total = max(after.total - before.total, 1)
+    if (after.busy - before.busy) / total < _SATURATED or other_work / total < _MUCH_OTHER_WORK:
+        return ""
+    return f"the host's CPUs were saturated, and other work than the lab used {min(other_work / total, 1):.0%} of them"

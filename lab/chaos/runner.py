@@ -9,9 +9,9 @@ from __future__ import annotations
 import random
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -22,7 +22,7 @@ from quorate.lab import history, workloads
 from quorate.lab.audits import runner
 from quorate.lab.chaos import cpu_load
 from quorate.lab.chaos.recorder import Recorder
-from quorate.lab.chaos.scenario import MIRRORED, Scenario, adapt_to_topology
+from quorate.lab.chaos.scenario import Scenario, adapt_to_topology
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Checker, Verdict, run_checker, worst
@@ -129,9 +129,10 @@ class _Run:
                     recorder.start()
                 self._warm_up()
                 self._measure_baseline()
-            self._inject_and_recover()
-            with self.progress.step("load after the recovery"):
-                time.sleep(self.scenario.steady_load)
+            with self._watching_the_host():
+                self._inject_and_recover()
+                with self.progress.step("load after the recovery"):
+                    time.sleep(self.scenario.steady_load)
         except NotInjected:
             raise
         except Failed as caught:
@@ -144,6 +145,20 @@ class _Run:
             self._verify(FINAL_READ_TIMEOUT if failure is None else UNHEALTHY_FINAL_READ_TIMEOUT)
         if failure is not None:
             raise failure
+
+    @contextmanager
+    def _watching_the_host(self) -> Iterator[None]:
+        """Record if other work saturates a lab's host during the block. A real cluster has CPUs of its own."""
+        if (machines := self.cluster.machines) is None:
+            yield
+            return
+        before, other_work = cpu_load.ticks(), machines.other_cpu_ticks()
+        try:
+            yield
+        finally:
+            with suppress(Problem):
+                if reason := cpu_load.saturation(before, cpu_load.ticks(), machines.other_cpu_ticks() - other_work):
+                    self.log.mark(history.SATURATED, message=reason)
 
     def _resolver(self, service: str) -> Resolver | None:
         path = self.cluster.client_path(service)
@@ -317,9 +332,9 @@ def run(
     reason = scenario.unavailable_reason(cluster)
     if reason:
         raise Problem(f"scenario {scenario.name}: {reason}")
-    requested, scenario = scenario, adapt_to_topology(scenario, cluster.topology)
-    if MIRRORED in requested.workloads and MIRRORED not in scenario.workloads:
-        progress.note(f"Skipping workload {MIRRORED}: the topology has no mirrored queues (mirror=none)")
+    # The drill has chosen its workloads already, also for APIs that Pacemaker does not manage.
+    if cluster.disposable:
+        scenario = adapt_to_topology(scenario, cluster.topology)
     loads = [workloads.make(name) for name in scenario.workloads]
     with cluster.exclusive_lock():
         return _run(scenario, cluster, folder, seed, loads, progress)

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from quorate.cib.topology.model import Topology
+from quorate.lab import workloads
 from quorate.lab.checkers.base import VALID, Checker
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault, unavailable_reason
 from quorate.lab.layout import has_hypervisor
 from quorate.lab.workloads.base import LoadProfile
-from quorate.lab.workloads.ping import PING_SERVICES
 
 ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-bank")
 SERVER_WORKLOADS = ("servers", "servers-strict")
@@ -75,10 +75,12 @@ def with_limits(scenario: Scenario, **limits: Any) -> Scenario:
 
 
 def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:
-    """Drop pings of services that *topology* lacks, and the mirrored-queue workload if it sets ``mirror=none``."""
+    """Drop the workloads of services that *topology* lacks, and that of mirrored queues if it sets ``mirror=none``."""
     present = {service.name for service in topology.services}
     present |= {name for fragment in topology.extra for name in fragment.resources}
-    unsupported = {name for name, service in PING_SERVICES.items() if service not in present}
+    unsupported = {name for name in scenario.workloads if workloads.make(name).service not in present}
+    if "ndb-sql" in present:
+        unsupported = {name for name in unsupported if not name.startswith("sql-")}
     if any(("mirror", "none") in service.parameters for service in topology.services):
         unsupported.add(MIRRORED)
     if unsupported.isdisjoint(scenario.workloads):

@@ -1,42 +1,51 @@
 """The ``smoke`` group: kill each service on one node, then power that node off, with a client on every service.
 
-Required: the cluster recovers from every fault, no API request that starts after a kill fails, and the powered-off
-node is fenced. To keep the group short, it uses only the ping workloads and audits the cluster once, at the end.
+Required: the cluster recovers from every fault, no acknowledged write is lost, no API read that starts after a kill
+fails, and the powered-off node is fenced. To keep the group short, the cluster is audited only once, at the end.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.chaos.scenario import MIRRORED, Scenario
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.services import BASE_SERVICES
 from quorate.lab.workloads.base import LoadProfile
-from quorate.lab.workloads.ping import PING_SERVICES
 
 _FIRST_NODE = (1,)
 """The worst case, because the database's load balancer prefers this node."""
-_API_WORKLOADS = ("ping-keystone", "ping-nova-api", "ping-dashboard")
-_PROFILES = dict.fromkeys(PING_SERVICES, LoadProfile(rate=5.0))
-"""A low rate, so that a host with two cores has CPU left for the recovery."""
+_API_READS = ("ping-keystone", "ping-nova-api", "ping-dashboard")
+_API_WRITES = ("keystone", "nova-api")
+"""These issue tokens and create Nova objects. That is expensive, so they run only when their own service fails."""
+_WRITES = ("sql-set", MIRRORED, "queue-quorum")
+_PROFILES = {
+    **dict.fromkeys((*_API_READS, *_WRITES), LoadProfile(rate=5.0)),
+    **dict.fromkeys(_API_WRITES, LoadProfile(rate=2.0, workers=4)),
+}
+"""Low rates, so that a host with two cores has CPU left for the recovery."""
 
 
-def _scenario(name: str, fault: Fault) -> Scenario:
+def _scenario(name: str, fault: Fault, api_writes: tuple[str, ...]) -> Scenario:
+    loads = (*_API_READS, *api_writes, *_WRITES)
     return Scenario(
-        f"smoke-{name}", fault.description, fault, tuple(_PROFILES), recovery=300.0, profiles=_PROFILES, steady_load=1.0
+        f"smoke-{name}", fault.description, fault, loads, recovery=300.0, profiles=_PROFILES, steady_load=1.0
     )
 
 
 def _kill(service: str) -> Scenario:
-    scenario = _scenario(f"kill-{service}", Signal("KILL", service, _FIRST_NODE))
-    return replace(scenario, audit=False, uninterrupted=_API_WORKLOADS)
+    api_writes = (service,) if service in _API_WRITES else ()
+    scenario = _scenario(f"kill-{service}", Signal("KILL", service, _FIRST_NODE), api_writes)
+    return replace(scenario, audit=False, uninterrupted=_API_READS)
 
 
 SMOKE = (
     *(_kill(service.name) for service in BASE_SERVICES),
     # Fencing powers the node on after about 6 s, well before healing would.
-    replace(_scenario("power-off", PowerFault("power-off", _FIRST_NODE)), hold=20.0, requires_fencing=True),
+    replace(
+        _scenario("power-off", PowerFault("power-off", _FIRST_NODE), _API_WRITES), hold=20.0, requires_fencing=True
+    ),
 )
 """Covers both databases. The suite skips services that are not in the lab's topology."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
@@ -82,6 +82,17 @@ def run_all(
     if reason_prefix:
         with cluster.exclusive_lock():
             restorer.settle()
+
+
+def without_other_database(
+    scenarios: Sequence[Scenario], cluster: ClusterUnderTest, named: Collection[str]
+) -> list[Scenario]:
+    """Drop NDB's scenarios for a cluster without NDB, and otherwise Galera's. Those that the user has *named* stay."""
+    other = "galera" if cluster.on_ndb else "ndb-"
+    kept = [
+        each for each in scenarios if each.name in named or not getattr(each.fault, "service", "").startswith(other)
+    ]
+    return kept or list(scenarios)
 
 
 def skipped(scenarios: Sequence[Scenario], cluster: ClusterUnderTest) -> dict[str, str]:

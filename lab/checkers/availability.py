@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, quote
+from quorate.lab.checkers.base import UNKNOWN, VALID, Verdict, quote, too_slow
 from quorate.lab.checkers.violations import low_traffic_reason
 from quorate.lab.history import FAULT, INFO, INJECTED, OK, RECOVERED, History, Op
 
@@ -16,7 +16,7 @@ PERCENTILES = (50, 95, 99)
 
 @dataclass(frozen=True)
 class Availability:
-    """Invalid if a limit is exceeded, unknown if there was too little traffic, otherwise valid.
+    """Invalid if a limit is exceeded, unknown if there was too little traffic or CPU time, otherwise valid.
 
     *max_gap* limits the longest gap (s) and *max_failed* the failures since the fault; None means no limit. With
     *uninterrupted*, no operation that starts after the injection may fail.
@@ -80,7 +80,7 @@ class Availability:
             *(["no operation may fail after the injection"] if self.uninterrupted and late else []),
         ]
         if exceeded:
-            return Verdict(self.name, INVALID, "; ".join([*exceeded, message]), metrics, offending)
+            return Verdict(self.name, *too_slow(history, "; ".join([*exceeded, message])), metrics, offending)
         reason = low_traffic_reason(history, self.workload)
         if not any(op.began > fault.t for op in ops):
             reason = reason or "no operation began after the fault"

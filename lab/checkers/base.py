@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
-if TYPE_CHECKING:
-    from quorate.lab.history import History, Op
+from quorate.lab.history import SATURATED, History, Op
 
 VALID, INVALID, UNKNOWN = "valid", "invalid", "unknown"
 _SEVERITY = (VALID, UNKNOWN, INVALID)
@@ -38,6 +37,16 @@ class Checker(Protocol):
 def worst(values: Sequence[str]) -> str:
     """Return the most severe verdict (invalid, then unknown, then valid), or unknown if there are none."""
     return max(values, key=_SEVERITY.index, default=UNKNOWN)
+
+
+def too_slow(history: History, message: str) -> tuple[str, str]:
+    """Return the value and the message of a verdict about time or failed requests, which a saturated host can cause.
+
+    A verdict about data must never use this.
+    """
+    if saturated := history.mark(SATURATED):
+        return UNKNOWN, f"{saturated.detail['message']}, so repeat this on an idle host. What was seen: {message}"
+    return INVALID, message
 
 
 def run_checker(checker: Checker, history: History) -> Verdict:

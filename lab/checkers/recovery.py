@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, too_slow
 from quorate.lab.history import EVENT, FAULT, GAVE_UP, HARNESS_ERROR, HEALED, INJECTED, RECOVERED, History, Mark
 
 DETECTED = frozenset({"failed", "fencing", "membership-lost", "quorum"})
@@ -59,16 +59,17 @@ class Recovery:
             if restarted is not None:
                 metrics["fault to first instance (s)"] = round(restarted.t - fault.t, 3)
                 phrases.append(f"first instance recovered after {restarted.t - fault.t:.1f} s")
+        if recovered is None and gave_up:
+            return Verdict(self.name, *too_slow(history, error), metrics)
         if recovered is None:
-            value = INVALID if gave_up else UNKNOWN
-            return Verdict(self.name, value, error or "the run ended before the cluster recovered", metrics)
+            return Verdict(self.name, UNKNOWN, error or "the run ended before the cluster recovered", metrics)
         metrics["fault to recovered (s)"] = round(recovered.t - fault.t, 3)
         if healed:
             metrics["healed to recovered (s)"] = round(recovered.t - healed.t, 3)
         phrases.append(f"fully recovered {recovered.t - fault.t:.1f} s after the fault")
         if self.limit is not None and (seconds := recovered.t - (healed or injected).t) > self.limit:
             message = f"the recovery took {seconds:.1f} s after the fault had ended, which is above {self.limit:g} s"
-            return Verdict(self.name, INVALID, message, metrics)
+            return Verdict(self.name, *too_slow(history, message), metrics)
         return Verdict(self.name, VALID, ", ".join(phrases), metrics)
 
 

@@ -56,6 +56,9 @@ class Machines(Protocol):
     def version(self) -> str:
         """Return the version of the container engine."""
 
+    def other_cpu_ticks(self) -> int:
+        """Return a counter of the clock ticks that the host has spent on other work than this lab and its clients."""
+
     def problems(self) -> tuple[str, ...]:
         """Describe the nodes that are missing or have a wrong address, and a fence device that does not work."""
 

@@ -12,7 +12,7 @@ import docker
 import docker.errors
 
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING, BootState
-from quorate.lab.docker import containers, disks, engine, fence_gateway, limits
+from quorate.lab.docker import containers, disks, engine, fence_gateway, limits, other_work
 from quorate.lab.docker.archive import regular_files
 from quorate.lab.layout import GATEWAY, Layout
 from quorate.lab.services import Service
@@ -82,6 +82,9 @@ class DockerMachines:
     def version(self) -> str:
         with engine.errors("cannot read Docker's version"):
             return str(self._client.version().get("Version", ""))
+
+    def other_cpu_ticks(self) -> int:
+        return other_work.cpu_ticks([str(each.id) for each in self.containers().values()])
 
     def problems(self) -> tuple[str, ...]:
         found, problems = self.containers(), []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from quorate.lab.checkers.availability import Availability
-from quorate.lab.checkers.base import INVALID, VALID
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.logs.events import FAILED, FENCING
 from quorate.lab.report.formatting import count, listed, seconds
@@ -24,7 +24,7 @@ _VIOLATIONS = {
 
 
 def conclusion(report: Report) -> str:
-    """Return a few sentences: whether the cluster passed, why not, and the worst that its clients saw."""
+    """Return a few lines: whether the cluster passed, why not, and the worst that its clients saw."""
     entries = report.entries
     reasons = []
     if failed := [entry.name for entry in entries if not entry.expected and entry.value == INVALID]:
@@ -35,17 +35,22 @@ def conclusion(report: Report) -> str:
         reasons.append(f"Its configuration has {count(len(report.weaknesses), 'weak point')}.")
     if report.unfinished:
         reasons.append(f"The run ended early, with {count(len(report.unfinished), 'scenario')} still to go.")
-    sentences = ["The cluster did not pass.", *reasons] if reasons else ["The cluster passed."]
-    if lost := sum(entry.lost or 0 for entry in entries):
-        sentences.append(f"It lost {count(lost, 'acknowledged write')}.")
-    elif not reasons and any(entry.lost is not None for entry in entries):
-        sentences.append("It lost no acknowledged write.")
+    verdict = "The cluster passed."
+    if reasons:
+        verdict = "The cluster did not pass." if failed or report.weaknesses else "The result is unknown."
+    recovered = sum(entry.all_recovered_s is not None for entry in entries)
+    faults = count(sum(bool(entry.injected) for entry in entries), "fault")
+    sentences = [" ".join([verdict, *reasons]), f"It recovered from {recovered} of {faults}."]
+    # An unknown verdict may have left writes unchecked.
+    checked = count(sum(entry.written for entry in entries if entry.value != UNKNOWN), "acknowledged write")
+    if any(entry.lost is not None and entry.value != UNKNOWN for entry in entries):
+        sentences.append(f"Of {checked} that were checked, it lost {sum(entry.lost or 0 for entry in entries):,}.")
     if gaps := [(stats.gap, stats.workload, entry.name) for entry in entries for stats in entry.workloads]:
         gap, workload, name = max(gaps)
         sentences.append(f"Clients went without a success for at most {seconds(gap)} ({workload} during {name}).")
     if report.skipped:
         sentences.append(f"This does not cover the {count(len(report.skipped), 'skipped scenario')}.")
-    return " ".join(sentences)
+    return "\n".join(sentences)
 
 
 def by_reason(skipped: Mapping[str, str]) -> dict[str, str]:

@@ -166,6 +166,11 @@ class Entry:
         return self._total("lost")
 
     @property
+    def written(self) -> int:
+        """The acknowledged rows, messages, tokens and Nova objects that the checkers have looked for."""
+        return sum(self._total(metric) or 0 for metric in ("acknowledged", "confirmed", "issued", "created"))
+
+    @property
     def duplicated(self) -> int | None:
         """Duplicated items, summed over all checkers; None if no checker counts them."""
         return self._total("duplicated")

@@ -177,5 +177,3 @@ PING_WORKLOADS: tuple[Callable[[], Workload], ...] = (
     partial(Ping, "galera", "insert and commit a row", pure=False, prepare=_database),
     partial(Ping, "ndb-sql", "insert and commit a row", pure=False, prepare=_database),
 )
-PING_SERVICES = {ping.name: ping.service for ping in (create() for create in PING_WORKLOADS)}
-"""Workload name to the service that it needs."""

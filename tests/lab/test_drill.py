@@ -26,7 +26,7 @@ from quorate.lab.report.conclusion import likely_cause
 from quorate.lab.report.model import read_report
 from tests.lab.test_deploy import THREE, guide_topology
 from tests.support.clients import ApiClient
-from tests.support.lab.release import HAS_MIRRORS, RELEASE
+from tests.support.lab.release import RELEASE
 from tests.support.lab.ssh import OPERATOR, WITHOUT_DOCKER, ssh_workstation
 from tests.support.machines import NETWORK, Machines, stock_machines
 
@@ -80,8 +80,6 @@ class TestDeployed:
     def machines(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
         # Horizon would only make each boot slower.
         topology = guide_topology().replace("  dashboard: {}\n", "").replace(", dashboard: 80", "")
-        if not HAS_MIRRORS:
-            topology = topology.replace("rabbitmq.login", "rabbitmq.login, mirror: none, default_queue_type: quorum")
         with stock_machines(THREE, RELEASE, tmp_path_factory.mktemp("workstation")) as started:
             started.deploy(topology)
             yield started
@@ -96,7 +94,7 @@ class TestDeployed:
         before, cib = objects(lab), lab.cib()
         output = chaos(machines, "run", "--allow-power", "--confirm", "quorate", "--report", "out", "--seed", "1")
         assert "The cluster passed." in output
-        assert set(read_report(folder).skipped) == {"kill-ndb-data", "kill-ndb-sql"}
+        assert not read_report(folder).skipped
         assert not etree.parse(folder / "junit.xml").xpath("//failure | //error")
         assert (objects(lab), changes(cib, lab.cib())) == (before, [])
         texts = [output, *(file.read_text(errors="replace") for file in folder.rglob("*") if file.is_file())]

@@ -2,14 +2,35 @@
 
 from __future__ import annotations
 
-from quorate.lab.chaos.cpu_load import Ticks, parse_ticks, ticks
+import os
+import subprocess
+import sys
+
+from quorate.lab.chaos.cpu_load import Ticks, parse_ticks, saturation, ticks
+from quorate.lab.docker import other_work
 
 
-def test_nice_idle_and_iowait_count_as_free() -> None:
+def test_idle_and_iowait_count_as_free() -> None:
     stat = "cpu  100 5 50 800 40 3 2 10 60 0\ncpu0 1 2 3 4 5 6 7 8 9 0\n"
-    assert parse_ticks(stat) == Ticks(busy=100 + 50 + 3 + 2 + 10, total=100 + 5 + 50 + 800 + 40 + 3 + 2 + 10)
+    assert parse_ticks(stat) == Ticks(busy=100 + 5 + 50 + 3 + 2 + 10, total=100 + 5 + 50 + 800 + 40 + 3 + 2 + 10)
 
 
 def test_reads_the_counters_of_this_host() -> None:
     counters = ticks()
     assert 0 < counters.busy <= counters.total
+
+
+def test_the_host_is_saturated_only_if_other_work_has_left_no_cpu_free() -> None:
+    assert "used 40% of them" in saturation(Ticks(0, 0), Ticks(99, 100), other_work=40)
+    assert not saturation(Ticks(0, 0), Ticks(99, 100), other_work=3)
+    assert not saturation(Ticks(0, 0), Ticks(70, 100), other_work=40)
+
+
+def test_other_work_is_what_runs_outside_the_labs_cgroups() -> None:
+    code = "import time\nwhile time.process_time() < 0.2: pass\nprint(flush=True); input()"
+    with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
+        assert child.stdout
+        child.stdout.readline()
+        assert other_work.cpu_ticks(["no-such-container"]) >= os.sysconf("SC_CLK_TCK") / 10
+        assert other_work.cpu_ticks([":/"]) == 0
+        child.communicate(b"\n")

@@ -12,7 +12,7 @@ from quorate.lab.chaos import runner, scenarios, suite
 from quorate.lab.chaos.scenario import Scenario, adapt_to_topology
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.history import FAIL, FAULT, INFO, INJECTED
+from quorate.lab.history import FAIL, FAULT, INFO, INJECTED, OK, SATURATED
 from quorate.lab.layout import read_topology
 from tests.support.histories import HistoryBuilder
 from tests.support.lab.fake_cluster import answer_healthy, fake_cluster
@@ -42,11 +42,25 @@ def running(topology: Path, folder: Path) -> ClusterUnderTest:
 )
 def test_faults_and_workloads_follow_the_topology(topology: Path, database: list[str], tmp_path: Path) -> None:
     lab = running(topology, tmp_path)
-    selected = [scenario for scenario in SMOKE if scenario.name not in suite.skipped(SMOKE, lab)]
+    selected = suite.without_other_database(SMOKE, lab, ["smoke"])
+    assert not suite.skipped(selected, lab)
     kills = [f"smoke-kill-{service}" for service in COMMON_SERVICES + database]
     assert [scenario.name for scenario in selected] == [*kills, "smoke-power-off"]
-    pings = tuple(f"ping-{service}" for service in [*COMMON_SERVICES, database[-1]])
-    assert {adapt_to_topology(scenario, lab.topology).workloads for scenario in selected} == {pings}
+    for scenario in selected:
+        assert {"sql-set", "queue-mirrored", "queue-quorum"} < set(adapt_to_topology(scenario, lab.topology).workloads)
+
+
+def test_a_saturated_host_excuses_a_timeout_but_not_a_lost_row() -> None:
+    api, rows = (HistoryBuilder(name).warm().fault() for name in ("ping-nova-api", "sql-set"))
+    api.op(FAIL, "ping")
+    rows.op(OK, "insert", 7)
+    for node in ("n1", "n2", "n3"):
+        rows.op(OK, "read", [0, 100], result=[], node=node, final=True)
+    assert verdicts("smoke-kill-galera", api)["availability of ping-nova-api"] == INVALID
+    assert (
+        verdicts("smoke-kill-galera", api.mark(SATURATED, message="busy"))["availability of ping-nova-api"] == UNKNOWN
+    )
+    assert verdicts("smoke-kill-galera", rows.mark(SATURATED, message="busy"))["sql-set"] == INVALID
 
 
 @pytest.mark.parametrize(

@@ -54,11 +54,13 @@ def test_a_limit_does_not_relax_a_scenario() -> None:
 def test_only_a_complete_run_without_weak_points_passes(entry: Entry) -> None:
     good = Report(runs.HEADER, (entry,), skipped={"pause": "needs Docker"})
     assert good.passed
-    assert conclusion(good).startswith("The cluster passed. It lost no acknowledged write.")
+    assert conclusion(good).startswith("The cluster passed.\nIt recovered from 1 of 1 fault.\n")
+    assert "it lost 0." in conclusion(good)
     assert "1 skipped scenario" in conclusion(good)
     for change in ({"weaknesses": (ONE_BROKER,)}, {"unfinished": ("reset",)}, {"entries": (failed(entry, runs.LOST),)}):
         assert not replace(good, **change).passed
-        assert conclusion(replace(good, **change)).startswith("The cluster did not pass.")
+        expected = "The result is unknown." if "unfinished" in change else "The cluster did not pass."
+        assert conclusion(replace(good, **change)).startswith(expected)
 
 
 def test_likely_causes(entry: Entry) -> None:

@@ -1,0 +1,32 @@
+"""Measure the CPU time that the host spends on other things than a lab. See proc_pid_stat(5)."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
+
+_ENGINE = ("dockerd", "containerd", "runc")
+_KTHREADD = 2
+
+
+def cpu_ticks(container_ids: Collection[str]) -> int:
+    """Return the clock ticks used so far outside these containers, Docker, the kernel and this process.
+
+    The time of a process that has ended counts with its parent. The exception is init, which also inherits the time of
+    the lab's containers, so the result can be too low.
+    """
+    total = 0
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            head, _, tail = (process / "stat").read_text(errors="replace").rpartition(")")
+            fields, cgroups = tail.split(), (process / "cgroup").read_text(errors="replace")
+            if (
+                int(process.name) not in (1, _KTHREADD, os.getpid())
+                and int(fields[1]) != _KTHREADD
+                and not head.partition(" (")[2].startswith(_ENGINE)
+                and not any(each in cgroups for each in container_ids)
+            ):
+                total += sum(map(int, fields[11:15]))
+    return total
