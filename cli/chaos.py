@@ -216,7 +216,7 @@ def _run_drill(
         if dry_run:
             return int(bool(weaknesses))
         drill.confirm(cluster, confirm)
-        suite.check_folder(folder)
+        suite.check_folder(folder, private=True)
         with terminable(), healed_by(caretaker.clean):
             caretaker.clean()
             return _run(cluster, caretaker, runs, skipped, folder, seed, console, progress, weaknesses)

@@ -15,10 +15,10 @@ from quorate.cli.output import echo
 from quorate.lab import workloads
 from quorate.lab.chaos import suite
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.cluster import health
 from quorate.lab.drill import plan, undo
-from quorate.lab.drill.access import NamedRemote, read_cloud
+from quorate.lab.drill.access import NamedRemote, addresses_of, read_cloud
 from quorate.lab.drill.cluster import RealCluster
+from quorate.lab.drill.leftovers import require_healthy
 from quorate.lab.report.conclusion import by_reason
 from quorate.lab.report.model import Weakness
 from quorate.lib.cluster.ssh import SshRemote
@@ -73,7 +73,12 @@ def connect(hosts: Sequence[str], ssh: str, clouds: Path | None, cloud: str | No
     if dashboard and (not clouds or urlsplit(dashboard).scheme not in ("http", "https")):
         raise Problem("--dashboard needs a URL such as https://cloud.example.com/horizon, and a login from --clouds")
     login = read_cloud(clouds, cloud) if clouds else None
-    return RealCluster(NamedRemote(SshRemote(hosts, ssh)), login, dashboard)
+    remote = SshRemote(hosts, ssh)
+    cluster = RealCluster(NamedRemote(remote), login, dashboard)
+    for host in remote.nodes:
+        if addresses_of(host) & cluster.floating_addresses:
+            raise Problem(f"--host {host}: this is a floating address, which a fault would move; name a node instead")
+    return cluster
 
 
 def show_plan(
@@ -81,11 +86,11 @@ def show_plan(
 ) -> tuple[list[Scenario], dict[str, str], list[Weakness]]:
     """Print and return what will run, what is skipped, and the weak points. Raises Failed if it is not healthy."""
     try:
-        health.wait_serving(cluster, _SETTLE_TIMEOUT)
+        require_healthy(cluster, _SETTLE_TIMEOUT)
     except Failed as failure:
         raise Failed(f"nothing was changed, because {failure}") from None
     runs, skipped = plan.select(wanted, cluster, [plan.POWER] * allow_power + [plan.OUTAGE] * allow_outage)
-    weaknesses = cluster.weaknesses()
+    weaknesses = cluster.weaknesses
     echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}), about {suite.estimate(runs) / 60:.0f} min:")
     for number, scenario in enumerate(runs, 1):
         echo(f"{number:3}. {scenario.name}: {scenario.description}")

@@ -78,6 +78,12 @@ def interrupts() -> Iterator[Interrupts]:
             signal.signal(number, handler)
 
 
+def is_interrupted() -> bool:
+    """Return whether :func:`interrupts` has received a signal. A long injection asks this between its steps."""
+    handler = getattr(signal.getsignal(signal.SIGINT), "__self__", None)
+    return isinstance(handler, Interrupts) and bool(handler.received)
+
+
 @contextmanager
 def terminable() -> Iterator[None]:
     """Turn SIGTERM and SIGHUP into KeyboardInterrupt so that cleanup runs. Has no effect outside the main thread."""

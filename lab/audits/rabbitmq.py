@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
@@ -42,9 +42,10 @@ def cluster_problems(status: dict[str, Any], nodes: Sequence[str]) -> list[str]:
     problems = []
     members = _hosts([*status.get("disk_nodes", ()), *status.get("ram_nodes", ())])
     running = _hosts(status.get("running_nodes", ()))
-    if _short(members) != _short(nodes):
+    # The brokers may have other host names than the nodes.
+    if len(members) != len(nodes):
         problems.append(f"the members are {_list(members)}")
-    if _short(running) != _short(nodes):
+    if len(running) != len(nodes):
         problems.append(f"the running nodes are {_list(running)}")
     if status.get("partitions"):
         problems.append(f"partitions: {json.dumps(status['partitions'])}")
@@ -108,11 +109,6 @@ def _parse_json(response: Response) -> Any:
 
 def _hosts(names: Sequence[str]) -> set[str]:
     return {name.partition("@")[2] or name for name in names}
-
-
-def _short(names: Iterable[str]) -> set[str]:
-    """Pacemaker and RabbitMQ may know a node by names in different domains."""
-    return {name.partition(".")[0] for name in names}
 
 
 def _list(names: set[str]) -> str:

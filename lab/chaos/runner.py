@@ -12,10 +12,9 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from quorate.admin.bundle import mask
 from quorate.admin.progress import Progress
 from quorate.admin.status.command import collect as collect_status
 from quorate.lab import history, workloads
@@ -178,7 +177,9 @@ class _Run:
             return
         with self.progress.step("auditing the cluster"):
             for finding in runner.audit(self.cluster, self.cib_before):
-                self.log.mark(history.AUDIT, name=finding.name, value=finding.value, message=finding.detail)
+                self.log.mark(
+                    history.AUDIT, name=finding.name, value=finding.value, message=self.cluster.masked(finding.detail)
+                )
 
     def _restore_amqp_user(self) -> None:
         """Record the loss of the AMQP user and recreate it, so that the final reads can check for lost messages."""
@@ -377,7 +378,7 @@ def _run(
             error = with_notes(failure)
         except Exception as bug:  # keep the history even if the harness crashes
             error = f"internal error in the chaos runner: {type(bug).__name__}: {with_notes(bug)}"
-        if error:
+        if error := cluster.masked(error):
             log.mark(history.HARNESS_ERROR, message=error)
         with caught.deferred():
             _collect_evidence(cluster, log, folder, log_offsets, began, progress)
@@ -390,7 +391,7 @@ def _run(
 
 def _save_cib(cluster: ClusterUnderTest, path: Path, cib: str) -> None:
     """The CIB of a real cluster often has the passwords of its fence devices."""
-    path.write_text(cib if cluster.disposable else mask(cib, cluster.secrets.values()), encoding="utf-8")
+    path.write_text(cluster.masked(cib), encoding="utf-8")
 
 
 def _record_healing(log: HistoryLog, fault: str, injected: Injected) -> None:
@@ -418,7 +419,8 @@ def _collect_evidence(
     """Add the cluster's events to the history, and save the final CIB and the logs."""
     with progress.step("collecting logs"):
         try:
-            _record_events(log, events.cluster_events(cluster, began))
+            found = events.cluster_events(cluster, began)
+            _record_events(log, (replace(each, text=cluster.masked(each.text)) for each in found))
             _save_cib(cluster, folder / "cib-after.xml", cluster.cib())
         except (Failed, OSError, Unavailable) as failure:
             log.mark(history.HARNESS_ERROR, message=f"cannot read the cluster's events and CIB: {failure}")

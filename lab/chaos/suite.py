@@ -100,11 +100,12 @@ def skipped(scenarios: Sequence[Scenario], cluster: ClusterUnderTest) -> dict[st
     return {scenario.name: reason for scenario in scenarios if (reason := scenario.unavailable_reason(cluster))}
 
 
-def check_folder(folder: Path) -> None:
+def check_folder(folder: Path, *, private: bool = False) -> None:
     """Create the report directory. Raises :class:`Problem` if that fails or it is not empty."""
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise Problem(f"{folder}: already exists and is not an empty directory; choose another with --report")
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        # Redaction cannot find everything that is private in the logs of a real cluster.
+        folder.mkdir(mode=0o700 if private else 0o777, parents=True, exist_ok=True)
     except OSError as error:
         raise Problem(f"{folder}: cannot create the report directory: {error.strerror or error}") from error

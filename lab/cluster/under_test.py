@@ -71,6 +71,10 @@ class ClusterUnderTest(Cluster):
         """The names of the nodes with the Corosync ids 1, 2 and so on."""
         return self.nodes
 
+    def masked(self, text: str) -> str:
+        """Return *text* without the secrets that other agents put into a CIB or an exit reason. A lab has none."""
+        return text
+
     def require_machines(self) -> Machines:
         """Return :attr:`machines`. Raises Unavailable on a real cluster."""
         if self.machines is None:

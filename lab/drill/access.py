@@ -78,6 +78,13 @@ class NamedRemote:
         return local
 
 
+def addresses_of(host: str) -> set[str]:
+    """Return the IP addresses to which *host* resolves on the workstation, or else only *host*."""
+    with suppress(OSError, UnicodeError):
+        return {str(each[4][0]) for each in socket.getaddrinfo(host, None)}
+    return {host}
+
+
 def _accepts(host: str, port: int) -> bool:
     try:
         socket.create_connection((host, port), 2).close()

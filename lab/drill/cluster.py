@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import secrets
-import socket
 import ssl
 import time
 from collections.abc import Iterator, Sequence
@@ -14,7 +13,7 @@ from functools import cached_property
 from urllib.parse import urlsplit
 
 from quorate.admin import bundle, cluster_health, node_files
-from quorate.admin.rabbitmq.ctl import Ctl
+from quorate.admin.rabbitmq.ctl import Ctl, Row
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.nvpairs import value
 from quorate.cib.safe_xml import parse_xml
@@ -24,7 +23,7 @@ from quorate.lab.cluster.clients import Endpoint, Login
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.drill import discovery, review
-from quorate.lab.drill.access import Cloud, NamedRemote
+from quorate.lab.drill.access import Cloud, NamedRemote, addresses_of
 from quorate.lab.drill.discovery import Client
 from quorate.lab.drill.undo import FencingPower, UndoTimer
 from quorate.lab.report.model import Weakness
@@ -56,7 +55,10 @@ class RealCluster(ClusterUnderTest):
         first = first_answering(remote, ["cibadmin", "--query"]).node
         text = run_checked(remote, first, ["cibadmin", "--query"], timeout=30).out
         self.view = read_cib(parse_xml(text))
-        topology = discovery.topology_of(self.view, run_checked(remote, first, ["corosync-cmapctl"], timeout=30).out)
+        cmap = run_checked(remote, first, ["corosync-cmapctl"], timeout=30).out
+        topology = discovery.topology_of(self.view, cmap)
+        self.has_second_link = bool(re.search(r"\.ring[1-7]_addr ", cmap))
+        self.floating_addresses = {value(each.parameters, "ip") for each in self.view.services}
         self.switches = FencingPower(remote, [node.name for node in topology.nodes])
         folder = paths.state() / "drills" / re.sub(r"\W", "_", topology.name)
         super().__init__(topology, remote, power=self.switches, load_secrets=lambda: self._secrets, folder=folder)
@@ -69,6 +71,7 @@ class RealCluster(ClusterUnderTest):
         self._known_secrets = {secret for _, secret in find_secrets(text)} | {cloud.login.password if cloud else ""}
         self._endpoints: dict[str, Sequence[Endpoint]] = {}
         self._listeners: dict[str, set[str]] = {}
+        self._policies: dict[str, Sequence[Row]] = {}
         self._clocks: dict[str, tuple[float, float]] = {}
 
     # -- what the nodes say -------------------------------------------------------------------------------------------
@@ -106,13 +109,49 @@ class RealCluster(ClusterUnderTest):
         brokers = tuple((self.address(node), 5672) for node in self.nodes)
         return Client("", "", brokers=brokers, quorum_queues=not self._is_mirrored("/"))
 
-    def ctl(self) -> Ctl:
-        """Return rabbitmqctl on a running node."""
-        return Ctl(Gateway(self.remote, self.any_node()))
+    def node_with(self, name: str) -> str:
+        """Return a node on which the service *name* works according to Pacemaker, or else any running node."""
+        working = [each for each in self.health().instances if each.clone == self.clone_of(name) and each.healthy]
+        nodes = (each.node for each in working if each.role != "Unpromoted" and each.node in self.nodes)
+        return min(nodes, default="") or self.any_node()
 
-    def _is_mirrored(self, vhost: str) -> bool:
-        version = self.exec(self.any_node(), ["rabbitmqctl", "version"]).out
-        return review.is_mirrored(self.ctl().rows("list_policies", "--vhost", vhost), version)
+    def ctl(self) -> Ctl:
+        """Return rabbitmqctl on a node whose broker runs."""
+        return Ctl(Gateway(self.remote, self.node_with("rabbitmq")))
+
+    @cached_property
+    def _broker_version(self) -> str:
+        return self.exec(self.any_node(), ["rabbitmqctl", "version"]).out
+
+    def _is_mirrored(self, vhost: str, queue: str = review.TYPICAL_QUEUE) -> bool:
+        if vhost not in self._policies:
+            self._policies[vhost] = self.ctl().rows("list_policies", "--vhost", vhost)
+        return review.is_mirrored(self._policies[vhost], self._broker_version, queue)
+
+    def mirrors_only_the_services(self) -> bool:
+        """Return whether a classic queue of the drill would lack the mirrors that the services' queues have."""
+        vhost = self.broker_client.vhost
+        return self._is_mirrored(vhost) and not self._is_mirrored(vhost, f"{self.prefix}chaos-classic")
+
+    def replica_problems(self) -> list[str]:
+        """Describe the replicated queues in the services' virtual host that could not lose a broker now."""
+        if "rabbitmq" not in self.services:
+            return []
+        mirrors = ("slave_pids", "synchronised_slave_pids") * review.has_mirroring(self._broker_version)
+        rows = self.ctl().rows(
+            "list_queues", "--vhost", self.broker_client.vhost, "name", "members", "online", *mirrors
+        )
+        return [
+            f"the queue {row.get('name')!r} has replicas that are offline or not synchronised"
+            for row in rows
+            if review.lacks_replicas(row) and not str(row.get("name")).startswith(self.prefix)
+        ][:5]
+
+    def masked(self, text: str) -> str:
+        return bundle.mask(text, self.secrets.values())
+
+    def diagnostics(self) -> str:
+        return self.masked(super().diagnostics())
 
     @cached_property
     def _catalog(self) -> list[tuple[str, str, str]]:
@@ -139,8 +178,9 @@ class RealCluster(ClusterUnderTest):
             return self.cloud.urls["identity"]
         return next((url for *key, url in self._catalog if key == ["compute", self.cloud.interface]), "")
 
+    @cached_property
     def weaknesses(self) -> list[Weakness]:
-        """Return the settings that defeat a failover. The cluster must be healthy."""
+        """The settings that defeat a failover. The cluster must be healthy."""
         found = [
             *review.endpoints([(kind, url) for kind, _, url in self._catalog], self._owner),
             *review.clients(self.clients, self._owner),
@@ -164,9 +204,7 @@ class RealCluster(ClusterUnderTest):
 
     def _owner(self, host: str) -> str:
         """Return the one node to which *host* leads, or an empty string."""
-        addresses = {host}
-        with suppress(OSError, UnicodeError):
-            addresses = {str(each[4][0]) for each in socket.getaddrinfo(host, None)}
+        addresses = addresses_of(host)
         return next((node for node in self.nodes if host == node or addresses == {self.address(node)}), "")
 
     # -- health -------------------------------------------------------------------------------------------------------
@@ -193,7 +231,6 @@ class RealCluster(ClusterUnderTest):
     def connection_problems(self, services: Sequence[Service]) -> tuple[str, ...]:
         """Compare the listening sockets with those at the first call. The workstation may not reach them."""
         ports = {str(client_port(each.port, tls)): each.name for each in services for tls in ("", "tls")}
-        floating = {value(each.parameters, "ip") for each in self.view.primitives}
 
         def problems(node: str) -> list[str]:
             try:
@@ -204,7 +241,7 @@ class RealCluster(ClusterUnderTest):
             return [
                 f"{ports[port]} on {node} does not listen on {address}:{port}"
                 for address, _, port in missing
-                if port in ports and address.strip("[]") not in floating
+                if port in ports and address.strip("[]") not in self.floating_addresses
             ]
 
         return tuple(problem for found in call_each(problems, self.nodes).values() for problem in found)

@@ -9,6 +9,8 @@ from functools import partial
 from quorate.admin.deploy.accounts import sql
 from quorate.admin.progress import Progress
 from quorate.admin.rabbitmq.ctl import text
+from quorate.lab.audits.runner import audit
+from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health, iptables, lock
 from quorate.lab.drill import undo
 from quorate.lab.drill.cluster import RealCluster
@@ -18,6 +20,19 @@ from quorate.lib.errors import Failed, with_notes
 
 _UNDO_FAULTS = f"""set -e; set -- {undo.DIRECTORY}/*; ({undo.FIRE}); rm -rf {undo.DIRECTORY}
 {iptables.REMOVE}"""
+
+
+def require_healthy(cluster: RealCluster, timeout: float, *, audited: bool = False) -> None:
+    """Raise Failed unless *cluster* can lose a node now. Each of the three checks waits up to *timeout* seconds.
+
+    Pacemaker's view is not enough: a ``systemd:`` resource runs in a partition too. *audited* means that the services
+    have just been asked.
+    """
+    health.wait_serving(cluster, timeout)
+    findings = () if audited else audit(cluster, timeout=timeout)
+    if problems := [f"{each.name}: {each.detail}" for each in findings if each.value != VALID]:
+        raise Failed(cluster.masked(f"{cluster} is not healthy: {'; '.join(problems)}"))
+    cluster.wait_for(cluster.replica_problems, timeout)
 
 
 class Caretaker:
@@ -32,23 +47,28 @@ class Caretaker:
         return lock.locked(self._cluster.folder / "drill.lock", f"{self._cluster} is being tested")
 
     def restore(self, cib_before: str = "", *, audited: bool = False) -> str:
-        self.settle()
         cluster = self._cluster
+        if cluster.switches.failure:
+            raise Failed(f"no further fault is injected, because {cluster.switches.failure}")
+        self._settle(audited=audited)
         if "rabbitmq" in cluster.services:
             # An earlier queue could expire during this fault.
             self._delete_queues()
             # Some agents reset a broker to recover it, which loses its users.
             if not self._has_broker_user():
                 user, password = cluster.amqp_login()
-                cluster.exec(cluster.any_node(), ["rabbitmqctl", "add_user", user], stdin=f"{password}\n")
+                cluster.exec(cluster.node_with("rabbitmq"), ["rabbitmqctl", "add_user", user], stdin=f"{password}\n")
                 own, vhost = f"^{cluster.prefix}", cluster.broker_client.vhost
                 cluster.ctl().text("set_permissions", "--vhost", vhost, user, own, rf"{own}|^amq\.default$", own)
         return ""
 
     def settle(self) -> None:
+        self._settle(audited=True)
+
+    def _settle(self, *, audited: bool) -> None:
         with self._progress.step("checking that the cluster is healthy"):
             try:
-                health.wait_serving(self._cluster)
+                require_healthy(self._cluster, health.RECOVERY_TIMEOUT, audited=audited)
             except Failed as failure:
                 raise Failed(f"no further fault is injected, because {failure}") from None
         for node in self._cluster.nodes:
@@ -71,7 +91,7 @@ class Caretaker:
         cluster = self._cluster
         ours = re.compile(rf"^{cluster.prefix}\w+$", re.MULTILINE | re.ASCII).findall
         # NDB shares databases between its SQL nodes, but not users.
-        for node in cluster.nodes if cluster.on_ndb else [cluster.any_node()] * ("galera" in cluster.services):
+        for node in cluster.nodes if cluster.on_ndb else [cluster.node_with("galera")] * ("galera" in cluster.services):
             names = ours(sql(cluster, node, "SHOW DATABASES; SELECT user FROM mysql.user;"))
             if drops := [f"DROP DATABASE IF EXISTS {each}; DROP USER IF EXISTS '{each}'@'%';" for each in set(names)]:
                 sql(cluster, node, "\n".join(drops))

@@ -8,6 +8,11 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
+from quorate.cib.duration import milliseconds
+from quorate.cib.query.nvpairs import value
+from quorate.cib.query.resources import Operation, Primitive
+from quorate.cib.query.values import number
+from quorate.cib.topology.model import SENTINEL
 from quorate.lab import workloads
 from quorate.lab.chaos.scenario import MIRRORED, SERVER_WORKLOADS, Scenario
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
@@ -24,8 +29,11 @@ from quorate.lab.services import service
 POWER, OUTAGE = "--allow-power", "--allow-outage"
 _EFFECTS = {POWER: "a node is powered off or may be fenced", OUTAGE: "it affects more than one node at a time"}
 _ONE_NODE = (partitions.ISOLATE, partitions.INBOUND, partitions.OUTBOUND)
-BOOT_TIMEOUT = 900.0
-"""Seconds for a recovery that may include the boot of a physical server."""
+RECOVERY_TIMEOUT = 900.0
+"""Seconds for a recovery that may include the boot of a physical server, or the copy of a large database."""
+_LONGEST_HANG = 180.0
+_WITHOUT_POWER_ON = ("sbd", "watchdog", "scsi", "mpath", "kdump", "ssh", "suicide")
+"""The ends of the names of fence agents that cannot switch a node on."""
 
 
 def permissions(fault: Fault) -> frozenset[str] | None:
@@ -53,18 +61,58 @@ def select(
     for scenario in scenarios:
         needed = permissions(scenario.fault)
         loads = tuple(name for name in scenario.workloads if _has_workload(cluster, name))
-        recovery = BOOT_TIMEOUT if POWER in (needed or ()) else scenario.recovery
-        adapted = replace(scenario, workloads=loads, recovery=recovery)
+        recovery = max(RECOVERY_TIMEOUT, scenario.max_recovery or 0)
+        adapted = replace(scenario, workloads=loads, recovery=recovery, hold=_hold(scenario, cluster))
         reason = _refusal(scenario.fault, needed) or adapted.unavailable_reason(cluster)
         if not reason and (missing := sorted(set(needed or ()) - set(allowed))):
             reason = f"{' and '.join(map(_EFFECTS.__getitem__, missing))}, which needs {' and '.join(missing)}"
         if not reason and not loads:
             reason = f"none of its workloads can run here{'' if cluster.cloud else ' without --clouds'}"
+        if not reason and isinstance(scenario.fault, Signal):
+            reason = _lasting_effect(scenario.fault, cluster, allowed, runs)
         if reason := reason or _obstacle(scenario.fault, cluster):
             skipped[scenario.name] = reason
         else:
             runs.append(adapted)
     return runs, skipped
+
+
+def _monitors(primitive: Primitive) -> list[Operation]:
+    return [each for each in primitive.operations if each.name == "monitor" and each.enabled and each.interval]
+
+
+def _hold(scenario: Scenario, cluster: RealCluster) -> float:
+    """Return the seconds for which the fault lasts. Without a sentinel, a hang must outlast a monitor."""
+    fault = scenario.fault
+    if (
+        not isinstance(fault, Signal)
+        or fault.signal != "STOP"
+        or any(each.type == SENTINEL for each in cluster.view.services)
+    ):
+        return scenario.hold
+    monitors = [
+        each
+        for primitive in cluster.view.primitives_of(cluster.clone_of(fault.service))
+        for each in _monitors(primitive)
+    ]
+    needed = min(((each.interval or 0) + (each.timeout or 0) for each in monitors), default=0) / 1000
+    return max(scenario.hold, min(needed + 5, _LONGEST_HANG))
+
+
+def _lasting_effect(fault: Signal, cluster: RealCluster, allowed: Collection[str], earlier: Sequence[Scenario]) -> str:
+    """Return why Pacemaker would do more than restart the instance, if the *earlier* scenarios hit the same one."""
+    harmless = ("", "ignore", "demote", "restart", *["fence"] * (POWER in allowed))
+    planned = 1 + sum(isinstance(each.fault, Signal) and each.fault.service == fault.service for each in earlier)
+    for primitive in cluster.view.primitives_of(cluster.clone_of(fault.service)):
+        if reactions := [each.on_fail for each in _monitors(primitive) if each.on_fail not in harmless]:
+            return f"the monitor of {primitive.id} has on-fail={reactions[0]}"
+        threshold = number(value(primitive.meta, "migration-threshold"))
+        expiry = (milliseconds(value(primitive.meta, "failure-timeout") or "0") or 0) / 1000
+        if threshold and not 0 < expiry < RECOVERY_TIMEOUT:
+            counts = [each.count for each in cluster.health().fail_counts if each.resource == primitive.id]
+            if max(counts, default=0) + planned >= threshold:
+                return f"{primitive.id} could reach its migration-threshold, and would then stay stopped"
+    return ""
 
 
 def _refusal(fault: Fault, needed: frozenset[str] | None) -> str:
@@ -84,6 +132,8 @@ def _has_workload(cluster: RealCluster, name: str) -> bool:
     if target in ("keystone", "nova-api", "dashboard"):
         return bool(cluster.url(target))
     if name.startswith("queue-"):
+        if name == MIRRORED and target in cluster.services and cluster.mirrors_only_the_services():
+            return False
         # Only the type of queue that the services use says something about them.
         return target in cluster.services and cluster.broker_client.quorum_queues != (name == MIRRORED)
     return target in cluster.services or (name.startswith("sql-") and cluster.on_ndb)
@@ -110,9 +160,24 @@ def _obstacle(fault: Fault, cluster: RealCluster) -> str:
         ":" in cluster.address(cluster.nodes[0]) or not succeeds("iptables", "--version")
     ):
         return "it needs iptables on every node, and Corosync on IPv4"
-    if POWER in (permissions(fault) or ()):
-        if not (view.fencing_enabled and view.has_fencing_method):
-            return "the cluster has no fencing"
-        if not succeeds("systemctl", "is-enabled", "pacemaker"):
-            return "pacemaker.service is not enabled on every node, so a fenced node would not return"
+    if POWER not in (permissions(fault) or ()):
+        return ""
+    if not succeeds("systemctl", "is-enabled", "pacemaker"):
+        return "pacemaker.service is not enabled on every node, so a fenced node would not return"
+    return _fencing_obstacle(fault, cluster)
+
+
+def _fencing_obstacle(fault: Fault, cluster: RealCluster) -> str:
+    view = cluster.view
+    if any(each.subject == "fencing" for each in cluster.weaknesses):
+        return "it needs fencing that works"
+    if isinstance(fault, PowerFault):
+        if view.watchdog or any(each.primitive.type.endswith(_WITHOUT_POWER_ON) for each in view.devices):
+            return "the cluster has a kind of fencing that cannot switch a node on again"
+        return ""
+    actions = [value(each.primitive.parameters, "pcmk_reboot_action") for each in view.devices]
+    if {"off", "poweroff"} & {value(view.properties, "stonith-action", "fencing-action"), *actions}:
+        return "the cluster's fencing leaves a node off"
+    if isinstance(fault, Partition | Loss) and cluster.has_second_link:
+        return "it would cut only one of Corosync's links"
     return ""

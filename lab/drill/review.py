@@ -16,7 +16,7 @@ from quorate.lab.report.model import Weakness
 
 Owner = Callable[[str], str]
 """Returns the one node to which a host name or an address leads, or an empty string."""
-_TYPICAL_QUEUE = "conductor"
+TYPICAL_QUEUE = "conductor"
 
 
 def endpoints(urls: Sequence[tuple[str, str]], owner: Owner) -> Iterator[Weakness]:
@@ -48,14 +48,27 @@ def _uses_one_broker(client: Client, owner: Owner) -> bool:
     return bool(owner(host)) or (host in ("localhost", "127.0.0.1", "::1") and port in (5671, 5672))
 
 
-def is_mirrored(policies: Sequence[Mapping[str, Any]], version: str) -> bool:
-    """Return whether RabbitMQ *version* mirrors a service's classic queue. *policies* are rows of ``list_policies``."""
-    if not re.search(r"^3\.", version, re.MULTILINE):
+def has_mirroring(version: str) -> bool:
+    """Return whether a broker can mirror classic queues. *version* is the output of ``rabbitmqctl version``."""
+    return bool(re.search(r"^3\.", version, re.MULTILINE))
+
+
+def lacks_replicas(queue: Mapping[str, Any]) -> bool:
+    """Return whether a row of ``list_queues`` has an offline member, or mirrors of which none is synchronised."""
+    if queue.get("slave_pids"):
+        return not queue.get("synchronised_slave_pids")
+    return len(queue.get("online") or ()) < len(queue.get("members") or ())
+
+
+def is_mirrored(policies: Sequence[Mapping[str, Any]], version: str, queue: str = TYPICAL_QUEUE) -> bool:
+    """Return whether RabbitMQ *version* mirrors the classic *queue*. *policies* are rows of ``list_policies``."""
+    if not has_mirroring(version):
         return False
     matching = [
         row
         for row in policies
-        if row.get("apply-to", "all") in ("all", "queues", "classic_queues") and _matches(str(row.get("pattern")))
+        if row.get("apply-to", "all") in ("all", "queues", "classic_queues")
+        and _matches(str(row.get("pattern")), queue)
     ]
     # Only the policy with the highest priority applies.
     definition = max(matching, key=lambda row: int(row.get("priority", 0)), default={}).get("definition", {})
@@ -63,9 +76,9 @@ def is_mirrored(policies: Sequence[Mapping[str, Any]], version: str) -> bool:
     return "ha-mode" in definition and definition.get("ha-params") != 1
 
 
-def _matches(pattern: str) -> bool:
+def _matches(pattern: str, queue: str) -> bool:
     try:
-        return re.search(pattern, _TYPICAL_QUEUE) is not None
+        return re.search(pattern, queue) is not None
     except re.error:
         return True
 

@@ -30,12 +30,15 @@ while [ $quiet -lt "$2" ]; do
     if rm alive 2>/dev/null; then quiet=0; else quiet=$((quiet + 1)); fi
 done
 echo "undoing a fault, because quorate chaos is gone"
-for attempt in $(seq 20); do sh -e undo && exec rm -r "$1"; sleep 3; done
+for attempt in $(seq 1200); do sh -e undo && exec rm -r "$1"; sleep 3; done
 """
 # Arguments: DIRECTORY LEASE WATCH. As a unit of its own, the timer outlives the ssh session.
 _ARM = """set -e; umask 077; mkdir -p "$1"; cat >"$1/undo"; printf %s "$3" >"$1/watch"
 systemd-run --quiet --collect --unit="quorate-undo-${1##*/}" /bin/sh "$1/watch" "$1" "$2"
 """
+# A device with a delay could otherwise switch the node off after it has been switched on.
+_POWER_ON = """if crm_mon --output-as=xml | grep -q '<fence_event.* status="pending"'; then exit 1; fi
+stonith_admin --unfence="""
 FIRE = 'for each; do [ ! -e "$each/undo" ] || { sh -e "$each/undo" && rm -r "$each"; } || rc=1; done; exit ${rc:-0}'
 """A shell script that makes the timers in the directories that are its arguments act now."""
 
@@ -84,6 +87,8 @@ class FencingPower:
     def __init__(self, remote: Remote, nodes: Sequence[str]) -> None:
         self._remote = remote
         self._nodes = nodes
+        self.failure = ""
+        """Why a request to a fence device has failed, if one has."""
         self._switched_off: dict[str, UndoTimer] = {}
 
     def state(self, node: str) -> BootState:
@@ -97,7 +102,7 @@ class FencingPower:
     def off(self, node: str) -> None:
         peers = self._peers(node)
         self.forget(node)
-        self._switched_off[node] = UndoTimer(self._remote, peers, shlex.join(["stonith_admin", f"--unfence={node}"]))
+        self._switched_off[node] = UndoTimer(self._remote, peers, _POWER_ON + shlex.quote(node))
         try:
             self._request(peers[0], "fence", node)
         except Failed:
@@ -126,4 +131,5 @@ class FencingPower:
         argv = ["stonith_admin", f"--{action}={node}", f"--timeout={_FENCING_TIMEOUT // 3}"]
         result = self._remote.run(peer, argv, timeout=_FENCING_TIMEOUT)
         if result.rc:
-            raise Failed(f"the fence device of {node} does not work: `{' '.join(argv[:2])}`: {result.summary()}")
+            self.failure = f"the fence device of {node} does not work: `{' '.join(argv[:2])}`: {result.summary()}"
+            raise Failed(self.failure)

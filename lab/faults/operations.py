@@ -16,6 +16,7 @@ from quorate.lab.cluster import health
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by, retry
+from quorate.lab.interrupt import is_interrupted
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -90,6 +91,8 @@ class RollingRestart:
             healed_by(*(partial(retry, partial(self._leave_standby, cluster, node)) for node in cluster.nodes)),
         ):
             for node in cluster.nodes:
+                if is_interrupted():
+                    break
                 started = time.monotonic()
                 run_on_any_node(cluster, _standby(cluster, node, "--update", "on"))
                 await_state(

@@ -11,6 +11,9 @@ from quorate.lab.cluster.power import RUNNING
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
+_MAX_FILE, _MAX_TOTAL = 24 << 20, 48 << 20
+"""Bytes. More would exceed what one command may print, and all logs of the node would be lost."""
+
 
 def sizes(cluster: ClusterUnderTest, node: str, paths: Sequence[str]) -> dict[str, int]:
     """Return the size in bytes of every file at or below *paths* on *node*."""
@@ -28,7 +31,7 @@ def read(
     """
     start = start or {}
     if not _is_down(cluster, node):
-        return node_files.read(cluster.remote, node, paths, start)
+        return node_files.read(cluster.remote, node, paths, start, each=_MAX_FILE, total=_MAX_TOTAL)
     found = {}
     for path, data in _fetch(cluster, node, paths):
         offset = start.get(path, 0)

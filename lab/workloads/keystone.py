@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 _CYCLE = ("issue", "validate", "validate", "revoke", "validate", "validate revoked")
 _MIN_LIVE_TOKENS = 4
+_DEFAULT_CACHE_LIFETIME = 600.0
+"""Seconds: the default of ``[cache] expiration_time``."""
 
 
 class Keystone:
@@ -41,6 +43,7 @@ class Keystone:
         self._random = random.Random()
         self._login = Login({}, "", {})
         self._auth = ""
+        self._checker = TokenChecker(self.name)
         self._nodes: tuple[str, ...] = ()
         self._tokens: dict[int, str] = {}
         self._issuer: dict[int, str] = {}
@@ -51,6 +54,8 @@ class Keystone:
         self._nodes = cluster.nodes
         self._login = cluster.api_login()
         self._auth = service_token(cluster)
+        if not cluster.disposable:
+            self._checker = TokenChecker(self.name, lag=_DEFAULT_CACHE_LIFETIME)
 
     def open(self) -> KeystoneSession:
         return KeystoneSession(self)
@@ -81,7 +86,7 @@ class Keystone:
             self._revoked.append(op.value)
 
     def checkers(self) -> tuple[Checker, ...]:
-        return (TokenChecker(self.name),)
+        return (self._checker,)
 
     def _on_other_node(self, operation: str, number: int) -> Call:
         """Return a call that prefers a node other than the token's issuer."""

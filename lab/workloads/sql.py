@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 from pymysql.constants import ER
 
+from quorate.admin.deploy.accounts import sql
 from quorate.cib.nodeconfig import durable
 from quorate.cib.nodeconfig.site import LOOPBACK
 from quorate.lab.cluster.clients import Endpoint
@@ -40,7 +41,8 @@ def make_database(cluster: ClusterUnderTest, name: str, statements: str = "") ->
 
     Drops any existing database of that name. Returns when every node has the new one.
     """
-    password = secrets.token_urlsafe(18)
+    # The suffix satisfies plugins such as simple_password_check.
+    password = f"{secrets.token_urlsafe(18)}aA1-"
     user = (
         f"DROP USER IF EXISTS '{name}'@'%';\nCREATE USER '{name}'@'%' IDENTIFIED BY '{password}';\n"
         f"GRANT ALL ON {name}.* TO '{name}'@'%';\n"
@@ -49,11 +51,11 @@ def make_database(cluster: ClusterUnderTest, name: str, statements: str = "") ->
         user += durable.grant(name)
     database = f"DROP DATABASE IF EXISTS {name};\nCREATE DATABASE {name};\n"
     first, *others = cluster.nodes
-    cluster.exec(first, ["mariadb"], stdin=f"{database}{user}USE {name};\n{statements}", timeout=60)
+    sql(cluster, first, f"{database}{user}USE {name};\n{statements}")
     if cluster.on_ndb:
         # NDB shares tables between SQL nodes, but not users.
         for node in others:
-            cluster.exec(node, ["mariadb"], stdin=user, timeout=30)
+            sql(cluster, node, user)
         return password
     for node in others:
         # Wait until this node has applied the statements above.

@@ -144,7 +144,8 @@ class SshRemote:
 
         It ends with its connection, and when its standard input is closed, as happens if this program dies.
         """
-        options = ("ClearAllForwardings=no", "ControlPath=none", *_OPTIONS)
+        # Until ssh notices that the node is dead, it accepts connections that lead nowhere.
+        options = ("ClearAllForwardings=no", "ControlPath=none", "ServerAliveInterval=1", *_OPTIONS)
         argv = [*self._command, "-T", *(f"-o{each}" for each in options), f"-L127.0.0.1:{local_port}:[{host}]:{port}"]
         argv += ["--", self._destination(node), "cat"]
         null = subprocess.DEVNULL

@@ -21,7 +21,7 @@ from quorate.lab import paths
 from quorate.lab.chaos import scenarios
 from quorate.lab.cluster.clients import Endpoint, Login
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
-from quorate.lab.drill import discovery, plan, review, undo
+from quorate.lab.drill import discovery, leftovers, plan, review, undo
 from quorate.lab.drill.access import Cloud, read_cloud
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.drill.discovery import Client
@@ -188,15 +188,66 @@ def test_a_scenario_is_skipped_if_the_cluster_lacks_what_it_needs() -> None:
     assert ["--clouds" in skipped["kill-keystone"], "not enabled" in skipped["reset"]] == [True, True]
 
 
-def test_the_plan_names_weak_points_and_the_wrong_name_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_plan_names_weak_points_and_the_wrong_name_is_refused(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     cluster, remote = real()
+    monkeypatch.setattr(drill, "_SETTLE_TIMEOUT", 0)
     remote.on("mariadb --batch", lambda call: "WSREP_READY\tON\n" if b"WSREP" in (call.stdin or b"") else None)
+    # Pacemaker is content, but the services do not confirm that they form a cluster.
+    with pytest.raises(Failed, match=r"nothing was changed.*galera component"):
+        drill.show_plan(cluster, scenarios.select(["drill"]), allow_power=False, allow_outage=False)
+    monkeypatch.setattr(leftovers, "audit", lambda *_, **__: ())
     *_, weaknesses = drill.show_plan(cluster, scenarios.select(["drill"]), allow_power=False, allow_outage=False)
     assert [each.code for each in weaknesses] == ["endpoint-on-one-node"]
     assert "Clients of galera connect to 192.0.2.11:3306, 192.0.2.13:3306" in capsys.readouterr().out
     drill.confirm(cluster, "shop")
     with pytest.raises(Problem, match="nothing was changed"):
         drill.confirm(cluster, "quorate")
+
+
+KEYSTONE = 'type="openstack-keystone.service"/>'
+MONITOR = '<operations><op id="op" name="monitor" interval="60s" timeout="20s" on-fail="fence"/></operations>'
+
+
+def keystone_with(xml: str) -> str:
+    return FOREIGN.replace(KEYSTONE, f"{KEYSTONE[:-2]}>{xml}</primitive>")
+
+
+def with_property(name: str, value: str) -> str:
+    return FOREIGN.replace('<nvpair id="o1"', f'<nvpair id="o2" name="{name}" value="{value}"/><nvpair id="o1"')
+
+
+@pytest.mark.parametrize(
+    ("cib", "refused"),
+    [
+        (FOREIGN.replace("fence_ipmilan", "fence_sbd"), {"power-off"}),
+        (with_property("stonith-action", "off"), {"partition-isolate"}),
+        (with_property("stonith-enabled", "false"), {"power-off", "partition-isolate"}),
+        (keystone_with(MONITOR.replace("fence", "block")), {"kill-keystone", "hang-keystone"}),
+        (
+            keystone_with(STOPPED.replace("target-role", "migration-threshold").replace("Stopped", "2")),
+            {"hang-keystone"},
+        ),
+    ],
+    ids=["sbd", "stonith-action", "no-fencing", "on-fail", "migration-threshold"],
+)
+def test_a_fault_that_the_cluster_would_not_recover_from_is_skipped(cib: str, refused: set[str]) -> None:
+    names = ["kill-keystone", "hang-keystone", "power-off", "partition-isolate"]
+    assert select(names, plan.POWER, cluster=real(cib)[0])[1].keys() == refused
+
+
+def test_a_hang_outlasts_the_monitor_and_fences_only_with_permission() -> None:
+    cluster, hang = real(keystone_with(MONITOR))[0], scenarios.select(["hang-keystone"])
+    assert plan.select(hang, cluster, [])[0] == []
+    assert plan.select(hang, cluster, [plan.POWER])[0][0].hold > 80
+
+
+def test_a_queue_without_a_usable_replica_is_noticed() -> None:
+    assert review.lacks_replicas({"slave_pids": ["a"], "synchronised_slave_pids": []})
+    assert review.lacks_replicas({"slave_pids": "", "members": ["a", "b", "c"], "online": ["a", "b"]})
+    assert not review.lacks_replicas({"slave_pids": ["a", "b"], "synchronised_slave_pids": ["a"]})
+    assert not review.lacks_replicas({"slave_pids": "", "members": "", "online": ""})
 
 
 def test_a_killed_service_is_noticed_before_pacemaker_does() -> None:
