@@ -103,7 +103,6 @@ class Deployment:
             self._start_new_services(found)
             self._remove_old_accounts(found)
             self._clear_own_failures()
-            self._planner.save_cib()
             markers = {name for node in found.nodes for name in node.pending | self._markers(found, node)}
             self._unmark(self.cluster.nodes, markers - {plan.OLD_ACCOUNTS})
 
@@ -280,6 +279,8 @@ class Deployment:
 
     def _load(self, postponed: Collection[str]) -> None:
         self._pacemaker.load(partial(self._planner.target, postponed=postponed))
+        # If this run fails, the next one must still remove what the operator takes out of the topology.
+        self._planner.save_cib()
 
     def _accounts(self) -> Accounts:
         return Accounts(self._pacemaker, self.site, self._planner.secrets, self._planner.rendered)

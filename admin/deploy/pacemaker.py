@@ -29,7 +29,7 @@ from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 
 _HOLD_LIFETIME = "20 minutes"
-_POLL_INTERVAL = 1.0
+_POLL_INTERVAL, _LONGEST_PAUSE = 1.0, 10.0
 _STATUS_TIMEOUT = 60
 _LOAD_ATTEMPTS = 5
 
@@ -213,6 +213,7 @@ class Pacemaker:
         seconds = timeout or self.timeout
         deadline = time.monotonic() + seconds
         while True:
+            asked = time.monotonic()
             try:
                 remaining = problems()
             except StartFailed:
@@ -224,7 +225,8 @@ class Pacemaker:
             if time.monotonic() > deadline:
                 raise Failed(f"waited {seconds:.0f} s for {what}: {'; '.join(remaining[:4])}{self._reasons()}")
             self.progress.detail(remaining[0][:100])
-            time.sleep(_POLL_INTERVAL)
+            # A slow answer means busy nodes. Asking again at once would take the CPU time that the services need.
+            time.sleep(min(max(_POLL_INTERVAL, time.monotonic() - asked), _LONGEST_PAUSE))
 
     def _reasons(self) -> str:
         with suppress(Failed):

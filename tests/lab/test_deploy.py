@@ -27,6 +27,7 @@ THREE, FIVE = ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4", "n5")
 ODD = ("n1", "n3", "n5")
 # All nodes see the load of the one host.
 SHARED_HOST = "cluster: {options: {load-threshold: 9000%}}\n"
+CHEAP_LOGINS = "openstack: {keystone: {identity: {password_hash_rounds: 4}}}"
 SMALL = "{SERVER_ADDITIONAL_ERL_ARGS: +S 2:2 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}"
 
 
@@ -38,7 +39,7 @@ def guide_topology(galera: str = "") -> str:
     """Return the topology of the deployment guide, with the addresses and the fencing of the containers."""
     (text,) = re.findall(r"^```yaml\n(.*?)^```", (paths.PROJECT / "docs/guides/deploy.md").read_text(), re.M | re.S)
     text = re.sub(r"^fencing:\n(  .*\n)+", FENCING, text.replace("192.0.2.", NETWORK), flags=re.MULTILINE)
-    return SHARED_HOST + text + settings(galera)
+    return SHARED_HOST + text + settings(galera).replace("config: {", f"config: {{{CHEAP_LOGINS}, ")
 
 
 def pids(machines: Machines, unit: str, nodes: Sequence[str] = THREE) -> dict[str, str]:
