@@ -91,7 +91,8 @@ class Planner:
                 plan.plan_node(self.site, node, self.facts[node.name], self.files(node.name), agents)
                 for node in self.cluster.topology.nodes
             )
-            found = self._plan_cluster(Plan(nodes, rotation=rotated, warnings=self.rendered.warnings), members, allowed)
+            warnings = (*self.rendered.warnings, *preflight.advice(self.site))
+            found = self._plan_cluster(Plan(nodes, rotation=rotated, warnings=warnings), members, allowed)
             if found.outages and self.rotates_passwords:
                 raise Problem("the topology has a change that needs an outage: deploy that before you rotate passwords")
             # The files of a new service belong to an account that comes with its package.

@@ -44,6 +44,16 @@ def require_supported(site: Site) -> None:
         )
 
 
+def advice(site: Site) -> tuple[str, ...]:
+    """Return warnings about a topology that works, but badly."""
+    if "keystone" not in site.services or site.cache_hosts or site.config.options("openstack", "keystone", "cache"):
+        return ()
+    return (
+        "resources: without a cache, Keystone needs much CPU time for every request and readiness check. "
+        "Add 'resources: {memcached: {agent: \"ocf:quorate:memcached\", clone: {}}}'",
+    )
+
+
 def require_managed(status: ClusterStatus, nodes: Collection[str]) -> None:
     """Raise Problem if an operator has taken one of *nodes* or a resource out of Pacemaker's hands."""
     for node in status.nodes:

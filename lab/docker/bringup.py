@@ -76,6 +76,7 @@ def up(
             if _deploy(lab, record, progress, bare=bare, may_rewrite=False):
                 state.save_topology(lab.name, topology_text)
                 return False
+        progress.note("Creating the lab. With the default services, that takes about 5 min on two cores.")
         record = Record(release, systemd=_use_systemd(lab, image, with_systemd, progress))
         record = _create_machines(lab, record, image, layer, topology_text, progress)
         _deploy(lab, record, progress, bare=bare, may_rewrite=True)

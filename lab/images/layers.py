@@ -55,6 +55,9 @@ TITLES = {
     "node": "agents",
 }
 
+_MINUTES = {"base": 1, "stack": 1, "data": 1, "control": 2, "dashboard": 2, "system": 1, "cloud": 2, "overlay": 2}
+"""Roughly how long the slow layers take to build on two cores."""
+
 _PRUNE_AGE = timedelta(hours=12)
 """An outdated image is kept this long, because another checkout or a running test may still need it."""
 
@@ -147,11 +150,13 @@ def _ensure_chain(
 ) -> str:
     if _exists(client, layers[-1].tag):
         return layers[-1].tag
-    if not any(_exists(client, layer.tag) for layer in layers):
+    first = max((i + 1 for i, layer in enumerate(layers) if _exists(client, layer.tag)), default=0)
+    if minutes := sum(_MINUTES.get(layer.name, 0) for layer in layers[first:]):
+        progress.note(f"Building images, which takes about {minutes} min once. The output is in {paths.logs()}/")
+    if not first:
         root = layers[0].parent
         if not _exists(client, root):
             make_base(client, sources, root, {IMAGE_LABEL: "root", RELEASE_LABEL: str(release)}, progress)
-    first = max((i + 1 for i, layer in enumerate(layers) if _exists(client, layer.tag)), default=0)
     for layer in layers[first:]:
         if layer.name == "ndb":
             prefix = mysql_cluster.tag_of(release, root_tag(release, sources))
