@@ -100,6 +100,9 @@ def _problems(entry: Entry) -> list[str]:
     """Return the reasons for an unexpected verdict, or an empty list."""
     if entry.expected:
         return []
+    if entry.error and not entry.injected and entry.value == UNKNOWN:
+        # Every checker would only repeat that it had nothing to check.
+        return [entry.error]
     problems = [
         f"{verdict.checker} is {verdict.value}: {verdict.message}"
         for verdict in entry.verdicts

@@ -27,9 +27,11 @@ def conclusion(report: Report) -> str:
     """Return a few lines: whether the cluster passed, why not, and the worst that its clients saw."""
     entries = report.entries
     reasons = []
-    if failed := [entry.name for entry in entries if not entry.expected and entry.value == INVALID]:
+    if failed := [
+        entry.name for entry in entries if not entry.expected and (entry.value == INVALID or _failed_fencing(entry))
+    ]:
         reasons.append(f"It failed {listed(failed)}.")
-    if unproven := [entry.name for entry in entries if not entry.expected and entry.value != INVALID]:
+    if unproven := [entry.name for entry in entries if not entry.expected and entry.name not in failed]:
         reasons.append(f"Nothing was proved by {listed(unproven)}.")
     if report.weaknesses:
         reasons.append(f"Its configuration has {count(len(report.weaknesses), 'weak point')}.")
@@ -63,7 +65,7 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
     bad = {verdict.checker: verdict for verdict in entry.verdicts if verdict.value != VALID}
     invalid = {name for name, verdict in bad.items() if verdict.value == INVALID}
     failures = [event for event in entry.events if event.kind == FAILED]
-    if fencing := [event.text for event in failures if event.text.startswith(FENCING)]:
+    if fencing := _failed_fencing(entry):
         return f"A fence device does not work: {fencing[-1]}. Test it with `stonith_admin --reboot NODE`."
     if not entry.injected:
         return f"The fault was not injected: {entry.error or 'no reason is recorded'}."
@@ -89,6 +91,10 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
             "intervals and timeouts of the resource's monitor and of the load balancer's health checks."
         )
     return entry.error or "; ".join(verdict.message for verdict in bad.values()) or "No check failed."
+
+
+def _failed_fencing(entry: Entry) -> list[str]:
+    return [event.text for event in entry.events if event.kind == FAILED and event.text.startswith(FENCING)]
 
 
 def _service(workload: str) -> str:

@@ -25,6 +25,7 @@ pytestmark = [pytest.mark.deploy, pytest.mark.timeout(3600)]
 THREE, FIVE = ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4", "n5")
 # Not the first three, so that a position in the list changes.
 ODD = ("n1", "n3", "n5")
+BACK_ENDS = ("galera-clone", "memcached-clone", "rabbitmq-clone")
 # All nodes see the load of the one host.
 SHARED_HOST = "cluster: {options: {load-threshold: 9000%}}\n"
 CHEAP_LOGINS = "openstack: {keystone: {identity: {password_hash_rounds: 4}}}"
@@ -186,12 +187,16 @@ class TestCloud:
         lab.settle()
         lab.exec(node, ["crm_resource", "--clear", "--resource", "vip-public"])
         with under_load(client):
-            for clone in sorted(lab.clones(), key=lambda clone: clone == "haproxy-clone"):
-                lab.exec(node, ["crm_resource", "--ban", "--resource", clone, "--node", node])
-                lab.wait_for(lambda clone=clone: [f"{clone} runs"] * runs(clone), 180)  # type: ignore[misc]
-                client.wait_for_successes(6)
-                lab.exec(node, ["crm_resource", "--clear", "--resource", clone])
-                lab.wait_healthy(180)
+            # The back ends stop before the APIs that use them. To save time, they all start again together.
+            others = sorted(lab.clones().keys() - {"haproxy-clone"}, key=lambda clone: (clone not in BACK_ENDS, clone))
+            for clones in (others, ["haproxy-clone"]):
+                for clone in clones:
+                    lab.exec(node, ["crm_resource", "--ban", "--resource", clone, "--node", node])
+                    lab.wait_for(lambda clone=clone: [f"{clone} runs"] * runs(clone), 180)  # type: ignore[misc]
+                    client.wait_for_successes(6)
+                for clone in clones:
+                    lab.exec(node, ["crm_resource", "--clear", "--resource", clone])
+                lab.wait_healthy(300)
 
     def test_a_service_is_added(self, machines: Machines, client: ApiClient) -> None:
         others = [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")]

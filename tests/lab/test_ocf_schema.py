@@ -1,4 +1,4 @@
-"""Every agent's metadata must satisfy the OCF 1.1 schema. On Debian 12, only pcs in the node image has it."""
+"""Every agent's metadata must satisfy the OCF 1.1 schema of pcs. It is laxer than the official one."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_the_metadata_is_valid(schema: etree.RelaxNG, agent: type[Agent]) -> Non
     assert schema.validate(document(agent, "1.1")), schema.error_log
 
 
-def test_the_schema_rejects_metadata_without_actions(schema: etree.RelaxNG) -> None:
+def test_the_schema_rejects_metadata_without_a_name(schema: etree.RelaxNG) -> None:
     root = document(AGENTS[0], "1.1")
-    etree.strip_elements(root, "actions")
+    del root.attrib["name"]
     assert not schema.validate(root)
