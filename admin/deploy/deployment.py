@@ -36,7 +36,7 @@ from quorate.lib.untrusted import printable
 
 DEFAULT_TIMEOUT = 900
 """Seconds for each wait. The longest are the boot of a machine, and the state transfer to a new database server."""
-_VERIFY_TIMEOUT = 120.0
+_VERIFY_TIMEOUT = 300.0
 _CLEANUP_ROUNDS = 3
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Collection, Mapping
+import threading
+from collections.abc import Callable, Collection, Mapping
 
 from quorate.admin.deploy import configuration, identity, machines, projects
 from quorate.admin.deploy.pacemaker import Pacemaker
@@ -19,6 +20,17 @@ CELL_BROKERS = 3
 # See https://docs.openstack.org/nova/latest/admin/cells.html#template-urls-in-cell-mappings.
 _LOGIN = "{{username{0}}}:{{password{0}}}@{{hostname{0}}}:{{port{0}}}"
 _CELL_DATABASES = {"cell0": "nova_cell0", "cell1": "{path}"}
+
+
+def _for_each(migrate: Callable[[str], None], names: Collection[str]) -> None:
+    """Migrate three projects at a time. Each spends half of its time on the disks, but more would starve the node."""
+    slots = threading.Semaphore(3)
+
+    def in_turn(name: str) -> None:
+        with slots:
+            migrate(name)
+
+    call_each(in_turn, names)
 
 
 class Schemas:
@@ -40,8 +52,7 @@ class Schemas:
         self._pacemaker.wait_ready("the database to be ready", lambda row: row.resource == galera)
         for node in dict.fromkeys(map(self._node, names)):
             self._wait_for_proxy(node)
-        # A migration spends half of its time waiting for the disks.
-        call_each(lambda project: self._migrate(project, self._node(project), {}), names)
+        _for_each(lambda project: self._migrate(project, self._node(project), {}), names)
 
     def update_cells(self, brokers: int) -> None:
         """Make the cells cell0 and cell1 follow Nova's configuration, of which they use the first *brokers*."""
@@ -126,6 +137,6 @@ class Schemas:
                 env = {f"OS_{section.upper()}__CONNECTION": f"{url}{name}?charset=utf8" for section, name in sections}
                 self._migrate(project, node, env)
 
-            call_each(migrate, missing)
+            _for_each(migrate, missing)
             tables = {name: ndb.read(self._cluster, node, name) for name in empty}
         ndb.load(self._cluster, node, tables)

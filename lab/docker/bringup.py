@@ -288,7 +288,7 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
     Creating a lab again is about as fast as restarting its services in turn, and it leaves nothing behind.
     """
     cluster = Cluster(_deployed_topology(lab), lab.remote, lab.name)
-    deployment = Deployment(cluster, lab.folder / SITE, progress, START_TIMEOUT)
+    deployment = Deployment(cluster, lab.folder / SITE, progress)
     with deployment.locked():
         try:
             plan = deployment.plan()
