@@ -19,7 +19,7 @@ from quorate.cli.lab.options import NAME
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.services import service
-from quorate.lib.errors import Problem
+from quorate.lib.errors import Inconclusive, Problem
 from tests.bench import (
     agent_cpu,
     cib_scale,
@@ -59,7 +59,9 @@ class Session:
         """Lock the lab, wait until it is healthy, and turn the sentinel on or off. None leaves it as it is."""
         return sentinels.measuring(self.lab, sentinel, self.progress)
 
-    def report(self, data: object, tables: Sequence[Table], problems: Sequence[str] = ()) -> int:
+    def report(
+        self, data: object, tables: Sequence[Table], problems: Sequence[str] = (), unknown: Sequence[str] = ()
+    ) -> int:
         """Print *data* as JSON or else the *tables*, and write the Markdown file. Return the exit code."""
         if self._as_json:
             click.echo(json.dumps(data, indent=2, default=asdict))
@@ -68,9 +70,13 @@ class Session:
                 _print_table(table)
         for problem in problems:
             click.echo(f"Failed: {problem}", err=self._as_json)
+        for reason in unknown:
+            click.echo(f"Unknown: {reason}", err=self._as_json)
         if self._markdown is not None:
             self._markdown.parent.mkdir(parents=True, exist_ok=True)
-            self._markdown.write_text(as_markdown(tables, problems), encoding="utf-8")
+            self._markdown.write_text(as_markdown(tables, problems, unknown), encoding="utf-8")
+        if unknown:
+            return Inconclusive.exit_code
         return 1 if problems else 0
 
 
@@ -289,36 +295,49 @@ _AMQP = amqp_settings.Settings()
 
 
 @bench.command("amqp-scale")
-@click.option("--hypervisors", default=_AMQP.hypervisors, help="Number of simulated hypervisors.")
+@click.option("--hypervisors", default=_AMQP.hypervisors, help="Number of hypervisors, including the real ones.")
+@click.option("--real", type=int, show_default="a third, at most 100", help="How many use the real oslo.messaging.")
 @click.option(
-    "--queues",
-    type=click.Choice(amqp_settings.QUEUE_MODES),
-    default=_AMQP.queues,
-    help="Which queues are quorum queues: none, the topic queues, or all.",
+    "--client-settings",
+    type=click.Choice(["rendered", "stock"]),
+    default=_AMQP.client_settings,
+    help="Use the options that Quorate rendered for the lab's Nova, or the defaults of oslo.messaging.",
 )
-@click.option("--kill", default="", metavar="NODE", show_default=False, help="Kill the broker on NODE during the run.")
-@click.option("--connect-timeout", default=_AMQP.connect_timeout, help="Seconds allowed for each step of connecting.")
-@click.option("--rpc-timeout", default=_AMQP.rpc_timeout, help="Seconds to wait for an RPC reply.")
+@click.option(
+    "--client-option",
+    "client_options",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="Override an option in [oslo_messaging_rabbit]. Repeatable.",
+)
+@click.option("--kill", default="", metavar="NODE", show_default=False, help="Kill the broker on NODE.")
+@click.option("--power-off", default="", metavar="NODE", show_default=False, help="Power off NODE.")
+@click.option(
+    "--fence-action",
+    type=click.Choice(["off", "reboot"]),
+    default=_AMQP.fence_action,
+    help="With --power-off: keep the node off until all hypervisors answer, or let fencing restart it.",
+)
+@click.option("--rounds", default=_AMQP.rounds, help="Number of times to inject each fault.")
 @click.option("--interval", default=_AMQP.interval, help="Seconds between a hypervisor's periodic RPC calls.")
-@click.option("--heartbeat", default=_AMQP.heartbeat, help="AMQP heartbeat in seconds.")
-@click.option("--before", default=_AMQP.before, help="Seconds of steady load before the kill.")
-@click.option("--after", default=_AMQP.after, help="Seconds of steady load after recovery.")
-@click.option("--recovery-timeout", default=_AMQP.recovery_timeout, help="Seconds to wait for all clients to recover.")
+@click.option("--before", default=_AMQP.before, help="Seconds of steady load before the first fault.")
+@click.option("--recovery-timeout", default=_AMQP.recovery_timeout, help="Seconds allowed for each step of recovery.")
 @click.option("--concurrency", default=_AMQP.concurrency, help="Maximum parallel connection attempts during ramp-up.")
 @_pass_session
-def bench_amqp_scale(session: Session, **options: Any) -> int:
-    """Load RabbitMQ with the RPC traffic of many simulated hypervisors.
+def bench_amqp_scale(session: Session, hypervisors: int, real: int | None, **options: Any) -> int:
+    """Measure how the RPC clients of many hypervisors recover from broker failures.
 
-    Each hypervisor opens three connections and declares the queues of nova-compute. The results show the time to
-    connect, RPC latency, recovery from a killed broker, and broker CPU and memory. Exits with 1 if a hypervisor is
-    unreachable at the end or a broker has an alarm.
+    A round ends when all hypervisors answer and the broker has rejoined. Clients do not return to that broker, so a
+    later fault for the same NODE hits the node with the most connections instead.
+
+    Exits with 1 if a hypervisor or a broker does not recover. Exits with 4 if the result is unknown, because the
+    benchmark itself failed, was too slow or was interrupted.
 
     \b
     Examples:
-      make bench ARGS='amqp-scale --kill n2 --queues all-quorum'
-      make bench ARGS='amqp-scale --hypervisors 30 --json'
+      make bench ARGS='amqp-scale --kill n2 --power-off n3 --rounds 3'
+      make bench ARGS='amqp-scale --hypervisors 300 --kill n2 --client-settings stock'
     """
-    settings = amqp_settings.Settings(**options)
-    with session.measuring():
-        report = amqp_run.measure(session.lab, settings, session.progress)
-    return session.report(report.as_json(), report.tables(), report.problems)
+    settings = amqp_settings.Settings(hypervisors, min(100, hypervisors // 3) if real is None else real, **options)
+    with session.measuring(), amqp_run.measured(session.lab, settings, session.progress) as report:
+        return session.report(report, report.tables(), report.problems, report.unknown)

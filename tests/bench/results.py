@@ -36,8 +36,9 @@ class Table:
     rows: Sequence[Sequence[str]]
 
 
-def as_markdown(tables: Iterable[Table], problems: Iterable[str] = ()) -> str:
-    """Render a benchmark's tables, followed by the reasons why it failed, if any."""
+def as_markdown(tables: Iterable[Table], problems: Iterable[str] = (), unknown: Iterable[str] = ()) -> str:
+    """Render a benchmark's tables, followed by the reasons why it failed or has an unknown result, if any."""
     sections = [f"{table.title}\n\n{markdown.table(table.headings, table.rows)}" for table in tables]
     sections += [f"Failed: {problem}\n" for problem in problems]
+    sections += [f"Unknown: {reason}\n" for reason in unknown]
     return "\n".join(sections)

@@ -80,7 +80,8 @@ class Broker:
                     self.queues[name].messages.append(message)
                     self.deliver(name)
 
-    def route(self, exchange: str, key: str, properties: spec.BasicProperties, body: bytes) -> None:
+    def route(self, exchange: str, key: str, properties: spec.BasicProperties, body: bytes) -> bool:
+        """Return whether there is a queue for the message."""
         if exchange == "":
             names = [key] if key in self.queues else []
         else:
@@ -90,6 +91,7 @@ class Broker:
             if name not in self.dropping:
                 self.queues[name].messages.append((properties, body))
                 self.deliver(name)
+        return bool(names)
 
     def cancel(self, name: str) -> None:
         """Delete a queue and cancel its consumers, as RabbitMQ does when the queue's node is lost."""
@@ -115,20 +117,18 @@ class Peer:
         self.broker, self.address, self.reader, self.writer = broker, address, reader, writer
         self.tags = itertools.count(1)
         self.unacknowledged: dict[int, tuple[str, tuple[spec.BasicProperties, bytes]]] = {}
-        self.published: tuple[str, str] = ("", "")
+        self.published = spec.Basic.Publish()
         self.properties = spec.BasicProperties()
 
     def send(self, method: Any, channel: int = 1) -> None:
         self.write(frame.Method(channel, method).marshal())
 
     def write(self, data: bytes) -> None:
-        self.writer.write(data)
+        if not self.broker.unresponsive:
+            self.writer.write(data)
 
     async def serve(self) -> None:
         await self.reader.readexactly(8)
-        if self.broker.unresponsive:
-            await self.reader.read()
-            return
         self.send(spec.Connection.Start(0, 9, {"capabilities": {}}, "PLAIN", "en_US"), 0)
         data = b""
         while chunk := await self.reader.read(65536):
@@ -146,7 +146,11 @@ class Peer:
         if isinstance(item, frame.Header):
             self.properties = item.properties
         elif isinstance(item, frame.Body):
-            self.broker.route(*self.published, self.properties, item.fragment)
+            exchange, key = self.published.exchange, self.published.routing_key
+            if not self.broker.route(exchange, key, self.properties, item.fragment) and self.published.mandatory:
+                self.send(spec.Basic.Return(312, "NO_ROUTE", exchange, key))
+                self.write(frame.Header(1, len(item.fragment), self.properties).marshal() + item.marshal())
+            self.send(spec.Basic.Ack())
         elif isinstance(item, frame.Method):
             return self._method(item.method)
         return False
@@ -190,7 +194,9 @@ class Peer:
             case spec.Basic.Ack():
                 del self.unacknowledged[m.delivery_tag]
             case spec.Basic.Publish():
-                self.published = (m.exchange, m.routing_key)
+                self.published = m
+            case spec.Confirm.Select():
+                self.send(spec.Confirm.SelectOk())
 
 
 async def _serve_forever(port: int) -> None:

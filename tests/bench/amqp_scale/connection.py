@@ -1,203 +1,217 @@
-"""An asyncio wrapper for a pika connection with one channel. Every request has a timeout."""
+"""An AMQP connection with one channel, which notices a dead broker when oslo.messaging would.
+
+It uses only pika's codec. pika's connections have other heartbeat rules, and pika 1.5 raises an AssertionError when a
+connection attempt is aborted while it is closing.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import errno
+import socket
+import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
-import pika
-import pika.exceptions
-from pika.adapters.asyncio_connection import AsyncioConnection
+from pika import frame, spec
 
-from tests.bench.amqp_scale.settings import Exchange, Queue
+from tests.bench.amqp_scale.oslo import Exchange, Oslo, Queue
 
-PORT = 5672
-TIMEOUT_MARGIN = 2.0
-"""Seconds to wait beyond pika's own timeout before aborting a connection attempt."""
-
-Handler = Callable[["Connection", pika.BasicProperties, bytes, int], None]
-"""A message callback. It receives the connection, properties, body and delivery tag."""
+CONNECT_TIMEOUT = 5.0
+"""kombu's limit in seconds for each step of connecting. oslo.messaging has no option for it."""
+_CAPABILITIES = {"authentication_failure_close": True, "consumer_cancel_notify": True}
+_LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.EADDRNOTAVAIL)
+"""These are failures of the benchmark, not of the broker."""
 
 
 class ConnectionLost(Exception):
-    """The connection or channel is closed, or the broker did not reply in time."""
+    """The connection is closed, or could not be opened."""
+
+
+class ConnectTimeout(ConnectionLost):
+    """The broker neither accepted nor refused a new connection."""
+
+
+class ChannelClosed(ConnectionLost):
+    """The broker refused a request. The connection works again after :meth:`Connection.open_channel`."""
 
 
 @dataclass(frozen=True)
 class Login:
-    """Credentials and connection options. Times are in seconds. ``repr`` omits the password."""
+    """The address of each broker by node, and the credentials."""
 
+    brokers: dict[str, str]
     user: str
-    password: str
+    password: str = field(repr=False)
     vhost: str
-    heartbeat: int
-    connect_timeout: float
-    port: int = PORT
-
-    def __repr__(self) -> str:
-        return f"Login({self.user!r}, {self.vhost!r})"
-
-    def parameters(self, address: str) -> pika.ConnectionParameters:
-        return pika.ConnectionParameters(
-            address,
-            self.port,
-            self.vhost,
-            pika.PlainCredentials(self.user, self.password),
-            heartbeat=self.heartbeat,
-            connection_attempts=1,
-            socket_timeout=self.connect_timeout,
-            stack_timeout=self.connect_timeout,
-            blocked_connection_timeout=4 * self.connect_timeout,
-        )
+    port: int = 5672
 
 
-class Connection:
-    """A connection returned by :func:`connect`. When it closes, the future *lost* resolves to the reason."""
+class Connection(asyncio.Protocol):
+    """Like py-amqp, it makes one request at a time. Each can raise ConnectionLost. *reason* says why it *closed*."""
 
-    def __init__(self, connection: AsyncioConnection, timeout: float) -> None:
-        self._connection = connection
-        self._timeout = timeout
-        self._channel: Any = None
-        self._pending: set[asyncio.Future[Any]] = set()
-        self.lost: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        connection.add_on_close_callback(self._on_closed)
+    def __init__(self, oslo: Oslo, on_message: Callable[[bytes], None]) -> None:
+        self.closed = asyncio.Event()
+        self.reason = ""
+        self._oslo = oslo
+        self._on_message = on_message
+        self._transport: Any = None
+        self._buffer = b""
+        self._reply: asyncio.Future[Any] | None = None
+        self._delivery_tag = 0
+        self._returned = self._confirming = False
+        self._exchanges: set[Exchange] = set()
+        self._sent_at = self._received_at = time.monotonic()
 
-    async def open_channel(self) -> None:
-        self._channel = await self._request(lambda done: self._connection.channel(on_open_callback=done))
-        self._channel.add_on_close_callback(self._on_closed)
-        # The broker cancels a consumer when its queue is lost. Reconnecting declares the queue again.
-        self._channel.add_on_cancel_callback(lambda frame: self.abort("the broker cancelled a consumer"))
+    async def open(self, login: Login, node: str) -> None:
+        """Connect to the broker on *node* and log in. Call :meth:`close` even if this fails."""
+        loop = asyncio.get_running_loop()
+        wanted = int(self._oslo.number("heartbeat_timeout_threshold"))
+        start = spec.Connection.StartOk({"capabilities": _CAPABILITIES}, "PLAIN", f"\0{login.user}\0{login.password}")
+        try:
+            async with asyncio.timeout(CONNECT_TIMEOUT):
+                await loop.create_connection(lambda: self, login.brokers[node], login.port)
+            await self._round_trip(frame.ProtocolHeader(), timeout=CONNECT_TIMEOUT)
+            tune = await self._round_trip(frame.Method(0, start), timeout=CONNECT_TIMEOUT)
+            heartbeat = min(wanted, tune.heartbeat or wanted)
+            self._write(frame.Method(0, spec.Connection.TuneOk(tune.channel_max, tune.frame_max, heartbeat)))
+            await self._round_trip(frame.Method(0, spec.Connection.Open(login.vhost)), timeout=CONNECT_TIMEOUT)
+        except OSError as error:
+            if isinstance(error, TimeoutError) and not error.errno:  # The kernel did not give up first.
+                raise ConnectTimeout(f"no answer within {CONNECT_TIMEOUT:g} s") from None
+            if error.errno in _LOCAL_ERRORS:
+                raise
+            raise ConnectionLost(str(error)) from None
+        if heartbeat:
+            self._check_heartbeat(heartbeat)
 
-    async def declare(self, exchange: Exchange) -> None:
-        await self._request(
-            lambda done: self._channel.exchange_declare(
-                exchange.name, exchange.kind, durable=exchange.durable, callback=done
-            )
-        )
-
-    async def consume(self, queue: Queue, handler: Handler) -> None:
-        """Declare and bind *queue*, and call *handler* for each message."""
-        await self._request(
-            lambda done: self._channel.queue_declare(
-                queue.name, durable=queue.durable, arguments=queue.arguments, callback=done
-            )
-        )
-        exchange = queue.exchange
-        if exchange is not None:
-            await self.declare(exchange)
+    async def open_channel(self, queues: list[Queue]) -> None:
+        """Open the channel. Then declare, bind and consume *queues*."""
+        await self._request(spec.Channel.Open())
+        if queues and (prefetch := int(self._oslo.number("rabbit_qos_prefetch_count"))):
+            await self._request(spec.Basic.Qos(prefetch_count=prefetch))
+        for queue in queues:
+            if queue.exchange:
+                await self._declare(queue.exchange)
+            await self._request(spec.Queue.Declare(queue=queue.name, durable=queue.durable, arguments=queue.arguments))
+            if queue.exchange:
+                await self._request(spec.Queue.Bind(0, queue.name, queue.exchange.name, queue.key))
+        for tag, queue in enumerate(queues, 1):
             await self._request(
-                lambda done: self._channel.queue_bind(
-                    queue.name, exchange.name, queue.key if exchange.kind == "topic" else "", callback=done
-                )
+                spec.Basic.Consume(0, queue.name, str(tag), arguments=self._oslo.consumer_arguments(queue))
             )
 
-        def deliver(channel: Any, method: Any, properties: pika.BasicProperties, body: bytes) -> None:
-            handler(self, properties, body, method.delivery_tag)
+    async def publish(self, exchange: Exchange | None, key: str, body: bytes, ttl: float = 0) -> bool:
+        """Publish a message that expires after *ttl* seconds, and wait until the broker confirms or rejects it.
 
-        await self._request(lambda done: self._channel.basic_consume(queue.name, deliver, callback=done))
+        Without *exchange* it is a reply, which is mandatory. Return False if it came back for lack of a queue.
+        """
+        if not self._confirming:
+            await self._request(spec.Confirm.Select())
+            self._confirming = True
+        if exchange and exchange not in self._exchanges:
+            await self._declare(exchange)
+        self._returned = False
+        method = spec.Basic.Publish(0, exchange.name if exchange else "", key, mandatory=not exchange)
+        expiration = f"{1000 * ttl:.0f}" if ttl else None
+        properties = spec.BasicProperties("application/json", "utf-8", {}, delivery_mode=2, expiration=expiration)
+        await self._round_trip(frame.Method(1, method), frame.Header(1, len(body), properties), frame.Body(1, body))
+        return not self._returned
 
-    def publish(self, exchange: str, key: str, body: bytes, properties: pika.BasicProperties) -> None:
-        """Publish without waiting for a confirmation. Raises ConnectionLost."""
-        self._require_open()
+    def close(self, reason: str) -> None:
+        """Close the socket without a handshake. Idempotent."""
+        if not self.closed.is_set():
+            self.reason = reason
+            self.closed.set()
+            self._resolve(ConnectionLost(reason))
+            if self._transport:
+                self._transport.abort()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = transport
+        # The kernel ends the connection when sent data stays unacknowledged for this long.
+        milliseconds = int(1000 * self._oslo.number("heartbeat_timeout_threshold"))
+        transport.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, milliseconds)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._transport = None
+        self.close(str(exc or "the broker closed the socket"))
+
+    def data_received(self, data: bytes) -> None:
+        self._received_at = time.monotonic()
+        self._buffer += data
+        while self._buffer and not self.closed.is_set():
+            size, item = frame.decode_frame(self._buffer)
+            if item is None:
+                return
+            self._buffer = self._buffer[size:]
+            if isinstance(item, frame.Method):
+                self._on_method(item.method)
+            elif isinstance(item, frame.Body) and self._delivery_tag:  # Every message fits into one frame.
+                self._write(frame.Method(1, spec.Basic.Ack(self._delivery_tag)))
+                self._delivery_tag = 0
+                self._on_message(item.fragment)
+
+    def _on_method(self, method: Any) -> None:
+        match method:
+            case spec.Basic.Deliver():
+                self._delivery_tag = method.delivery_tag or 0
+            case spec.Basic.Return():
+                self._returned = True
+            case spec.Basic.Cancel():
+                self.close("the broker cancelled a consumer")
+            case spec.Channel.Close() if self._reply and not self._reply.done():
+                self._write(frame.Method(1, spec.Channel.CloseOk()))  # type: ignore[no-untyped-call]
+                self._resolve(ChannelClosed(method.reply_text))
+            case spec.Channel.Close() | spec.Connection.Close():
+                self.close(str(method.reply_text))
+            case _:
+                self._resolve(method)
+
+    def _check_heartbeat(self, heartbeat: int) -> None:
+        """A client that waits for the broker sends no heartbeats, and its socket times out after one interval."""
+        if self.closed.is_set():
+            return
+        now, rate = time.monotonic(), self._oslo.heartbeat_rate
+        if self._reply:
+            if now - max(self._received_at, self._sent_at) > heartbeat:
+                self.close("timed out waiting for the broker")
+        elif now - self._received_at > 2 * heartbeat:
+            self.close("too many heartbeats missed")
+        # Debian 12's py-amqp 5.1 ignores the rate here.
+        elif now - self._sent_at > heartbeat / (rate if self._oslo.version > 14 else 1):
+            self._write(frame.Heartbeat())
+        asyncio.get_running_loop().call_later(heartbeat / rate / 2, self._check_heartbeat, heartbeat)
+
+    async def _declare(self, exchange: Exchange) -> None:
+        name, kind, durable = exchange
+        await self._request(spec.Exchange.Declare(0, name, kind, durable=durable, auto_delete=kind == "fanout"))
+        self._exchanges.add(exchange)
+
+    async def _request(self, method: Any) -> None:
+        await self._round_trip(frame.Method(1, method))
+
+    async def _round_trip(self, *frames: Any, timeout: float | None = None) -> Any:
+        """Send *frames*, and return the broker's reply."""
+        if self.closed.is_set():
+            raise ConnectionLost(self.reason)
+        self._reply = asyncio.get_running_loop().create_future()
         try:
-            self._channel.basic_publish(exchange, key, body, properties)
-        except (pika.exceptions.AMQPError, OSError) as error:
-            raise ConnectionLost(describe_error(error)) from None
-
-    def acknowledge(self, tag: int) -> None:
-        """Acknowledge a delivery. Raises ConnectionLost."""
-        self._require_open()
-        self._channel.basic_ack(tag)
-
-    def abort(self, reason: str) -> None:
-        """Mark the connection as lost and start closing it, without waiting for the broker."""
-        if not self.lost.done():
-            self._mark_lost(reason)
-        if self._connection.is_open:
-            try:
-                self._connection.close()
-            except (pika.exceptions.AMQPError, OSError):
-                pass
-
-    def _require_open(self) -> None:
-        if self.lost.done() or self._channel is None or not self._channel.is_open:
-            raise ConnectionLost(self.lost.result() if self.lost.done() else "the channel is closed")
-
-    async def _request(self, send: Callable[[Callable[[Any], None]], Any]) -> Any:
-        """Call ``send(callback)`` and return the broker's reply. On failure, abort and raise ConnectionLost."""
-        if self.lost.done():
-            raise ConnectionLost(self.lost.result())
-        reply: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        self._pending.add(reply)
-        try:
-            send(lambda frame: None if reply.done() else reply.set_result(frame))
-            # Before Python 3.12, wait_for() swallows a cancellation that coincides with the reply.
-            async with asyncio.timeout(self._timeout):
-                return await reply
-        except TimeoutError:
-            self.abort("timed out waiting for the broker")
-            raise ConnectionLost(f"no reply from the broker within {self._timeout:g} s") from None
-        except (pika.exceptions.AMQPError, OSError) as error:
-            self.abort(describe_error(error))
-            raise ConnectionLost(describe_error(error)) from None
+            self._write(*frames)
+            async with asyncio.timeout(timeout):
+                reply = await self._reply
         finally:
-            self._pending.discard(reply)
+            self._reply = None
+        if isinstance(reply, ConnectionLost):
+            raise reply
+        return reply
 
-    def _on_closed(self, _source: Any, reason: BaseException) -> None:
-        if not self.lost.done():
-            self._mark_lost(describe_error(reason))
-        if self._connection.is_open:
-            self.abort(describe_error(reason))
+    def _resolve(self, reply: object) -> None:
+        if self._reply and not self._reply.done():
+            self._reply.set_result(reply)
 
-    def _mark_lost(self, reason: str) -> None:
-        self.lost.set_result(reason)
-        for reply in self._pending:
-            if not reply.done():
-                reply.set_exception(ConnectionLost(reason))
-
-
-async def connect(login: Login, address: str) -> Connection:
-    """Connect to *address* and open a channel. Raises ConnectionLost."""
-    loop = asyncio.get_running_loop()
-    connected: asyncio.Future[Any] = loop.create_future()
-
-    def done(result: Any) -> None:
-        if not connected.done():
-            connected.set_result(result)
-        elif isinstance(result, AsyncioConnection):
-            # The caller has already timed out or been cancelled.
-            result.close()
-
-    workflow = AsyncioConnection.create_connection([login.parameters(address)], done, loop)
-    try:
-        async with asyncio.timeout(login.connect_timeout + TIMEOUT_MARGIN):
-            result = await connected
-    except TimeoutError:
-        workflow.abort()
-        raise ConnectionLost(f"connection timed out after {login.connect_timeout:g} s") from None
-    except asyncio.CancelledError:
-        if not connected.done() or connected.cancelled():
-            workflow.abort()
-        raise
-    if not isinstance(result, AsyncioConnection):
-        raise ConnectionLost(describe_error(result))
-    connection = Connection(result, login.connect_timeout)
-    try:
-        await connection.open_channel()
-    except BaseException:
-        connection.abort("could not open a channel")
-        raise
-    return connection
-
-
-def describe_error(error: BaseException) -> str:
-    """Describe the innermost cause of a pika error. Many of them have an empty ``str()``."""
-    inner = getattr(error, "exceptions", None)
-    if inner:
-        return describe_error(inner[-1])
-    inner = getattr(error, "exception", None)
-    if isinstance(inner, BaseException):
-        return describe_error(inner)
-    return (str(error) or repr(error))[:160]
+    def _write(self, *frames: Any) -> None:
+        if self._transport and not self._transport.is_closing():
+            self._sent_at = time.monotonic()
+            self._transport.write(b"".join(each.marshal() for each in frames))

@@ -1,190 +1,138 @@
-"""The fleet of simulated hypervisors and conductors, and the RPC traffic between them."""
+"""The fleet of conductors, simulated hypervisors and real ones."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 import resource
 import secrets
 import time
-from collections.abc import Callable, Sequence
+from collections import Counter, deque
+from collections.abc import Sequence
+from contextlib import nullcontext
+from pathlib import Path
+from subprocess import PIPE, STDOUT
+from typing import Any
+from urllib.parse import quote
 
-from quorate.admin.progress import Progress
 from quorate.lib.errors import Problem
-from tests.bench.amqp_scale.connection import ConnectionLost, Login
-from tests.bench.amqp_scale.counters import OK, TO_CONDUCTOR, TO_HYPERVISOR, EventLog, all_connected_at
-from tests.bench.amqp_scale.service import Context, Service
-from tests.bench.amqp_scale.settings import CONDUCTOR, FANOUT, Settings, compute_queues, topic_queue
+from tests.bench.amqp_scale.oslo import encode
+from tests.bench.amqp_scale.service import Conductor, Context, Hypervisor
 
-CONDUCTOR_CALL_EVERY = 3
-"""A hypervisor receives one call from a conductor for this many calls of its own."""
-_POLL_INTERVAL = 0.05
-_CANCEL_INTERVAL = 0.2
+_TICK = 0.2
+_EXIT_TIMEOUT = 15.0
 _SPARE_DESCRIPTORS = 200
 """File descriptors that the process needs besides its connections."""
 
 
-class ConnectLimiter:
-    """Limit parallel connection attempts during ramp-up. Set *unlimited* to allow a realistic reconnect storm."""
-
-    def __init__(self, limit: int) -> None:
-        self._slots = asyncio.Semaphore(limit)
-        self.unlimited = False
-        self._held = 0
-
-    async def __aenter__(self) -> None:
-        if not self.unlimited:
-            await self._slots.acquire()
-            self._held += 1
-
-    async def __aexit__(self, *_: object) -> None:
-        if self._held:
-            self._held -= 1
-            self._slots.release()
-
-
 class Fleet:
-    """All simulated services. Create and use it in one event loop. *nodes* holds each broker's name and address."""
+    """All services. Create it in the event loop; the simulated ones then begin to connect.
 
-    def __init__(self, settings: Settings, login: Login, nodes: Sequence[tuple[str, str]]) -> None:
-        self.settings = settings
-        self._limiter = ConnectLimiter(settings.concurrency)
-        self._context = Context(settings, login, nodes, self._limiter)
-        mode = settings.queues
-        self._conductors = [
-            Service(
-                self._context,
-                -1 - number,
-                f"controller{number}",
-                "nova-conductor",
-                (topic_queue(mode, CONDUCTOR),),
-                lambda: None,
-            )
-            for number in range(settings.conductors)
-        ]
-        self._hypervisors = [self._hypervisor(number) for number in range(settings.hypervisors)]
+    *python* is the command that runs Python with oslo.messaging. *groups* has the hypervisors' numbers by their kind.
+    """
 
-    @property
-    def events(self) -> EventLog:
-        return self._context.events
+    def __init__(self, context: Context, python: Sequence[str] = ()) -> None:
+        settings = context.settings
+        self._context = context
+        self._python = python
+        self._real_input: asyncio.StreamWriter | None = None
+        self._conductors = [Conductor(context, number) for number in range(settings.conductors)]
+        self._hypervisors = [Hypervisor(context, number) for number in range(settings.simulated)]
+        self.groups = {"simulated": range(settings.simulated)}
+        asyncio.get_running_loop().set_exception_handler(self._on_loop_error)
+        context.spawn(self._measure_lag())
+        if settings.real:
+            self.groups["real"] = range(settings.simulated, settings.hypervisors)
+            context.spawn(self._run_real_services())
 
-    def connection_count(self) -> int:
-        """Return the number of hypervisor connections that are up."""
-        return sum(link.up.is_set() for service in self._hypervisors for link in service.links.values())
+    def connections(self) -> Counter[str]:
+        """Count by node the connections that the simulated hypervisors believe to be up."""
+        return Counter(link.node for each in self._hypervisors for link in each.links if link.up.is_set())
 
-    async def connect(self, timeout: float, progress: Progress) -> float | None:
-        """Connect all services and start the periodic calls. Return the seconds taken, or None after a timeout."""
-        started = asyncio.get_running_loop().time()
-        for service in (*self._conductors, *self._hypervisors):
-            for link in service.links.values():
-                self._context.spawn(link.maintain())
-        await self.wait_ready(timeout, progress)
-        self._limiter.unlimited = True
+    def connected(self) -> bool:
+        return self.connections().total() == 3 * len(self._hypervisors)
+
+    def start_load(self) -> None:
+        """End the ramp-up. From now on the hypervisors probe, and may all reconnect at once."""
+        self._context.limiter = nullcontext()
         for hypervisor in self._hypervisors:
-            self._context.spawn(self._call_periodically(hypervisor))
-        moment = all_connected_at(self.events.changes, self.settings.connections)
-        return None if moment is None else moment - started
+            self._context.spawn(hypervisor.probe_forever())
 
-    async def find_unreachable(self, timeout: float) -> frozenset[int]:
-        """Make one call from and one to every hypervisor. Return the hypervisors for which either failed."""
-        first_call = len(self.events.calls)
-        slots = asyncio.Semaphore(4 * self.settings.concurrency)
+    def wake(self) -> None:
+        """Make every hypervisor probe within ``Settings.resolution``."""
+        for hypervisor in self._hypervisors:
+            hypervisor.wake.set()
+        if self._real_input:
+            self._real_input.write(b"\n")
 
-        async def check(hypervisor: Service) -> None:
-            async with slots:
-                await self._call_conductor(hypervisor)
-                await self._call_hypervisor(hypervisor)
-
-        try:
-            async with asyncio.timeout(timeout):
-                await asyncio.gather(*(check(service) for service in self._hypervisors))
-        except TimeoutError:
-            pass
-        succeeded = {(call.host, call.direction) for call in self.events.calls[first_call:] if call.outcome == OK}
-        numbers = (service.number for service in self._hypervisors)
-        return frozenset(
-            number for number in numbers if not {(number, TO_CONDUCTOR), (number, TO_HYPERVISOR)} <= succeeded
-        )
-
-    async def fanout(self, timeout: float) -> int:
-        """Cast to all hypervisors and return how many received the message within *timeout* seconds."""
-        self._context.fanout_receivers.clear()
-        for conductor in self._conductors:
-            try:
-                conductor.cast(FANOUT)
-                break
-            except ConnectionLost:
-                continue
-        await self._wait_until(lambda: len(self._context.fanout_receivers) >= self.settings.hypervisors, timeout)
-        return len(self._context.fanout_receivers)
-
-    async def wait_ready(self, timeout: float, progress: Progress) -> bool:
-        """Wait up to *timeout* seconds for all connections. Return whether they are all up."""
-
-        def all_connected() -> bool:
-            progress.detail(f"{self.connection_count()} of {self.settings.connections} connections")
-            return self.connection_count() >= self.settings.connections and all(
-                service.ready for service in self._conductors
-            )
-
-        return await self._wait_until(all_connected, timeout)
-
-    def calls_in_flight(self, moment: float) -> int:
-        """Count the unfinished calls that started no later than *moment* (event loop time)."""
-        return sum(1 for started in self._context.in_flight.values() if started <= moment)
+    def fanout(self) -> set[int]:
+        """Cast to all hypervisors. Return a set that fills with those that receive the message."""
+        context, token = self._context, secrets.token_hex(8)
+        body = encode({"method": "announce", "args": {"token": token}})
+        context.spawn(self._conductors[0].send(context.oslo.fanout_exchange("compute"), "", body))
+        return context.events.fanouts[token]
 
     async def stop(self) -> None:
-        """Cancel all tasks and close all connections."""
-        # Repeat, because an await that completes at the moment of cancellation can swallow it.
-        while tasks := [task for task in self._context.tasks if not task.done()]:
-            for task in tasks:
-                task.cancel()
-            await asyncio.wait(tasks, timeout=_CANCEL_INTERVAL)
-        # Allow time for the AMQP close handshakes. Any remaining sockets close when the process exits.
-        await asyncio.sleep(0.1)
+        """Cancel all tasks, which closes the connections and ends the real services."""
+        asyncio.get_running_loop().set_exception_handler(None)
+        for task in self._context.tasks:
+            task.cancel()
+        if self._context.tasks:
+            await asyncio.wait(self._context.tasks, timeout=_EXIT_TIMEOUT)
 
-    def _hypervisor(self, number: int) -> Service:
-        host = host_name(number)
-        queues = compute_queues(self.settings.queues, host, secrets.token_hex(16))
-        return Service(self._context, number, host, "nova-compute", queues, lambda: self._on_ready(number))
+    def _on_loop_error(self, loop: object, details: dict[str, Any]) -> None:
+        self._context.events.crashed(details.get("exception") or RuntimeError(details["message"]))
 
-    def _on_ready(self, number: int) -> None:
-        """Test both directions as soon as a hypervisor reconnects, so that its recovery is timed precisely."""
-        if self._limiter.unlimited:
-            self._context.spawn(self._call_conductor(self._hypervisors[number]))
-            self._context.spawn(self._call_hypervisor(self._hypervisors[number]))
-
-    async def _call_periodically(self, hypervisor: Service) -> None:
-        """Make calls at a fixed rate without waiting for replies. Hypervisors are staggered over the interval."""
-        interval = self.settings.interval
-        await asyncio.sleep(interval * hypervisor.number / self.settings.hypervisors)
-        count = hypervisor.number
+    async def _measure_lag(self) -> None:
         while True:
-            self._context.spawn(self._call_conductor(hypervisor))
-            if count % CONDUCTOR_CALL_EVERY == 0:
-                self._context.spawn(self._call_hypervisor(hypervisor))
-            count += 1
-            await asyncio.sleep(interval)
+            due = time.monotonic() + _TICK
+            await asyncio.sleep(_TICK)
+            self._context.events.lagged("simulated", time.monotonic() - due)
 
-    async def _call_conductor(self, hypervisor: Service) -> None:
-        await hypervisor.call(hypervisor.number, TO_CONDUCTOR, CONDUCTOR)
-
-    async def _call_hypervisor(self, hypervisor: Service) -> None:
-        number = hypervisor.number
-        conductor = self._conductors[number % len(self._conductors)]
-        await conductor.call(number, TO_HYPERVISOR, f"compute.{host_name(number)}")
-
-    @staticmethod
-    async def _wait_until(condition: Callable[[], bool], timeout: float) -> bool:
-        deadline = time.monotonic() + timeout
-        while not condition():
-            if time.monotonic() > deadline:
-                return False
-            await asyncio.sleep(_POLL_INTERVAL)
-        return True
-
-
-def host_name(number: int) -> str:
-    return f"hv{number:05d}"
+    async def _run_real_services(self) -> None:
+        """Run ``real_services.py``. It gets the password on standard input, and ends when that is closed."""
+        settings, login, events = self._context.settings, self._context.login, self._context.events
+        account = f"{login.user}:{quote(login.password, safe='')}"
+        hosts = ",".join(f"{account}@{address}:{login.port}" for address in login.brokers.values())
+        job = {
+            "url": f"rabbit://{hosts}/{login.vhost}",
+            "options": self._context.oslo.options,
+            "numbers": list(self.groups["real"]),
+            "interval": settings.interval,
+            "resolution": settings.resolution,
+        }
+        source = Path(__file__).with_name("real_services.py").read_text(encoding="utf-8")
+        process = await asyncio.create_subprocess_exec(
+            *self._python, "-c", source, stdin=PIPE, stdout=PIPE, stderr=STDOUT, start_new_session=True
+        )
+        assert process.stdin is not None
+        assert process.stdout is not None
+        self._real_input = process.stdin
+        other_output: deque[str] = deque(maxlen=4)
+        try:
+            process.stdin.write(json.dumps(job).encode() + b"\n")
+            async for data in process.stdout:
+                line = data.decode(errors="replace").replace(account, "***").strip()
+                match json.loads(line) if line.startswith('["') else None:
+                    case ["answer", number, sent, arrived]:
+                        events.answers[number].append((sent, arrived))
+                    case ["fanout", number, token]:
+                        events.fanouts[token].add(number)
+                    case ["lag", seconds]:
+                        events.lagged("real", seconds)
+                    case ["error", message]:
+                        events.error(f"real: {message}")
+                    case ["defect", message]:
+                        events.defects[f"a thread of the real services died: {message}"] += 1
+                    case _:
+                        other_output.append(line)
+            events.defects[f"the real services exited with code {await process.wait()}: {' '.join(other_output)}"] += 1
+        finally:
+            process.stdin.close()
+            try:
+                await asyncio.wait_for(process.wait(), _EXIT_TIMEOUT / 2)
+            except TimeoutError:
+                process.terminate()
 
 
 def raise_open_file_limit(connections: int) -> None:

@@ -2,106 +2,111 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass, field
 
-from tests.bench.amqp_scale.counters import Latency, Recovery
+from tests.bench.amqp_scale.counters import Recovery
+from tests.bench.amqp_scale.oslo import Oslo
 from tests.bench.amqp_scale.settings import Settings
 from tests.bench.amqp_scale.usage import Usage
-from tests.bench.results import MIB, Table
+from tests.bench.results import MIB, Stats, Table
 
-_MAX_ERROR_ROWS = 8
+_MAX_ERROR_ROWS = 15
 
 
-@dataclass(frozen=True)
-class Report:
-    """The results of one run.
+@dataclass
+class Round:
+    """The results of one fault.
 
     Attributes:
-        connected_s: Seconds until all hypervisors were connected, or None after a timeout.
-        phases: RPC latency before, during and after recovery.
-        unreachable: Hypervisors that failed the final RPC check in either direction.
-        fanout_receivers: How many hypervisors received the first and the final fanout cast.
-        alarms: RabbitMQ resource alarms at the end.
+        connections: How many connections the simulated hypervisors had to the failed broker.
+        recovery: By kind of hypervisor, ``simulated`` or ``real``.
+        rejoined_s: Seconds until the broker was back. They count from the power-on if the node was kept off.
+    """
+
+    title: str
+    connections: int
+    recovery: dict[str, Recovery] = field(default_factory=dict)
+    rejoined_s: float | None = None
+
+    def summary(self) -> str:
+        return f"{self.title}: " + "; ".join(
+            f"{each.answered} of {each.total} {kind} answered (half: {_seconds(each.median_s)}, "
+            f"all: {_seconds(each.all_s)})"
+            for kind, each in self.recovery.items()
+        )
+
+
+@dataclass
+class Report:
+    """The results of one run. They are filled in as it proceeds, so that an error loses none.
+
+    Attributes:
+        connected_s: Seconds until all simulated hypervisors were connected.
+        phases: For each phase, the number of answered probes and their latency in seconds.
         errors: Connection errors and their counts, most frequent first.
-        cpu: The load generator's CPU usage in cores.
-        rss: The load generator's peak memory in bytes.
+        cpu: The CPU usage of the simulated services in cores.
+        lag: For each load generator, the most seconds by which a timer was late.
+        problems: Why the cluster failed the test.
+        unknown: Why the results, including *problems*, cannot be trusted.
     """
 
     settings: Settings
-    version: str
-    connected_s: float | None
-    phases: tuple[tuple[str, Latency], ...]
-    recovery: Recovery | None
-    unreachable: tuple[int, ...]
-    fanout_receivers: tuple[int, ...]
-    brokers: tuple[Usage, ...]
-    alarms: tuple[str, ...]
-    errors: tuple[tuple[str, int], ...]
-    cpu: float
-    rss: int
-
-    @property
-    def problems(self) -> tuple[str, ...]:
-        """The reasons why the run failed. RPC timeouts during recovery are a measurement, not a failure."""
-        problems = []
-        total = self.settings.hypervisors
-        if self.connected_s is None:
-            problems.append("not all hypervisors connected")
-        if self.recovery is not None and self.recovery.reconnected_s is None:
-            problems.append("not all hypervisors reconnected")
-        if self.recovery is not None and self.recovery.unreachable:
-            problems.append(f"{len(self.recovery.unreachable)} RPC paths to or from hypervisors did not recover")
-        if self.unreachable:
-            problems.append(f"{len(self.unreachable)} of {total} hypervisors failed the final RPC check")
-        if self.fanout_receivers and self.fanout_receivers[-1] < total:
-            problems.append(f"the last fanout reached {self.fanout_receivers[-1]} of {total} hypervisors")
-        if self.alarms:
-            problems.append(f"RabbitMQ alarms: {', '.join(self.alarms)}")
-        return tuple(problems)
-
-    def as_json(self) -> dict[str, object]:
-        return {**asdict(self), "problems": list(self.problems)}
+    oslo: Oslo
+    version: str = ""
+    connected_s: float | None = None
+    rounds: list[Round] = field(default_factory=list)
+    phases: list[tuple[str, int, Stats]] = field(default_factory=list)
+    brokers: list[Usage] = field(default_factory=list)
+    errors: list[tuple[str, int]] = field(default_factory=list)
+    cpu: float = 0.0
+    lag: dict[str, float] = field(default_factory=dict)
+    problems: list[str] = field(default_factory=list)
+    unknown: list[str] = field(default_factory=list)
 
     def tables(self) -> list[Table]:
-        tables = [_summary_table(self), _latency_table(self), _broker_table(self)]
-        if self.errors:
-            rows = [[message, str(count)] for message, count in self.errors[:_MAX_ERROR_ROWS]]
-            tables.append(Table("Connection errors", ("error", "count"), rows))
-        return tables
+        # The console would take brackets for markup.
+        rows = [[message.replace("[", "(").replace("]", ")"), str(count)] for message, count in self.errors]
+        errors = Table("Connection errors", ("error", "count"), rows[:_MAX_ERROR_ROWS])
+        tables = (_summary_table(self), _round_table(self), _latency_table(self), _broker_table(self), errors)
+        return [table for table in tables if table.rows]
 
 
 def _summary_table(report: Report) -> Table:
-    total = report.settings.hypervisors
+    settings = report.settings
     rows = [
-        ["hypervisors", str(total)],
-        ["connections", str(report.settings.connections)],
-        ["queues", report.settings.queues],
+        ["hypervisors", f"{settings.simulated} simulated, {settings.real} real"],
         ["RabbitMQ", report.version],
+        ["oslo.messaging", f"{report.oslo.version}, {settings.client_settings} settings"],
+        *([name, value] for name, value in report.oslo.options.items()),
         ["all connected after", _seconds(report.connected_s)],
-    ]
-    recovery = report.recovery
-    if recovery is not None:
-        rows += [
-            ["broker killed", report.settings.kill],
-            ["connections lost", str(recovery.lost)],
-            ["all reconnected after", _seconds(recovery.reconnected_s)],
-            ["RPC recovered after", _seconds(recovery.rpc_recovered_s)],
-        ]
-    rows += [
-        ["calls failed", str(sum(latency.timeout for _, latency in report.phases))],
-        ["reachable at the end", f"{total - len(report.unreachable)} of {total}"],
-        ["fanouts reached", ", ".join(str(number) for number in report.fanout_receivers) or "-"],
-        ["load generator", f"{100 * report.cpu:.0f} % of a core, {report.rss / MIB:.0f} MiB"],
+        ["resolution of recovery times", _seconds(settings.resolution)],
+        ["CPU of the simulated services", f"{100 * report.cpu:.0f} % of a core"],
+        *([f"worst lag of the {kind} services", _seconds(lag)] for kind, lag in report.lag.items()),
     ]
     return Table("AMQP scale test", ("metric", "value"), rows)
 
 
+def _round_table(report: Report) -> Table:
+    rows = [
+        [
+            result.title,
+            str(result.connections),
+            f"{each.answered} of {each.total} {kind}",
+            *map(_seconds, (each.median_s, each.all_s, each.later_gap_s, result.rejoined_s)),
+        ]
+        for result in report.rounds
+        for kind, each in result.recovery.items()
+    ]
+    headings = ("round", "connections hit", "answered", "half after", "all after", "longest later gap", "rejoined")
+    return Table("Recovery", headings, rows)
+
+
 def _latency_table(report: Report) -> Table:
-    rows = []
-    for phase, latency in report.phases:
-        times = [f"{1000 * seconds:.0f}" for seconds in (latency.median, latency.p99, latency.max)]
-        rows.append([phase, str(latency.ok), str(latency.timeout), *times])
-    return Table("RPC calls", ("phase", "succeeded", "timed out", "median (ms)", "p99 (ms)", "max (ms)"), rows)
+    rows = [
+        [phase, str(count), *(f"{1000 * seconds:.0f}" for seconds in (stats.median, stats.p99, stats.max))]
+        for phase, count, stats in report.phases
+    ]
+    return Table("Probes", ("phase", "answered", "median (ms)", "p99 (ms)", "max (ms)"), rows)
 
 
 def _broker_table(report: Report) -> Table:

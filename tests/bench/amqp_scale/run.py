@@ -1,217 +1,256 @@
-"""Run the AMQP scale test on the lab: apply load, optionally kill a broker, and sample broker resource usage."""
+"""Run the AMQP scale test on the lab: connect the fleet, inject one fault after another, and sample the brokers."""
 
 from __future__ import annotations
 
 import asyncio
 import itertools
-import logging
-import resource
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 
 from quorate.admin.progress import Progress
-from quorate.admin.rabbitmq.ctl import Ctl, Row, text
-from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
-from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.faults.process import Processes
-from quorate.lab.services import service
-from quorate.lib.cluster.gateway import Gateway
-from quorate.lib.version import version_tuple
-from tests.bench.amqp_scale import usage
+from quorate.lab.cluster import health
+from quorate.lab.docker.lab import Lab
+from quorate.lib.errors import Problem
+from tests.bench.amqp_scale import brokers, usage
+from tests.bench.amqp_scale.brokers import VHOST
 from tests.bench.amqp_scale.connection import Login
-from tests.bench.amqp_scale.counters import Latency, Recovery, latency, recovery
+from tests.bench.amqp_scale.counters import EventLog
 from tests.bench.amqp_scale.fleet import Fleet, raise_open_file_limit
-from tests.bench.amqp_scale.report import Report
-from tests.bench.amqp_scale.settings import Settings
-from tests.bench.amqp_scale.usage import Sample
+from tests.bench.amqp_scale.report import Report, Round
+from tests.bench.amqp_scale.service import POOL_SIZE, Context
+from tests.bench.amqp_scale.settings import POWER_OFF, Settings
+from tests.bench.results import Stats
 
-VHOST = "amqp-scale"
-_SAMPLE_INTERVAL = 5.0
-"""Seconds between samples of broker CPU and memory."""
-_FANOUT_TIMEOUT = 15.0
-_CTL_TIMEOUT = 300.0
-"""Seconds allowed for rabbitmqctl. Deleting a vhost with thousands of queues is slow."""
-_RAMP_UP_PER_CONNECTION = 0.2
-"""Seconds of ramp-up time allowed per connection. The total is at least the recovery timeout."""
-
-
-def measure(lab: ClusterUnderTest, settings: Settings, progress: Progress | None = None) -> Report:
-    """Run the test on a healthy lab, in a temporary vhost.
-
-    Raises Problem if the node to kill does not exist or the open file limit is too low.
-    """
-    progress = progress or Progress()
-    if settings.kill:
-        lab.address(settings.kill)
-    raise_open_file_limit(settings.connections + 3 * settings.conductors)
-    # Thousands of connection errors are expected. They are counted instead of logged.
-    logging.getLogger("pika").setLevel(logging.CRITICAL)
-    survivor = next(node for node in lab.nodes if node != settings.kill)
-    ctl = Ctl(Gateway(lab.remote, survivor), timeout=_CTL_TIMEOUT)
-    with _vhost(ctl, settings):
-        return asyncio.run(_Run(lab, settings, ctl, progress).execute())
+_FLEET_POLL_INTERVAL = 0.25
+_LAB_POLL_INTERVAL = 2.0
+_PROGRESS_INTERVAL = 10.0
+"""Seconds between progress lines, and between samples of broker CPU and memory."""
+_FANOUT_TIMEOUT = 60.0
+_TOLERATED_LAG = 3.0
+"""Seconds by which a load generator may be late, unless the resolution is coarser than this anyway."""
+_RAMP_UP_PER_HYPERVISOR = 0.6
+"""Seconds allowed for connecting. The total is at least the recovery timeout."""
 
 
 @contextmanager
-def _vhost(ctl: Ctl, settings: Settings) -> Iterator[None]:
-    """Create the test vhost and delete it afterwards. Classic queues get the mirroring policies of vhost ``/``."""
-    if VHOST in [text(row, "name") for row in ctl.rows("list_vhosts", "name")]:
-        ctl.text("delete_vhost", VHOST)
-    ctl.text("add_vhost", VHOST)
-    try:
-        ctl.text("set_permissions", "--vhost", VHOST, AMQP_USER, ".*", ".*", ".*")
-        for row in ctl.rows("list_policies", "--vhost", "/") if settings.queues == "classic" else ():
-            name, pattern, definition = (text(row, key) for key in ("name", "pattern", "definition"))
-            if "ha-mode" in definition:
-                ctl.text("set_policy", "--vhost", VHOST, "--apply-to", "queues", name, pattern, definition)
-        yield
-    finally:
-        ctl.text("delete_vhost", VHOST)
+def measured(lab: Lab, settings: Settings, progress: Progress) -> Iterator[Report]:
+    """Run the test on a healthy lab, in a temporary vhost. Yield the report, and only then clean up.
 
+    Raises Problem if the test cannot begin. Any later error, and Ctrl-C, makes the result unknown.
+    """
+    for _, node in settings.faults:
+        lab.address(node)
+    if lab.ca_file:
+        raise Problem("the simulated clients do not support TLS: use a lab without 'tls: all'")
+    raise_open_file_limit(3 * settings.simulated + (1 + POOL_SIZE) * settings.conductors)
+    report = Report(settings, brokers.client_settings(lab, settings))
+    report.version = brokers.oldest_version(brokers.control(lab).mapping("cluster_status"))
 
-def _oldest_version(status: Row) -> str:
-    """Return the oldest RabbitMQ version in the output of ``cluster_status``, or "" if it has none."""
-    versions = status.get("versions")
-    found = [text(each, "rabbitmq_version") for each in versions.values()] if isinstance(versions, dict) else []
-    return min(filter(None, found), key=version_tuple, default="")
+    def attempt(title: str, action: Callable[[], object]) -> None:
+        try:
+            with progress.step(title):
+                action()
+        except Problem as error:
+            progress.note(f"The clean-up is incomplete: {error}")
 
-
-def _alarms(status: Row) -> tuple[str, ...]:
-    """Return the alarms in the output of ``cluster_status``, such as ``disk on rabbit@n3``."""
-    alarms = status.get("alarms")
-    return tuple(
-        f"{each.get('resource', each.get('type'))} on {each.get('node')}" if isinstance(each, dict) else str(each)
-        for each in (alarms if isinstance(alarms, list) else ())
-    )
+    with ExitStack() as undo:
+        with progress.step(f"creating the vhost {VHOST}"):
+            brokers.create_vhost(lab)
+        undo.callback(attempt, "deleting the vhost", lambda: brokers.control(lab).text("delete_vhost", VHOST))
+        if settings.power_off:
+            previous = brokers.fence_action(lab)
+            undo.callback(attempt, "powering on all nodes", lambda: brokers.power_on(lab))
+            undo.callback(attempt, "restoring stonith-action", lambda: brokers.set_fence_action(lab, previous))
+            brokers.set_fence_action(lab, settings.fence_action)
+        _Run(lab, report, progress).fill_report()
+        yield report
 
 
 class _Run:
-    """The phases and broker samples of one run."""
+    """One run. It ends after the first round with a problem, and at once if the benchmark has a defect."""
 
-    def __init__(self, lab: ClusterUnderTest, settings: Settings, ctl: Ctl, progress: Progress) -> None:
+    def __init__(self, lab: Lab, report: Report, progress: Progress) -> None:
         self._lab = lab
-        self._settings = settings
-        self._ctl = ctl
+        self._report = report
+        self._settings = report.settings
         self._progress = progress
-        self._samples: list[Sample] = []
-        self._phase_starts: list[tuple[str, float, float]] = []
+        self._events = EventLog()
+        self._samples: list[usage.Sample] = []
+        self._phases = [("connecting", time.monotonic())]
+        self._last_fault = 0.0
 
-    async def execute(self) -> Report:
-        loop = asyncio.get_running_loop()
-        settings, lab, progress = self._settings, self._lab, self._progress
-        login = Login(AMQP_USER, lab.secrets.amqp_password, VHOST, settings.heartbeat, settings.connect_timeout)
-        began, used = time.monotonic(), time.process_time()
-        fleet = Fleet(settings, login, [(node, lab.address(node)) for node in lab.nodes])
-        sampler = loop.create_task(self._sample_periodically())
-        killed_at: float | None = None
-        fanout_receivers: list[int] = []
+    def fill_report(self) -> None:
+        report, events, used = self._report, self._events, time.process_time()
         try:
-            await self._begin_phase("connecting")
-            timeout = max(settings.recovery_timeout, _RAMP_UP_PER_CONNECTION * settings.connections)
-            with progress.step(f"{settings.connections} connections of {settings.hypervisors} hypervisors"):
-                connected = await fleet.connect(timeout, progress)
-            await self._begin_phase("before")
-            with progress.step(f"{settings.before:.0f} s of steady load"):
-                await asyncio.sleep(settings.before)
-                fanout_receivers.append(await fleet.fanout(_FANOUT_TIMEOUT))
-            if settings.kill and connected is not None:
-                await self._begin_phase("recovering")
-                with progress.step(f"killing the broker on {settings.kill} and waiting for recovery"):
-                    killed_at = await self._kill()
-                    await self._wait_for_recovery(fleet, killed_at)
-                await self._begin_phase("after")
-                with progress.step(f"{settings.after:.0f} s of steady load after recovery"):
-                    await asyncio.sleep(settings.after)
-            with progress.step("checking RPC to and from every hypervisor"):
-                unreachable = await fleet.find_unreachable(max(settings.recovery_timeout, 2 * settings.rpc_timeout))
-                fanout_receivers.append(await fleet.fanout(_FANOUT_TIMEOUT))
-            await self._begin_phase("end")
+            asyncio.run(self._execute())
+        except KeyboardInterrupt:
+            report.unknown.append("the run was interrupted")
+        except Exception as error:
+            events.crashed(error)
+        now = time.monotonic()
+        report.cpu = (time.process_time() - used) / (now - self._phases[0][1])
+        report.errors, report.lag = events.errors.most_common(), events.lag
+        report.unknown += [message for message, _ in events.defects.most_common(5)]
+        report.unknown += [
+            f"the {kind} services ran up to {lag:.1f} s late; use fewer of them, or an idle machine"
+            for kind, lag in events.lag.items()
+            if lag > max(self._settings.resolution, _TOLERATED_LAG)
+        ]
+        for (phase, since), (_, until) in itertools.pairwise([*self._phases, ("", now)]):
+            latencies = events.latencies(since, until)
+            report.phases.append((phase, len(latencies), Stats.of(latencies)))
+            report.brokers += usage.usage(phase, [each for each in self._samples if since <= each.at <= until])
+
+    async def _execute(self) -> None:
+        lab, settings, report = self._lab, self._settings, self._report
+        login = Login({node: lab.address(node) for node in lab.nodes}, *lab.amqp_login(), VHOST)
+        context = Context(settings, report.oslo, login, self._events)
+        self._fleet = Fleet(context, brokers.python_command(lab) if settings.real else ())
+        context.spawn(self._show_progress())
+        context.spawn(self._sample_periodically())
+        try:
+            await self._connect()
+            failed: set[str] = set()
+            for fault, node in settings.faults:
+                if failed and self._going_well:
+                    await self._wait_for_lab(lambda: not health.health_problems(lab), "the lab did not become healthy")
+                if not self._going_well:
+                    break
+                if node in failed:
+                    node = max(lab.nodes, key=self._fleet.connections().__getitem__)
+                failed.add(node)
+                await self._round(fault, node)
+            if self._going_well:
+                status = await asyncio.to_thread(lambda: brokers.control(lab).mapping("cluster_status"))
+                report.problems += [f"RabbitMQ has an alarm: {alarm}" for alarm in brokers.alarms(status)]
         finally:
-            sampler.cancel()
-            await asyncio.gather(sampler, return_exceptions=True)
-            await fleet.stop()
-        status = await asyncio.to_thread(self._ctl.mapping, "cluster_status")
-        outcome = self._recovery(fleet, killed_at)
-        return Report(
-            settings,
-            _oldest_version(status),
-            connected,
-            self._latencies(fleet, killed_at, outcome),
-            outcome,
-            tuple(sorted(unreachable)),
-            tuple(fanout_receivers),
-            self._usages(),
-            _alarms(status),
-            tuple(fleet.events.errors.most_common()),
-            (time.process_time() - used) / (time.monotonic() - began),
-            resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024,
-        )
+            await self._fleet.stop()
 
-    async def _kill(self) -> float:
-        """Kill the broker and wait for it to exit. Return the time of the signal on the event loop's clock."""
-        broker = service("rabbitmq")
-        processes = Processes(broker.user, broker.commands)
-        signalled = await asyncio.to_thread(processes.send_signal, self._lab, self._settings.kill, "KILL")
-        # Containers share the host's wall clock.
-        return asyncio.get_running_loop().time() - (time.time() - signalled.sent)
+    async def _connect(self) -> None:
+        settings = self._settings
+        timeout = max(settings.recovery_timeout, _RAMP_UP_PER_HYPERVISOR * settings.hypervisors)
+        if not await self._wait(self._fleet.connected, timeout, lambda: "not all hypervisors connected"):
+            return
+        self._report.connected_s = time.monotonic() - self._phases[0][1]
+        self._fleet.start_load()
+        await self._check_fleet()
+        if self._going_well:
+            await self._begin_phase("steady load")
+            self._events.lag.clear()
+            await asyncio.sleep(settings.before)
 
-    async def _wait_for_recovery(self, fleet: Fleet, killed_at: float) -> None:
-        """Wait until all connections and RPC paths have recovered, or the recovery timeout expires."""
-        until = time.monotonic() + self._settings.recovery_timeout
-        while time.monotonic() < until:
-            await fleet.wait_ready(max(0.0, until - time.monotonic()), self._progress)
-            state = recovery(fleet.events.calls, fleet.events.changes, killed_at)
-            if state.lost and state.reconnected_s is not None and state.rpc_recovered_s is not None:
-                # Calls still in flight may yet time out, which would move the recovery time.
-                waiting = fleet.calls_in_flight(killed_at + state.rpc_recovered_s)
-                if not waiting:
-                    return
-                self._progress.detail(f"{waiting} earlier calls are still waiting for a reply")
+    async def _round(self, fault: str, node: str) -> None:
+        fleet, report = self._fleet, self._report
+        result = Round(f"round {len(report.rounds) + 1}, {fault} {node}", fleet.connections()[node])
+        await self._begin_phase(result.title)
+        fault_at = await asyncio.to_thread(brokers.inject, self._lab, fault, node)
+        since = self._last_fault = time.monotonic()
+        report.rounds.append(result)
+        fleet.wake()
+
+        def evaluate() -> None:
+            for kind, hosts in fleet.groups.items():
+                result.recovery[kind] = self._events.recovery(hosts, fault_at, since, time.monotonic())
+
+        async def recover() -> None:
+            await self._wait_for_answers(since, "after the fault")
+            evaluate()
+            self._progress.note(result.summary())
+
+        async def rejoin(start: float) -> None:
+            if await self._wait_for_lab(lambda: brokers.rejoined(self._lab), "the broker did not rejoin"):
+                result.rejoined_s = time.monotonic() - start
+                self._progress.note(f"{result.title}: the broker rejoined after {result.rejoined_s:.1f} s")
+
+        try:
+            if fault == POWER_OFF and self._settings.fence_action == "off":
+                await recover()
+                await rejoin(time.monotonic())
             else:
-                self._progress.detail(f"{len(state.unreachable)} RPC paths have not recovered yet")
-            await asyncio.sleep(0.5)
+                await asyncio.gather(recover(), rejoin(fault_at))
+            if self._going_well:
+                await self._check_fleet()
+            elif result.rejoined_s and not await asyncio.to_thread(brokers.has_vhost, self._lab):
+                report.unknown.append("the brokers were reset, and lost the benchmark's vhost")
+        finally:
+            evaluate()
 
-    def _recovery(self, fleet: Fleet, killed_at: float | None) -> Recovery | None:
-        return None if killed_at is None else recovery(fleet.events.calls, fleet.events.changes, killed_at)
+    async def _check_fleet(self) -> None:
+        """Require a new answer from every hypervisor, and that all receive a fanout cast."""
+        if await self._wait_for_answers(time.monotonic(), "with all brokers running"):
+            reached, total = self._fleet.fanout(), self._settings.hypervisors
+            await self._wait(
+                lambda: len(reached) == total, _FANOUT_TIMEOUT, lambda: f"a fanout reached {len(reached)} of {total}"
+            )
 
-    def _latencies(
-        self, fleet: Fleet, killed_at: float | None, outcome: Recovery | None
-    ) -> tuple[tuple[str, Latency], ...]:
-        calls = fleet.events.calls
-        if killed_at is None or outcome is None:
-            return (("before", latency(calls)),)
-        recovered_at = killed_at + (
-            outcome.rpc_recovered_s if outcome.rpc_recovered_s is not None else self._settings.recovery_timeout
+    async def _wait_for_answers(self, since: float, when: str) -> bool:
+        hosts = range(self._settings.hypervisors)
+
+        def silent() -> int:
+            return len(hosts) - self._events.answering(hosts, since)
+
+        return await self._wait(
+            lambda: not silent(),
+            self._settings.recovery_timeout,
+            lambda: f"{when}, {silent()} hypervisors did not answer",
         )
-        return (
-            ("before", latency(call for call in calls if call.ended < killed_at)),
-            ("during", latency(call for call in calls if call.ended >= killed_at and call.started <= recovered_at)),
-            ("after", latency(call for call in calls if call.started > recovered_at)),
-        )
 
-    async def _sample_periodically(self) -> None:
+    async def _wait_for_lab(self, condition: Callable[[], bool], problem: str) -> bool:
+        def check() -> bool:
+            if self._settings.power_off and self._settings.fence_action == "off":
+                # This is repeated, because fencing may come after the power-on.
+                brokers.power_on(self._lab)
+            return condition()
+
+        return await self._wait(check, self._settings.recovery_timeout, lambda: problem, blocking=True)
+
+    async def _wait(
+        self, condition: Callable[[], bool], timeout: float, problem: Callable[[], str], *, blocking: bool = False
+    ) -> bool:
+        """Return whether *condition* comes true, and report the *problem* after *timeout* seconds."""
+        deadline = time.monotonic() + timeout
+        while not self._events.defects:
+            if await asyncio.to_thread(condition) if blocking else condition():
+                return True
+            if time.monotonic() > deadline:
+                self._report.problems.append(f"{self._phases[-1][0]}: {problem()} within {timeout:.0f} s")
+                self._progress.note(self._report.problems[-1])
+                break
+            await asyncio.sleep(_LAB_POLL_INTERVAL if blocking else _FLEET_POLL_INTERVAL)
+        return False
+
+    @property
+    def _going_well(self) -> bool:
+        return not (self._report.problems or self._events.defects)
+
+    async def _show_progress(self) -> None:
+        settings, events = self._settings, self._events
         while True:
-            await self._sample_brokers()
-            await asyncio.sleep(_SAMPLE_INTERVAL)
-
-    async def _sample_brokers(self) -> None:
-        now = asyncio.get_running_loop().time
-        for node in self._lab.nodes:
-            sample = await asyncio.to_thread(usage.sample, self._lab, node, now())
-            if sample is not None:
-                self._samples.append(sample)
+            earlier = events.errors.copy()
+            await asyncio.sleep(_PROGRESS_INTERVAL)
+            now, (phase, began) = time.monotonic(), self._phases[-1]
+            since = max(self._last_fault, now - settings.interval - 2 * settings.resolution)
+            groups = (
+                f"{events.answering(hosts, since)}/{len(hosts)} {kind}" for kind, hosts in self._fleet.groups.items()
+            )
+            error = "".join(f"; {count} x {message}" for message, count in (events.errors - earlier).most_common(1))
+            self._progress.note(
+                f"{time.strftime('%T')} {phase}, {now - began:.0f} s: "
+                f"{self._fleet.connections().total()}/{3 * settings.simulated} connections up; "
+                f"{' and '.join(groups)} answering{error}"
+            )
 
     async def _begin_phase(self, phase: str) -> None:
         """Start *phase* with a broker sample, which is also the last sample of the previous phase."""
-        now = asyncio.get_running_loop().time
-        sampling_began = now()
-        await self._sample_brokers()
-        self._phase_starts.append((phase, sampling_began, now()))
+        self._phases.append((phase, now := time.monotonic()))
+        await self._sample_brokers(now)
 
-    def _usages(self) -> tuple[usage.Usage, ...]:
-        usages: list[usage.Usage] = []
-        for (phase, since, _), (_, _, until) in itertools.pairwise(self._phase_starts):
-            samples: Sequence[Sample] = [sample for sample in self._samples if since <= sample.at <= until]
-            usages += usage.usage(phase, sorted(samples, key=lambda sample: sample.at))
-        return tuple(usages)
+    async def _sample_periodically(self) -> None:
+        while True:
+            await self._sample_brokers(time.monotonic())
+            await asyncio.sleep(_PROGRESS_INTERVAL)
+
+    async def _sample_brokers(self, now: float) -> None:
+        samples = await asyncio.gather(*(asyncio.to_thread(usage.sample, self._lab, n, now) for n in self._lab.nodes))
+        self._samples = sorted([*self._samples, *filter(None, samples)], key=lambda sample: sample.at)

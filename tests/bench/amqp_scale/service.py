@@ -1,231 +1,200 @@
-"""A simulated oslo.messaging service: an RPC echo server and an RPC client on three persistent connections."""
+"""Simulated oslo.messaging services.
+
+A probe is an RPC call from a hypervisor to the conductors. A conductor passes it on to that hypervisor's RPC server,
+which replies. So three messages test the conductors' queue, and both RPC queues and all connections of the hypervisor.
+"""
 
 from __future__ import annotations
 
 import asyncio
-import itertools
-import secrets
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass, field
+import random
+import time
+from collections import deque
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any
 
-import pika
+from tests.bench.amqp_scale.connection import ChannelClosed, Connection, ConnectionLost, ConnectTimeout, Login
+from tests.bench.amqp_scale.counters import EventLog
+from tests.bench.amqp_scale.oslo import Exchange, Oslo, Queue, decode, encode
+from tests.bench.amqp_scale.settings import Settings
 
-from tests.bench.amqp_scale.connection import Connection, ConnectionLost, Login, connect
-from tests.bench.amqp_scale.counters import OK, TIMEOUT, Call, ConnectionEvent, EventLog
-from tests.bench.amqp_scale.settings import EXCHANGE, REPLY, ROLES, SEND, SERVER, Queue, Settings, reply_queue
-
-FANOUT_TYPE = "fanout"
-"""The AMQP message type that marks a fanout cast, which gets no reply."""
+POOL_SIZE = 30
+"""oslo.messaging's ``rpc_conn_pool_size``."""
+_REPLY_RETRY_DELAY = 0.25
+_DECLARE_RETRY_DELAY = 1.0
 
 
-@dataclass
 class Context:
-    """State shared by all simulated services. *nodes* holds the name and address of each broker."""
+    """State shared by all services. *limiter* limits the parallel connection attempts."""
 
-    settings: Settings
-    login: Login
-    nodes: Sequence[tuple[str, str]]
-    limiter: AbstractAsyncContextManager[Any]
-    events: EventLog = field(default_factory=EventLog)
-    fanout_receivers: set[int] = field(default_factory=set)
-    """The hypervisors that received the latest fanout cast."""
-    in_flight: dict[str, float] = field(default_factory=dict)
-    """The start time of each unfinished call, by correlation ID."""
-    tasks: set[asyncio.Task[None]] = field(default_factory=set)
+    def __init__(self, settings: Settings, oslo: Oslo, login: Login, events: EventLog) -> None:
+        self.settings = settings
+        self.oslo = oslo
+        self.login = login
+        self.events = events
+        self.limiter: AbstractAsyncContextManager[Any] = asyncio.Semaphore(settings.concurrency)
+        self.tasks: set[asyncio.Task[Any]] = set()
 
-    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        """Run *work* as a background task."""
-        task = asyncio.get_running_loop().create_task(work)
+    def spawn(self, work: Coroutine[Any, Any, Any]) -> None:
+        """Run *work* as a background task. An exception is recorded as a defect of the benchmark."""
+        task = asyncio.create_task(work)
         self.tasks.add(task)
-        task.add_done_callback(self.tasks.discard)
+        task.add_done_callback(self._finished)
+
+    def _finished(self, task: asyncio.Task[Any]) -> None:
+        self.tasks.discard(task)
+        if not task.cancelled() and (error := task.exception()):
+            self.events.crashed(error)
 
 
-class PersistentConnection:
-    """A connection that fails over to the next broker whenever it is lost."""
+class Link:
+    """A connection that reconnects as kombu does. It consumes *queues*, or publishes if there are none."""
 
     def __init__(
-        self,
-        context: Context,
-        service: int,
-        role: str,
-        prepare: Callable[[Connection], Awaitable[None]],
-        on_ready: Callable[[], None],
+        self, context: Context, queues: Sequence[Queue] = (), on_message: Callable[[bytes], None] = lambda body: None
     ) -> None:
-        self._context = context
-        self._service = service
-        self._role = role
-        self._prepare = prepare
-        self._on_ready = on_ready
-        self.connection: Connection | None = None
         self.up = asyncio.Event()
-
-    async def maintain(self) -> None:
-        """Connect and reconnect until cancelled."""
-        context = self._context
-        # Spread consecutive services, and the three connections of each service, across the brokers.
-        node_index = abs(self._service) + ROLES.index(self._role)
-        failures = 0
-        while True:
-            node, address = context.nodes[node_index % len(context.nodes)]
-            node_index += 1
-            try:
-                async with context.limiter:
-                    connection = await self._open(address)
-            except ConnectionLost as lost:
-                context.events.errors[f"connecting to {node}: {lost}"] += 1
-                await asyncio.sleep(context.settings.retry_delay(failures))
-                failures += 1
-                continue
-            failures = 0
-            self.connection = connection
-            self.up.set()
-            self._record(up=True, node=node)
-            self._on_ready()
-            try:
-                reason = await asyncio.shield(connection.lost)
-            except asyncio.CancelledError:
-                connection.abort("test finished")
-                raise
-            self.up.clear()
-            self.connection = None
-            self._record(up=False, node=node)
-            context.events.errors[f"lost {node}: {reason}"] += 1
-            await asyncio.sleep(context.settings.retry_delay(0))
-
-    async def _open(self, address: str) -> Connection:
-        connection = await connect(self._context.login, address)
-        try:
-            await self._prepare(connection)
-        except BaseException:
-            connection.abort("connection setup failed")
-            raise
-        return connection
-
-    def _record(self, *, up: bool, node: str) -> None:
-        now = asyncio.get_running_loop().time()
-        self._context.events.changes.append(ConnectionEvent(self._service, self._role, now, up, node))
-
-
-class Service:
-    """A simulated nova-compute (*number* >= 0) or nova-conductor (< 0) whose RPC server consumes *queues*."""
-
-    def __init__(
-        self,
-        context: Context,
-        number: int,
-        host: str,
-        process: str,
-        queues: Sequence[Queue],
-        on_ready: Callable[[], None],
-    ) -> None:
-        self.number = number
         self._context = context
-        self._queues = queues
-        self._on_ready = on_ready
-        self._reply_queue = reply_queue(context.settings.queues, host, process, secrets.token_hex(16))
-        self._pending: dict[str, asyncio.Future[None]] = {}
-        self._ids = itertools.count()
-        prepare: Mapping[str, Callable[[Connection], Awaitable[None]]] = {
-            SERVER: self._consume_requests,
-            REPLY: self._consume_replies,
-            SEND: self._prepare_sender,
-        }
-        self.links = {
-            role: PersistentConnection(context, number, role, prepare[role], self._on_connected) for role in ROLES
-        }
+        self._queues = list(queues)
+        self._on_message = on_message
+        self._nodes = deque(random.sample(list(context.login.brokers), len(context.login.brokers)))
+        self._lock = asyncio.Lock()
+        context.spawn(self._maintain())
 
     @property
-    def ready(self) -> bool:
-        """Whether all three connections are up."""
-        return all(link.up.is_set() for link in self.links.values())
+    def node(self) -> str:
+        return self._nodes[0]
 
-    async def call(self, host: int, direction: str, key: str) -> None:
-        """Make one RPC call with routing key *key*, and record its outcome under hypervisor *host*."""
-        loop = asyncio.get_running_loop()
-        started, outcome = loop.time(), TIMEOUT
-        correlation_id = f"{self.number}-{next(self._ids)}"
-        reply: asyncio.Future[None] = loop.create_future()
-        self._pending[correlation_id] = reply
-        self._context.in_flight[correlation_id] = started
-        properties = pika.BasicProperties(
-            content_type="application/json", reply_to=self._reply_queue.name, correlation_id=correlation_id
-        )
-        try:
-            async with asyncio.timeout(self._context.settings.rpc_timeout):
-                await self.links[REPLY].up.wait()
-                await self._send(EXCHANGE, key, properties)
-                await reply
-                outcome = OK
-        except TimeoutError:
-            pass
-        finally:
-            del self._pending[correlation_id]
-            del self._context.in_flight[correlation_id]
-        self._context.events.calls.append(Call(host, direction, started, loop.time(), outcome))
+    async def publish(self, exchange: Exchange | None, key: str, body: bytes, ttl: float = 0) -> bool:
+        """Like ``Connection.publish``, but repeat it on a new connection if the confirmation does not come."""
+        async with self._lock:
+            while True:
+                await self.up.wait()
+                try:
+                    return await self._connection.publish(exchange, key, body, ttl)
+                except ConnectionLost as error:
+                    self.up.clear()
+                    self._connection.close(str(error))
 
-    def cast(self, exchange: str) -> None:
-        """Publish to the fanout *exchange*. Raises ConnectionLost if the sending connection is down."""
-        connection = self.links[SEND].connection
-        if connection is None:
-            raise ConnectionLost("the sending connection is down")
-        connection.publish(exchange, "", b"{}", pika.BasicProperties(type=FANOUT_TYPE))
-
-    async def _send(self, exchange: str, key: str, properties: pika.BasicProperties) -> None:
-        """Publish once the sending connection is up, retrying if it is lost."""
-        link = self.links[SEND]
+    async def _maintain(self) -> None:
+        context, failures = self._context, 0
         while True:
-            await link.up.wait()
-            connection = link.connection
+            connection = self._connection = Connection(context.oslo, self._on_message)
+            failures += 1
             try:
-                if connection is not None:
-                    connection.publish(exchange, key, b'{"echo": 1}', properties)
-                    return
-            except ConnectionLost:
-                pass
-            # Give maintain() time to notice the loss and reconnect.
-            await asyncio.sleep(0.1)
+                async with context.limiter:
+                    await connection.open(context.login, self.node)
+                    failures = 0
+                    await self._open_channel()
+                self.up.set()
+                await connection.closed.wait()
+                context.events.error(f"lost {self.node}: {connection.reason}")
+            except ConnectionLost as error:
+                context.events.error(f"connecting to {self.node}: {error}")
+                if self._queues and isinstance(error, ConnectTimeout):
+                    # A consumer stays with this broker. Its poll of at most 5 s has expired, so the error callback
+                    # in oslo.messaging's Connection.consume raises Timeout before kombu selects the next broker.
+                    failures = 0
+            finally:
+                self.up.clear()
+                connection.close("closed by the client")
+            if failures:
+                self._nodes.rotate()
+            await asyncio.sleep(context.oslo.retry_delay(failures, len(self._nodes)))
 
-    async def _consume_requests(self, connection: Connection) -> None:
-        for queue in self._queues:
-            await connection.consume(queue, self._on_request)
-
-    async def _consume_replies(self, connection: Connection) -> None:
-        await connection.consume(self._reply_queue, self._on_reply)
-
-    async def _prepare_sender(self, connection: Connection) -> None:
-        """Do nothing: the sending connection declares no queues."""
-
-    def _on_request(self, connection: Connection, properties: pika.BasicProperties, body: bytes, tag: int) -> None:
-        _acknowledge(connection, tag)
-        if properties.type == FANOUT_TYPE:
-            self._context.fanout_receivers.add(self.number)
-        elif properties.reply_to:
-            reply_properties = pika.BasicProperties(correlation_id=properties.correlation_id)
-            self._context.spawn(self._reply(str(properties.reply_to), reply_properties))
-
-    async def _reply(self, key: str, properties: pika.BasicProperties) -> None:
-        try:
-            async with asyncio.timeout(self._context.settings.rpc_timeout):
-                await self._send("", key, properties)
-        except TimeoutError:
-            pass
-
-    def _on_reply(self, connection: Connection, properties: pika.BasicProperties, body: bytes, tag: int) -> None:
-        _acknowledge(connection, tag)
-        reply = self._pending.get(str(properties.correlation_id))
-        if reply is not None and not reply.done():
-            reply.set_result(None)
-
-    def _on_connected(self) -> None:
-        if self.ready:
-            self._on_ready()
+    async def _open_channel(self) -> None:
+        while True:
+            try:
+                return await self._connection.open_channel(self._queues)
+            except ChannelClosed as error:
+                self._context.events.error(f"declaring on {self.node}: {error}")
+                await asyncio.sleep(_DECLARE_RETRY_DELAY)
 
 
-def _acknowledge(connection: Connection, tag: int) -> None:
-    try:
-        connection.acknowledge(tag)
-    except ConnectionLost:
-        # The broker will redeliver the message.
-        pass
+class Conductor:
+    """A nova-conductor for simulated and real hypervisors. Each unconfirmed message occupies a pooled connection."""
+
+    def __init__(self, context: Context, number: int) -> None:
+        self._context = context
+        self._idle: list[Link] = []
+        self._slots = asyncio.Semaphore(POOL_SIZE)
+        self.server = Link(context, context.oslo.server_queues("conductor", f"controller{number}"), self._on_request)
+
+    async def send(self, exchange: Exchange, key: str, body: bytes, ttl: float = 0) -> None:
+        """Publish *body*, unless it expires while waiting for the pool."""
+        started = time.monotonic()
+        async with self._slots:
+            if not ttl or time.monotonic() - started < ttl:
+                link = self._idle.pop() if self._idle else Link(self._context)
+                await link.publish(exchange, key, body, ttl)
+                self._idle.append(link)
+
+    def _on_request(self, body: bytes) -> None:
+        context, key = self._context, f"compute.hv{decode(body)['args']['number']}"
+        context.spawn(self.send(context.oslo.exchange, key, body, context.settings.resolution))
+
+
+class Hypervisor:
+    """A nova-compute with three connections. Set *wake* to make it probe soon. ``real_services.py`` has its twin."""
+
+    def __init__(self, context: Context, number: int) -> None:
+        self.wake = asyncio.Event()
+        self._context = context
+        self._number = number
+        self._since = 0.0
+        self._answered = asyncio.Event()
+        self._reply_queue = context.oslo.transient_queue("reply")
+        self._sender = Link(context)
+        self.links = (
+            Link(context, context.oslo.server_queues("compute", f"hv{number}"), self._on_request),
+            Link(context, [self._reply_queue], self._on_reply),
+            self._sender,
+        )
+
+    async def probe_forever(self) -> None:
+        """Probe once in each interval, and repeat until an answer arrives. The hypervisors take turns."""
+        settings = self._context.settings
+        turn = self._number / settings.simulated
+        while True:
+            if await _wait(self.wake, (turn * settings.interval - time.monotonic()) % settings.interval):
+                self.wake.clear()
+                await asyncio.sleep(turn * settings.resolution)
+            self._since = time.monotonic()
+            self._answered.clear()
+            while not self._answered.is_set():
+                await self._probe(settings.resolution)
+
+    async def _probe(self, timeout: float) -> None:
+        for link in self.links:
+            await link.up.wait()
+        arguments = {"number": self._number, "sent": time.monotonic()}
+        body = encode({"method": "probe", "args": arguments, "_reply_q": self._reply_queue.name})
+        await self._sender.publish(self._context.oslo.exchange, "conductor", body, timeout)
+        await _wait(self._answered, timeout)
+
+    def _on_request(self, body: bytes) -> None:
+        request = decode(body)
+        if request["method"] == "announce":
+            self._context.events.fanouts[request["args"]["token"]].add(self._number)
+        else:
+            self._context.spawn(self._reply(request["_reply_q"], encode({"result": request["args"]})))
+
+    async def _reply(self, queue: str, body: bytes) -> None:
+        deadline = time.monotonic() + self._context.oslo.number("kombu_missing_consumer_retry_timeout")
+        while not await self._sender.publish(None, queue, body) and time.monotonic() < deadline:
+            self._context.events.error("a reply came back, because its queue does not exist")
+            await asyncio.sleep(_REPLY_RETRY_DELAY)
+
+    def _on_reply(self, body: bytes) -> None:
+        sent = decode(body)["result"]["sent"]
+        self._context.events.answers[self._number].append((sent, time.monotonic()))
+        if sent >= self._since:
+            self._answered.set()
+
+
+async def _wait(event: asyncio.Event, timeout: float) -> bool:
+    with suppress(TimeoutError):
+        async with asyncio.timeout(timeout):
+            await event.wait()
+    return event.is_set()

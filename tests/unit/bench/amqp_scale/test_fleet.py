@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 import time
-from collections import Counter
 from collections.abc import Awaitable, Callable
-from contextlib import AsyncExitStack
+from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -14,208 +14,111 @@ from typing import Any
 import pytest
 
 from quorate.admin.progress import Progress
+from quorate.lab.cluster.power import OFF, RUNNING, BootState
 from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lib.errors import Problem
-from tests.bench.amqp_scale import run, usage
-from tests.bench.amqp_scale.connection import ConnectionLost, Login, connect
-from tests.bench.amqp_scale.counters import OK, TIMEOUT, TO_CONDUCTOR, TO_HYPERVISOR, recovery
-from tests.bench.amqp_scale.fleet import ConnectLimiter, Fleet, raise_open_file_limit
-from tests.bench.amqp_scale.settings import Settings, topic_queue
+from quorate.lib.system.host import Result
+from tests.bench.amqp_scale import brokers, connection, run, usage
+from tests.bench.amqp_scale.connection import Login
+from tests.bench.amqp_scale.counters import EventLog
+from tests.bench.amqp_scale.fleet import Fleet, raise_open_file_limit
+from tests.bench.amqp_scale.oslo import Oslo
+from tests.bench.amqp_scale.report import Report
+from tests.bench.amqp_scale.service import Context, Hypervisor, Link
+from tests.bench.amqp_scale.settings import Settings
 from tests.support.brokers import Brokers
 from tests.support.fake_broker import Broker
 
 ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
-WAIT_TIMEOUT = 120.0
-# A request lost with its connection delays a test by the full RPC timeout.
-SMALL = Settings(
-    hypervisors=4,
-    conductors=2,
-    interval=0.2,
-    concurrency=3,
-    retry_delays=(0.01, 0.05),
-    connect_timeout=20.0,
-    rpc_timeout=20.0,
+WAIT_TIMEOUT = 60.0
+SMALL = Settings(4, conductors=2, interval=0.1, best_resolution=0.1, before=0.1, recovery_timeout=WAIT_TIMEOUT)
+FRAGMENT = (
+    "[DEFAULT]\ntransport_url = rabbit://u:sesame%21@n1/\n[oslo_messaging_rabbit]\nkombu_reconnect_delay = 0.01\n"
 )
 
 
-def login(broker: Broker, connect_timeout: float = 20.0) -> Login:
-    return Login("openstack", "sesame", run.VHOST, 60, connect_timeout, broker.port)
-
-
-def with_broker(test: Callable[[Broker], Awaitable[None]], *addresses: str) -> None:
+def with_broker(test: Callable[[Broker, Context], Awaitable[None]], **options: str) -> None:
     async def main() -> None:
-        broker = Broker()
-        await broker.start(*(addresses or ADDRESSES.values()))
+        broker, oslo = Broker(), Oslo(14, {"kombu_reconnect_delay": "0.01", **options})
+        await broker.start(*ADDRESSES.values())
+        context = Context(SMALL, oslo, Login(ADDRESSES, "u", "sesame", "/", broker.port), EventLog())
         try:
-            await test(broker)
+            await test(broker, context)
+            assert not context.events.defects
         finally:
             broker.stop()
 
     asyncio.run(main())
 
 
-async def wait_until(condition: Callable[[], bool]) -> None:
+async def wait_until(condition: Callable[[], object]) -> None:
     async with asyncio.timeout(WAIT_TIMEOUT):
         while not condition():
             await asyncio.sleep(0.01)
 
 
-def make_fleet(stack: AsyncExitStack, broker: Broker, settings: Settings = SMALL) -> Fleet:
-    fleet = Fleet(settings, login(broker, settings.connect_timeout), list(ADDRESSES.items()))
-    stack.push_async_callback(fleet.stop)
-    return fleet
-
-
-def test_all_hypervisors_connect_and_exchange_messages() -> None:
-    async def test(broker: Broker) -> None:
-        async with AsyncExitStack() as stack:
-            fleet = make_fleet(stack, broker)
-            assert await fleet.connect(WAIT_TIMEOUT, Progress()) is not None
-            assert fleet.connection_count() == 12
-            assert broker.connections == 3 * (4 + 2)
-            # Connections are spread evenly across the brokers.
-            assert Counter(peer.address for peer in broker.peers) == dict.fromkeys(ADDRESSES.values(), 6)
-            names = Counter(name.partition("_")[0].partition(".")[0] for name in broker.queues)
-            assert names == {"compute": 8, "conductor": 1, "reply": 6}
-            assert {name for name in broker.queues if name.startswith("compute.")} == {
-                f"compute.hv{number:05d}" for number in range(4)
-            }
-            assert await fleet.find_unreachable(WAIT_TIMEOUT) == frozenset()
-            assert await fleet.fanout(WAIT_TIMEOUT) == 4
-            assert {(call.host, call.direction) for call in fleet.events.calls} == {
-                (host, direction) for host in range(4) for direction in (TO_CONDUCTOR, TO_HYPERVISOR)
-            }
-            assert {call.outcome for call in fleet.events.calls} == {OK}
-            assert fleet.calls_in_flight(0.0) == 0
-        assert not broker.peers or await _wait_disconnected(broker)
+def test_client_leaves_a_broker_that_refuses_connections() -> None:
+    async def test(broker: Broker, context: Context) -> None:
+        link = Link(context, context.oslo.server_queues("compute", "h"))
+        await wait_until(link.up.is_set)
+        first = link.node
+        broker.kill(ADDRESSES[first])
+        await wait_until(lambda: link.node != first and link.up.is_set())
 
     with_broker(test)
 
 
-async def _wait_disconnected(broker: Broker) -> bool:
-    await wait_until(lambda: not broker.peers)
-    return True
-
-
-def test_connections_fail_over_from_a_killed_broker() -> None:
-    async def test(broker: Broker) -> None:
-        async with AsyncExitStack() as stack:
-            fleet = make_fleet(stack, broker)
-            await fleet.connect(WAIT_TIMEOUT, Progress())
-            killed_at = asyncio.get_running_loop().time()
-            broker.kill(ADDRESSES["n2"])
-            await wait_until(lambda: fleet.connection_count() < 12)
-            assert await fleet.wait_ready(WAIT_TIMEOUT, Progress())
-
-            def recovered() -> bool:
-                state = recovery(fleet.events.calls, fleet.events.changes, killed_at)
-                return state.reconnected_s is not None and state.rpc_recovered_s is not None
-
-            await wait_until(recovered)
-            assert recovery(fleet.events.calls, fleet.events.changes, killed_at).lost == 4
-            assert await fleet.find_unreachable(WAIT_TIMEOUT) == frozenset()
-            assert {peer.address for peer in broker.peers} == {ADDRESSES["n1"], ADDRESSES["n3"]}
-            assert any(message.startswith("lost n2: ") for message in fleet.events.errors)
-
-    with_broker(test)
-
-
-def test_unreachable_hypervisor_is_identified() -> None:
-    async def test(broker: Broker) -> None:
-        async with AsyncExitStack() as stack:
-            fleet = make_fleet(stack, broker, Settings(**{**vars(SMALL), "rpc_timeout": 0.5, "interval": 100.0}))
-            await fleet.connect(WAIT_TIMEOUT, Progress())
-            broker.dropping = {"compute.hv00002"}
-            # On a slow machine, other hypervisors may also miss this short timeout.
-            assert 2 in await fleet.find_unreachable(WAIT_TIMEOUT)
-            failed = {(call.host, call.direction) for call in fleet.events.calls if call.outcome == TIMEOUT}
-            assert (2, TO_HYPERVISOR) in failed
-
-    with_broker(test)
-
-
-def test_cancelled_consumer_reconnects() -> None:
-    async def test(broker: Broker) -> None:
-        async with AsyncExitStack() as stack:
-            fleet = make_fleet(stack, broker)
-            await fleet.connect(WAIT_TIMEOUT, Progress())
-            broker.cancel("compute.hv00001")
-            await wait_until(lambda: fleet.events.errors.total() > 0)
-            assert await fleet.wait_ready(WAIT_TIMEOUT, Progress())
-            assert "compute.hv00001" in broker.queues
-            assert await fleet.find_unreachable(WAIT_TIMEOUT) == frozenset()
-
-    with_broker(test)
-
-
-def test_connect_returns_none_after_a_timeout() -> None:
-    async def test(broker: Broker) -> None:
+@pytest.mark.parametrize(("consumes", "tried"), [(True, 1), (False, 3)])
+def test_only_a_publisher_leaves_a_broker_that_times_out(
+    consumes: bool, tried: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def test(broker: Broker, context: Context) -> None:
         broker.unresponsive = True
-        async with AsyncExitStack() as stack:
-            fleet = make_fleet(stack, broker, Settings(**{**vars(SMALL), "connect_timeout": 0.1}))
-            assert await fleet.connect(0.5, Progress()) is None
-            assert fleet.connection_count() == 0
+        Link(context, [context.oslo.transient_queue("reply")] if consumes else [])
+        await wait_until(lambda: context.events.errors.total() >= 3)
+        assert len(context.events.errors) == tried
 
+    monkeypatch.setattr(connection, "CONNECT_TIMEOUT", 0.02)
     with_broker(test)
 
 
-# Single connections
-
-
-def test_connection_to_an_unresponsive_broker_times_out() -> None:
-    async def test(broker: Broker) -> None:
+def test_unconfirmed_message_is_published_again() -> None:
+    async def test(broker: Broker, context: Context) -> None:
+        link = Link(context)
+        await link.publish(context.oslo.exchange, "key", b"1")
         broker.unresponsive = True
-        with pytest.raises(ConnectionLost):
-            await connect(login(broker, 0.1), ADDRESSES["n1"])
+        publishing = asyncio.create_task(link.publish(context.oslo.exchange, "key", b"2"))
+        await wait_until(lambda: context.events.errors)
+        assert not publishing.done()
+        broker.unresponsive = False
+        assert await publishing
+
+    with_broker(test, heartbeat_timeout_threshold="1")
+
+
+def test_reply_is_repeated_until_its_queue_exists() -> None:
+    async def test(broker: Broker, context: Context) -> None:
+        queue, received = context.oslo.transient_queue("reply"), list[bytes]()
+        context.spawn(Hypervisor(context, 0)._reply(queue.name, b"late"))
+        await wait_until(lambda: context.events.errors)
+        Link(context, [queue], received.append)
+        await wait_until(lambda: received == [b"late"])
 
     with_broker(test)
 
 
-def test_refused_connection_raises() -> None:
-    async def test(broker: Broker) -> None:
-        broker.stop()
-        with pytest.raises(ConnectionLost, match=r"Connect|refused"):
-            await connect(login(broker), ADDRESSES["n1"])
+def test_cancelled_consumer_declares_its_queue_until_that_succeeds() -> None:
+    async def test(broker: Broker, context: Context) -> None:
+        link = Link(context, context.oslo.server_queues("compute", "h"))
+        await wait_until(link.up.is_set)
+        broker.refuse = "compute.h"
+        broker.cancel("compute.h")
+        await wait_until(lambda: "PRECONDITION_FAILED" in str(context.events.errors))
+        broker.refuse = ""
+        await wait_until(link.up.is_set)
+        assert broker.connections == 2
 
     with_broker(test)
-
-
-def test_rejected_declaration_closes_the_connection() -> None:
-    async def test(broker: Broker) -> None:
-        broker.refuse = "conductor"
-        connection = await connect(login(broker), ADDRESSES["n1"])
-        with pytest.raises(ConnectionLost, match="PRECONDITION_FAILED"):
-            await connection.consume(topic_queue("quorum", "conductor"), lambda *_: None)
-        assert connection.lost.done()
-        with pytest.raises(ConnectionLost, match="PRECONDITION_FAILED"):
-            connection.acknowledge(1)
-
-    with_broker(test)
-
-
-def test_login_repr_omits_the_password() -> None:
-    assert "sesame" not in repr(Login("u", "sesame", "/", 60, 1.0))
-
-
-def test_connect_limiter() -> None:
-    async def test() -> None:
-        limiter, active, max_active = ConnectLimiter(2), 0, 0
-
-        async def attempt() -> None:
-            nonlocal active, max_active
-            async with limiter:
-                active += 1
-                max_active = max(max_active, active)
-                await asyncio.sleep(0)
-                active -= 1
-
-        await asyncio.gather(*(attempt() for _ in range(6)))
-        assert max_active == 2
-        limiter.unlimited = True
-        await asyncio.gather(*(attempt() for _ in range(6)))
-        assert max_active == 6
-
-    asyncio.run(test())
 
 
 def test_open_file_limit_is_raised_up_to_the_hard_limit(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -234,80 +137,120 @@ def test_open_file_limit_is_raised_up_to_the_hard_limit(monkeypatch: pytest.Monk
 
 
 @pytest.fixture
-def fake_lab(monkeypatch: pytest.MonkeyPatch) -> tuple[Any, Brokers, list[Broker]]:
-    """Return a fake lab, its fake rabbitmqctl, and the fake brokers started so far."""
-    ctl = Brokers(list_policies=[{"name": "ha", "pattern": "^x", "definition": '{"ha-mode":"all"}'}])
-    brokers: list[Broker] = []
+def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Return a fake lab. Its *actions* are the last arguments of its commands, and the changes of power."""
+    policy = {"name": "ha", "pattern": "^x", "definition": "{}", "apply-to": "queues", "priority": -1}
+    broker, actions, off = Broker(), list[str](), set[str]()
+
+    def execute(node: str, argv: list[str], **options: object) -> Result:
+        actions.append(argv[-1])
+        return Result(0, {"cat": FRAGMENT, "dpkg-query": "14.0.3", "sh": str(time.time())}.get(argv[0], ""), "")
+
+    def switch(action: str, node: str) -> None:
+        actions.append(f"{action} {node}")
+        off.symmetric_difference_update({node})
+
+    instances = [SimpleNamespace(node=node, clone="rabbitmq", healthy=True) for node in ADDRESSES]
     lab = SimpleNamespace(
-        name="fake", nodes=tuple(ADDRESSES), address=ADDRESSES.__getitem__, secrets=SimpleNamespace(amqp_password="x")
+        nodes=tuple(ADDRESSES),
+        address=ADDRESSES.__getitem__,
+        ca_file="",
+        amqp_login=lambda: ("u", "sesame"),
+        remote=Brokers(list_policies=[policy]),
+        exec=execute,
+        clone_of=str,
+        connection_problems=lambda services: off,
+        health=lambda: SimpleNamespace(dc="n1", instances=instances),
+        broker=broker,
+        actions=actions,
+        power=SimpleNamespace(
+            on=partial(switch, "on"),
+            off=partial(switch, "off"),
+            state=lambda node: BootState(OFF if node in off else RUNNING, ""),
+        ),
     )
-    lab.remote = ctl
-    monkeypatch.setattr(usage, "sample", lambda lab, node, at: usage.Sample(node, at, 1, at / 10, 1 << 20))
-    loops: list[asyncio.AbstractEventLoop] = []
 
     class FakeBrokerRun(run._Run):
-        async def execute(self) -> Any:
-            broker = Broker()
-            brokers.append(broker)
+        async def _execute(self) -> None:
             await broker.start(*ADDRESSES.values())
             monkeypatch.setattr(run, "Login", partial(Login, port=broker.port))
-            loops.append(asyncio.get_running_loop())
+            lab.loop = asyncio.get_running_loop()
             try:
-                return await super().execute()
+                await super()._execute()
             finally:
                 broker.stop()
 
     def send_signal(self: Processes, lab: Any, node: str, signal: str) -> SignalResult:
-        assert signal == "KILL"
-        sent = time.time()
-        loops[-1].call_soon_threadsafe(brokers[-1].kill, ADDRESSES[node])
-        return SignalResult(((1, 1),), sent, sent)
+        lab.loop.call_soon_threadsafe(broker.kill, ADDRESSES[node])
+        return SignalResult(((1, 1),), time.time(), time.time())
 
+    monkeypatch.setattr(usage, "sample", lambda lab, node, at: usage.Sample(node, at, 1, at / 10, 1 << 20))
+    monkeypatch.setattr(run.health, "health_problems", lambda lab: ())
     monkeypatch.setattr(run, "_Run", FakeBrokerRun)
+    monkeypatch.setattr(run, "_FLEET_POLL_INTERVAL", 0.02)
+    monkeypatch.setattr(run, "_PROGRESS_INTERVAL", 0.1)
+    monkeypatch.setattr(run, "_TOLERATED_LAG", WAIT_TIMEOUT)
     monkeypatch.setattr(Processes, "send_signal", send_signal)
-    return lab, ctl, brokers
+    return lab
 
 
-def test_a_run_with_a_kill(fake_lab: tuple[Any, Brokers, list[Broker]]) -> None:
-    lab, ctl, _ = fake_lab
-    report = run.measure(lab, Settings(**{**vars(SMALL), "kill": "n2", "before": 0.3, "after": 0.3}))
-    assert report.problems == ()
-    assert report.recovery is not None
-    assert report.recovery.lost == 4
-    assert report.fanout_receivers == (4, 4)
-    assert report.version == "3.10.8"
-    assert [name for name, _ in report.phases] == ["before", "during", "after"]
-    assert all(entry.ok > 0 for _, entry in report.phases)
-    assert {entry.phase for entry in report.brokers} == {"connecting", "before", "recovering", "after"}
-    assert [argv[1] for argv in ctl.calls_to("add_vhost")] == [run.VHOST]
-    assert [argv[1] for argv in ctl.calls_to("delete_vhost")] == [run.VHOST]
-    (policy,) = ctl.calls_to("set_policy")
-    assert policy[-3:] == ["ha", "^x", '{"ha-mode":"all"}']
-    assert ctl.calls_to("set_permissions")[0][:4] == ["set_permissions", "--vhost", run.VHOST, "openstack"]
+def measure(lab: Any, **settings: Any) -> Report:
+    with run.measured(lab, replace(SMALL, **settings), Progress()) as report:
+        assert not lab.remote.calls_to("delete_vhost")
+    assert lab.remote.calls_to("delete_vhost")
+    assert "sesame" not in repr(report)
+    return report
 
 
-def test_run_without_a_kill_replaces_a_leftover_vhost(fake_lab: tuple[Any, Brokers, list[Broker]]) -> None:
-    lab, ctl, brokers = fake_lab
-    ctl.responses["list_vhosts"] = [{"name": "/"}, {"name": run.VHOST}]
-    report = run.measure(lab, Settings(**{**vars(SMALL), "queues": "quorum", "before": 0.2}))
-    assert report.problems == ()
-    assert report.recovery is None
-    assert [name for name, _ in report.phases] == ["before"]
-    assert len(ctl.calls_to("delete_vhost")) == 2
-    assert ctl.calls_to("set_policy") == []
-    assert brokers[0].queues["compute.hv00000"].arguments == {"x-queue-type": "quorum"}
-    assert brokers[0].queues["compute.hv00000"].durable
+def test_second_kill_hits_a_broker_that_has_clients(lab: Any) -> None:
+    report = measure(lab, kill="n2", rounds=2)
+    assert report.problems == report.unknown == []
+    first, second = report.rounds
+    assert first.title == "round 1, kill n2"
+    assert second.connections >= 6
+    assert second.recovery["simulated"].answered == 4
+    assert second.rejoined_s is not None
+    assert lab.remote.calls_to("set_policy")[0][-5:] == ["--apply-to=queues", "--priority=-1", "ha", "^x", "{}"]
 
 
-def test_vhost_is_deleted_when_the_run_fails(
-    fake_lab: tuple[Any, Brokers, list[Broker]], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    lab, ctl, _ = fake_lab
+def test_power_off_cuts_the_link_first_and_restores_the_fence_action(lab: Any) -> None:
+    report = measure(lab, power_off="n3")
+    assert report.problems == report.unknown == []
+    assert lab.actions[-5:] == ["--update=off", "date +%s.%N && ip link set eth0 down", "off n3", "on n3", "--delete"]
 
-    async def broken(self: Any, deadline: float, progress: Progress) -> float:
-        raise RuntimeError("broken")
 
-    monkeypatch.setattr(Fleet, "connect", broken)
-    with pytest.raises(RuntimeError, match="broken"):
-        run.measure(lab, SMALL)
-    assert len(ctl.calls_to("delete_vhost")) == 1
+def test_client_settings(lab: Any) -> None:
+    assert brokers.client_settings(lab, SMALL) == Oslo(14, {"kombu_reconnect_delay": "0.01"})
+    assert brokers.client_settings(lab, Settings(client_settings="stock", client_options=("a=b",))).options == {
+        "a": "b"
+    }
+
+
+def test_silent_hypervisor_fails_the_run(lab: Any) -> None:
+    lab.broker.dropping = {"compute.hv2"}
+    report = measure(lab, kill="n2", recovery_timeout=0.5)
+    assert report.problems
+    assert not report.unknown
+    assert not report.rounds
+
+
+@pytest.mark.parametrize(("owner", "name"), [(Hypervisor, "_probe"), (Hypervisor, "_on_reply"), (Fleet, "fanout")])
+def test_exception_makes_the_result_unknown(lab: Any, monkeypatch: pytest.MonkeyPatch, owner: type, name: str) -> None:
+    monkeypatch.setattr(owner, name, lambda *args: 1 / 0)
+    assert "ZeroDivisionError" in measure(lab).unknown[0]
+
+
+def test_dead_real_services_make_the_result_unknown(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(brokers, "python_command", lambda lab: [sys.executable, "-c", "raise SystemExit(input())"])
+    assert "the real services exited with code 1" in measure(lab, real=1).unknown[0]
+
+
+def test_lag_makes_the_result_unknown(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(run, "_TOLERATED_LAG", 0.1)
+    monkeypatch.setattr(Fleet, "wake", lambda self: time.sleep(0.5))
+    assert "s late" in measure(lab, kill="n2").unknown[0]
+
+
+def test_failed_clean_up_keeps_the_report(lab: Any) -> None:
+    lab.remote.responses["delete_vhost"] = Result(75, "", "Error: timed out")
+    assert measure(lab).connected_s is not None

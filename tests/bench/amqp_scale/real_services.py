@@ -1,0 +1,122 @@
+"""Hypervisors that use the real oslo.messaging. This program runs in a container of the lab's node image.
+
+The first line of standard input is the job, as JSON. Each further line makes all hypervisors probe soon, and the end of
+the input ends the program. Each line of output is a JSON list: the kind of an event, and its values.
+"""
+# mypy: disable-error-code="import-not-found"
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import resource
+import sys
+import tempfile
+import threading
+import time
+from typing import Any
+
+import amqp
+import kombu.exceptions
+import oslo_messaging as messaging
+from oslo_config import cfg
+from oslo_messaging._drivers.amqpdriver import ReplyWaiters
+from oslo_messaging._drivers.impl_rabbit import Connection
+from oslo_messaging._metrics.client import oslo_messaging_metrics
+
+_BROKER_ERRORS = (messaging.MessagingException, kombu.exceptions.KombuError, amqp.AMQPError, OSError)
+
+
+def emit(*event: object) -> None:
+    os.write(1, json.dumps(event).encode() + b"\n")
+
+
+class ErrorLog(logging.Handler):
+    def emit(self, record: logging.LogRecord) -> None:
+        emit("error", record.getMessage()[:300])
+
+
+class Hypervisor:
+    """An RPC server and client with a transport of their own. It probes like ``service.Hypervisor``."""
+
+    def __init__(self, job: dict[str, Any], number: int) -> None:
+        self.wake = threading.Event()
+        self.answered = 0.0
+        self._job = job
+        self._number = number
+        conf = cfg.ConfigOpts()
+        # oslo.messaging registers these only in the global configuration.
+        conf.register_opts(oslo_messaging_metrics, "oslo_messaging_metrics")
+        options = {**job["options"], "hostname": f"hv{number}", "processname": "nova-compute"}
+        with tempfile.NamedTemporaryFile("w") as file:
+            print("[oslo_messaging_rabbit]", *map("=".join, options.items()), sep="\n", file=file, flush=True)
+            conf([], default_config_files=[file.name], default_config_dirs=[])
+        transport = messaging.get_rpc_transport(conf, job["url"])
+        target = messaging.Target("nova", "compute", server=f"hv{number}")
+        self._server = messaging.get_rpc_server(transport, target, [self], executor="threading")
+        self._client = messaging.RPCClient(transport, messaging.Target("nova", "conductor"), timeout=job["resolution"])
+
+    def probe(self, context: object, **arguments: object) -> object:
+        return arguments
+
+    def announce(self, context: object, token: str) -> None:
+        emit("fanout", self._number, token)
+
+    def run(self, turn: float) -> None:
+        interval, resolution = self._job["interval"], self._job["resolution"]
+        time.sleep(turn * interval)
+        self._server.start()
+        while True:
+            since = time.monotonic()
+            while self.answered < since:
+                try:
+                    self._client.call({}, "probe", number=self._number, sent=time.monotonic())
+                except messaging.MessagingTimeout:
+                    pass
+                except _BROKER_ERRORS as error:
+                    logging.error("a call failed: %s", error)
+                    time.sleep(resolution)
+            if self.wake.wait((turn * interval - time.monotonic()) % interval):
+                self.wake.clear()
+                time.sleep(turn * resolution)
+
+
+def report_lag() -> None:
+    while True:
+        due = time.monotonic() + 0.5
+        time.sleep(0.5)
+        emit("lag", time.monotonic() - due)
+
+
+def main() -> None:
+    threading.excepthook = lambda failure: emit("defect", repr(failure.exc_value)[:300])
+    logging.basicConfig(level=logging.ERROR, handlers=[ErrorLog()])
+    _, open_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (open_files, open_files))
+    job = json.loads(sys.stdin.readline())
+    hypervisors = {number: Hypervisor(job, number) for number in job["numbers"]}
+    deliver = ReplyWaiters.put
+
+    def observe(waiters: object, msg_id: str, reply: dict[str, Any]) -> None:
+        """Record a reply even after the probe's short timeout, because Nova would still be waiting for it."""
+        if result := reply.get("result"):
+            hypervisors[result["number"]].answered = result["sent"]
+            emit("answer", result["number"], result["sent"], time.monotonic())
+        deliver(waiters, msg_id, reply)
+
+    ReplyWaiters.put = observe
+    # A call's timeout also limits its socket. The probe's short one would reveal a dead broker sooner than Nova's 60 s.
+    set_timeout = Connection.set_transport_socket_timeout
+    Connection.set_transport_socket_timeout = lambda connection, timeout=None: set_timeout(connection)
+    threading.Thread(target=report_lag, daemon=True).start()
+    for index, hypervisor in enumerate(hypervisors.values()):
+        threading.Thread(target=hypervisor.run, args=(index / len(hypervisors),), daemon=True).start()
+    for _line in sys.stdin:
+        for hypervisor in hypervisors.values():
+            hypervisor.wake.set()
+    os._exit(0)  # An orderly shutdown would wait for the brokers.
+
+
+if __name__ == "__main__":
+    main()
