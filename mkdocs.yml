@@ -64,6 +64,7 @@ nav:
       - results/chaos.md
       - results/cloud.md
       - results/deploy.md
+      - results/drill.md
       - results/incidents.md
       - results/migration.md
       - results/ndb.md

@@ -68,11 +68,11 @@ class DeepMonitor:
             problems += self._check_tls()
         if self._depth >= 20:
             problems += self._check_cluster(status)
-        if problems:
-            raise OcfError(DEGRADED, "; ".join(problems))
         if self._depth < 20 and self._params.flag("inject_code"):
             # This comes last because it may use all the remaining time.
             orphaned_consumers.scan_if_scheduled(self._broker, self._may_change)
+        if problems:
+            raise OcfError(DEGRADED, "; ".join(problems))
 
     # --- depth 10
 

@@ -56,7 +56,7 @@ _BATCH_SIZE = 1000
 
 
 def schedule_scan(broker: Broker) -> None:
-    """Make the depth-10 monitors scan for orphaned consumers for the next SCAN_PERIOD."""
+    """Make the depth-10 monitors scan for orphaned consumers until a scan succeeds after SCAN_PERIOD."""
     try:
         broker.state.links_changed.write(f"{broker.host.clock.time():.0f}")
     except OSError as error:
@@ -69,11 +69,11 @@ def scan_if_scheduled(broker: Broker, may_change: MayChange) -> None:
     if not marker.exists() or not may_change("disconnect orphaned consumers"):
         return
     try:
-        if not 0 <= broker.host.clock.time() - float(marker.read()) < SCAN_PERIOD:
-            marker.remove()
-            return
+        is_last = not 0 <= broker.host.clock.time() - float(marker.read()) < SCAN_PERIOD
         connections = _find_orphaned(control)
         _close_connections(control, connections)
+        if is_last:
+            marker.remove()
     except ControlError as error:
         broker.log.info(f"monitor: cannot scan for orphaned consumers: {error.reason}")
     except (OSError, ValueError):

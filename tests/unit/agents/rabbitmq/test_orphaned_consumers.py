@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.lib.rc import SUCCESS
+from quorate.lib.rc import DEGRADED, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode, started
@@ -75,8 +75,8 @@ def test_scans_continue_for_five_minutes(node: Node) -> None:
     assert node.monitor() == ["1", "3", "4", "5"]
     assert node.has_scanned()
     node.fake.host.clock.sleep(100)
-    node.fake.consumers.clear()
     assert len(node.monitor()) == 4
+    assert node.has_scanned()
     node.monitor()
     assert not node.has_scanned()
 
@@ -117,6 +117,21 @@ def test_failed_scan_is_retried(node: Node, monkeypatch: pytest.MonkeyPatch, res
         patch.setattr(node.fake, "ctl_list_channels", lambda args, vhost: result)
         assert len(node.monitor()) == 5
     assert len(node.monitor()) == 3
+
+
+def test_a_scan_stays_pending_until_it_has_run_and_ignores_other_findings(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node.monitor()
+    node.connect("A2")
+    with monkeypatch.context() as patch:
+        patch.setattr(node.fake, "ctl_list_channels", lambda args, vhost: Result(75, "", "timed out"))
+        node.monitor()
+        node.fake.host.clock.sleep(600)
+        assert len(node.monitor()) == 5
+    node.fake.alarms = [{"type": "resource_limit", "resource": "memory", "node": "rabbit@n1"}]
+    assert node.fake.act("monitor", depth=10, recurring=True)[0] == DEGRADED
+    assert len(node.fake.channels) == 3
 
 
 def test_corrupt_marker_is_removed(node: Node) -> None:
