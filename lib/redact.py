@@ -20,7 +20,8 @@ _SECRET_NAME = re.compile(
 )
 _SETTING_ABOUT_SECRET = re.compile(
     r"(?:^|_)(?:script|file|path|dir|repository|timeout|time|ttl|lifetime|expiration|policy|length|size|history"
-    r"|interval|errors|validation|plugin|provider|type|method|name|prompt|stdin|required)$"
+    r"|interval|errors|validation|plugin|provider|type|method|name|prompt|stdin|required"
+    r"|rounds|algorithm|days|age|count|attempts|regex|description|roles|driver|limit)$"
     r"|^(?:skip|no|ask|validate)_|password_check"
 )
 # 'lrm://' is what cibsecret(8) leaves in the CIB.

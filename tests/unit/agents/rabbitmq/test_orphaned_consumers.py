@@ -129,7 +129,7 @@ def test_a_scan_stays_pending_until_it_has_run_and_ignores_other_findings(
         node.monitor()
         node.fake.host.clock.sleep(600)
         assert len(node.monitor()) == 5
-    node.fake.alarms = [{"type": "resource_limit", "resource": "memory", "node": "rabbit@n1"}]
+    node.fake.status = {"alarms": [{"type": "resource_limit", "resource": "memory", "node": "rabbit@n1"}]}
     assert node.fake.act("monitor", depth=10, recurring=True)[0] == DEGRADED
     assert len(node.fake.channels) == 3
 
