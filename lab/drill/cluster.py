@@ -151,7 +151,8 @@ class RealCluster(ClusterUnderTest):
         return bundle.mask(text, self.secrets.values())
 
     def diagnostics(self) -> str:
-        return self.masked(super().diagnostics())
+        """The logs of a real cluster are full of older errors, which would hide the message."""
+        return ""
 
     @cached_property
     def _catalog(self) -> list[tuple[str, str, str]]:

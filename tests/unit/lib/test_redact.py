@@ -123,3 +123,8 @@ def test_exit_reason_and_log_are_redacted(tmp_path: Path) -> None:
     for text in (reason, log.read_text()):
         assert REDACTED in text
         assert "XYZ" not in text
+
+
+@pytest.mark.parametrize("name", ["password_hash_rounds", "password_expires_days", "unique_last_password_count"])
+def test_keystones_settings_about_passwords_are_not_secrets(name: str) -> None:
+    assert redact(f"{name} = 12") == f"{name} = 12"

@@ -247,7 +247,7 @@ def test_a_queue_without_a_usable_replica_is_noticed() -> None:
     assert review.lacks_replicas({"slave_pids": ["a"], "synchronised_slave_pids": []})
     assert review.lacks_replicas({"slave_pids": "", "members": ["a", "b", "c"], "online": ["a", "b"]})
     assert not review.lacks_replicas({"slave_pids": ["a", "b"], "synchronised_slave_pids": ["a"]})
-    assert not review.lacks_replicas({"slave_pids": "", "members": "", "online": ""})
+    assert not review.lacks_replicas({"members": ["a"], "online": ""})
 
 
 def test_a_killed_service_is_noticed_before_pacemaker_does() -> None:
