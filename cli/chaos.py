@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 import time
 from collections.abc import Mapping, Sequence
@@ -149,6 +150,9 @@ def run_(
       quorate chaos run --host n1 --allow-power --max-gap 15
     """
     limits = {key: options.pop(key) for key in ("max_gap", "max_failed", "max_recovery")}
+    for key, limit in limits.items():
+        if limit is not None and math.isnan(limit):
+            raise click.UsageError(f"--{key.replace('_', '-')} must be a number")
     folder = report or Path(time.strftime("chaos-%Y%m%d-%H%M%S"))
     console = Console()
     progress = ConsoleProgress(console)

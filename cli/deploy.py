@@ -104,6 +104,8 @@ def _deploy(
             echo(f"warning: {warning}", err=True)
         _show(cluster, plan.steps())
         if dry_run:
+            if plan.outages and not allow_outage:
+                echo("To make these changes, you must add --allow-outage.")
             return
         plan.require_permission(allow_outage)
         _confirm(yes or not plan.steps())

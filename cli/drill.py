@@ -100,6 +100,8 @@ def show_plan(
         echo(f"Clients of {name} connect to {cluster.url(name) or ', '.join(dict.fromkeys(places))}")
     if not cluster.cloud:
         echo("There are no API clients, because there is no clouds.yaml: name one with --clouds.")
+    elif "dashboard" in cluster.services and not cluster.url("dashboard"):
+        echo("Horizon has no clients, because its URL is unknown: name it with --dashboard.")
     for reason, names in by_reason(skipped).items():
         echo(f"Skipping {names}: {reason}")
     for weakness in weaknesses:

@@ -175,7 +175,8 @@ def require_usable(node: Node, facts: Facts, files: Sequence[ConfigFile]) -> Non
     if any(not each["ring0_addr"].startswith("127.") for each in corosync_nodes(facts.corosync).values()):
         raise Problem(
             f"{node.name} belongs to a cluster whose Corosync key is not in the site directory, so nothing was "
-            "changed. If this is that cluster, name its directory with --site, or see 'Use existing secrets'"
+            "changed. If this is that cluster, name its directory with --site, or see 'Use existing secrets' "
+            "in docs/guides/configure.md"
         )
     if facts.data:
         raise Problem(

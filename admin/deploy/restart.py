@@ -44,7 +44,8 @@ class Restart:
         clones = {each.resource for each in status.instances if each.clone}
         for name in services:
             if configuration.primitive_of(live, name) not in clones:
-                raise Problem(f"{cluster} has no service {name!r}{suggest(name, sorted(clones))}")
+                hint = suggest(name, sorted(clones)) or f"; it has {', '.join(sorted(clones))}"
+                raise Problem(f"{cluster} has no service {name!r}{hint}")
         resources = {configuration.primitive_of(live, name) for name in services} or clones
         instances = [each for each in status.instances if each.resource in resources]
         # A stopped instance could belong on any node.

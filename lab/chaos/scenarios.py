@@ -120,7 +120,8 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("reboot-on-all", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
     _scenario("reboot-on-all-staggered", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
     # The network between the nodes.
-    _scenario("partition-isolate", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
+    # With API clients, because the isolated node may have the floating address.
+    _scenario("partition-isolate", ("keystone", "nova-api", *_DATA), _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-halves", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-inbound", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-outbound", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),

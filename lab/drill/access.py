@@ -126,9 +126,10 @@ def read_cloud(path: Path, name: str | None) -> Cloud:
         raise Problem(f"{path}: cannot be read: {error.strerror}") from None
     except KeyError as error:
         raise Problem(f"{path}: {error} is missing; the cloud needs a login with a password and a project") from None
-    except (yaml.YAMLError, AttributeError, TypeError):
+    except (yaml.YAMLError, AttributeError, TypeError) as error:
         # The parser's message could quote a password.
-        raise Problem(f"{path}: this is not a valid clouds.yaml") from None
+        mark = getattr(error, "problem_mark", None)
+        raise Problem(f"{path}{f':{mark.line + 1}' if mark else ''}: this is not a valid clouds.yaml") from None
 
 
 def _reference(auth: Mapping[str, str], kind: str, name_key: str) -> dict[str, object]:

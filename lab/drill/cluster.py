@@ -159,7 +159,10 @@ class RealCluster(ClusterUnderTest):
         """The type, interface and URL of the endpoints in the cloud's region. Those of ``clouds.yaml`` come first."""
         if self.cloud is None:
             return []
-        headers, region = {"X-Auth-Token": identity.demo_token(self)}, self.cloud.region
+        try:
+            headers, region = {"X-Auth-Token": identity.demo_token(self)}, self.cloud.region
+        except Failed as failure:
+            raise Failed(f"{failure}. Check auth_url and the login in clouds.yaml") from None
         try:
             reply = Http(identity.PORT).request(self.endpoints("keystone")[0], "GET", "/v3/auth/catalog", 30, headers)
             return [(kind, self.cloud.interface, url) for kind, url in self.cloud.urls.items()] + [

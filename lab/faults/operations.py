@@ -138,7 +138,7 @@ class Move:
 
     @property
     def description(self) -> str:
-        return f"move {self.service} to one node with crm_resource --move, then clear the constraint"
+        return f"run crm_resource --move on {self.service}, which must stop no instance, then clear the constraint"
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         return helpers.missing_service_reason(cluster, self.service)
