@@ -57,7 +57,8 @@ def select(
     scenarios: Sequence[Scenario], cluster: RealCluster, allowed: Collection[str]
 ) -> tuple[list[Scenario], dict[str, str]]:
     """Return the scenarios that can run with the options *allowed*, and the reason for each of the others."""
-    runs, skipped = [], {}
+    runs: list[Scenario] = []
+    skipped = {}
     for scenario in scenarios:
         needed = permissions(scenario.fault)
         loads = tuple(name for name in scenario.workloads if _has_workload(cluster, name))
