@@ -1,4 +1,4 @@
-"""The ``smoke`` group: kill each service on one node, then power that node off, with a client on every service.
+"""The ``smoke`` group: kill each service on one node, then power that node off, while clients read and write.
 
 Required: the cluster recovers from every fault, no acknowledged write is lost, no API read that starts after a kill
 fails, and the powered-off node is fenced. To keep the group short, the cluster is audited only once, at the end.
@@ -19,25 +19,25 @@ _FIRST_NODE = (1,)
 """The worst case, because the database's load balancer prefers this node."""
 _API_READS = ("ping-keystone", "ping-nova-api", "ping-dashboard")
 _API_WRITES = ("keystone", "nova-api")
-"""These issue tokens and create Nova objects. That is expensive, so they run only when their own service fails."""
-_WRITES = ("sql-set", MIRRORED, "queue-quorum")
+_QUEUES = (MIRRORED, "queue-quorum")
+_OWN_WRITES = {"keystone": ("keystone",), "nova-api": ("nova-api",), "rabbitmq": _QUEUES}
+"""The workloads that are expensive to run or to clean up, so that they run only when their own service fails."""
 _PROFILES = {
-    **dict.fromkeys((*_API_READS, *_WRITES), LoadProfile(rate=5.0)),
+    **dict.fromkeys((*_API_READS, *_QUEUES, "sql-set"), LoadProfile(rate=5.0)),
     **dict.fromkeys(_API_WRITES, LoadProfile(rate=2.0, workers=4)),
 }
 """Low rates, so that a host with two cores has CPU left for the recovery."""
 
 
-def _scenario(name: str, fault: Fault, api_writes: tuple[str, ...]) -> Scenario:
-    loads = (*_API_READS, *api_writes, *_WRITES)
+def _scenario(name: str, fault: Fault, writes: tuple[str, ...]) -> Scenario:
+    loads = (*_API_READS, *writes, "sql-set")
     return Scenario(
         f"smoke-{name}", fault.description, fault, loads, recovery=300.0, profiles=_PROFILES, steady_load=1.0
     )
 
 
 def _kill(service: str) -> Scenario:
-    api_writes = (service,) if service in _API_WRITES else ()
-    scenario = _scenario(f"kill-{service}", Signal("KILL", service, _FIRST_NODE), api_writes)
+    scenario = _scenario(f"kill-{service}", Signal("KILL", service, _FIRST_NODE), _OWN_WRITES.get(service, ()))
     return replace(scenario, audit=False, uninterrupted=_API_READS)
 
 
@@ -45,7 +45,9 @@ SMOKE = (
     *(_kill(service.name) for service in BASE_SERVICES),
     # Fencing powers the node on after about 6 s, well before healing would.
     replace(
-        _scenario("power-off", PowerFault("power-off", _FIRST_NODE), _API_WRITES), hold=20.0, requires_fencing=True
+        _scenario("power-off", PowerFault("power-off", _FIRST_NODE), (*_API_WRITES, *_QUEUES)),
+        hold=20.0,
+        requires_fencing=True,
     ),
 )
 """Covers both databases. The suite skips services that are not in the lab's topology."""

@@ -21,6 +21,8 @@ from quorate.lab.report import header, write
 from quorate.lab.report.model import Report, read_report
 from quorate.lib.errors import Failed, Problem
 from tests.support import chaos_runs as runs
+from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.remote import FakeRemote
 
 
 def usage_error(*arguments: str) -> str:
@@ -85,7 +87,7 @@ def test_the_page_is_written_once_however_the_run_ends(
     monkeypatch.setattr(write, "rebuild", rebuild)
     monkeypatch.setattr(suite, "run_all", fake)
     monkeypatch.setattr(suite, "skipped", lambda scenarios, lab: {})
-    monkeypatch.setattr(chaos, "_bring_up", lambda *_: object())
+    monkeypatch.setattr(chaos, "_bring_up", lambda *_: fake_cluster(FakeRemote()))
     monkeypatch.setattr(header, "header", lambda lab, outcomes: runs.HEADER)
     result = CliRunner().invoke(
         quorate_command,

@@ -47,7 +47,9 @@ def test_faults_and_workloads_follow_the_topology(topology: Path, database: list
     kills = [f"smoke-kill-{service}" for service in COMMON_SERVICES + database]
     assert [scenario.name for scenario in selected] == [*kills, "smoke-power-off"]
     for scenario in selected:
-        assert {"sql-set", "queue-mirrored", "queue-quorum"} < set(adapt_to_topology(scenario, lab.topology).workloads)
+        loads = adapt_to_topology(scenario, lab.topology).workloads
+        assert "sql-set" in loads
+        assert ("queue-mirrored" in loads) == scenario.name.endswith(("rabbitmq", "power-off"))
 
 
 def test_a_saturated_host_excuses_a_timeout_but_not_a_lost_row() -> None:
