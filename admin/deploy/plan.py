@@ -198,23 +198,6 @@ def needs_corosync_restart(old: str, new: str) -> bool:
     return fixed[0] != fixed[1] or any(before[name] != after[name] for name in before.keys() & after.keys())
 
 
-def keys_in_use(
-    nodes: Mapping[str, Mapping[str, bytes]], configured: Collection[str]
-) -> dict[str, Mapping[str, bytes]]:
-    """Return the key repositories of *nodes*, except those that only Keystone's package has created.
-
-    The package gives each machine its own keys 0 and 1. Keys count if their node is among those *configured* for
-    Keystone, if they were rotated, or if someone has copied them to another node. If none counts, the first is adopted.
-    """
-    versions = list(nodes.values())
-    used = {
-        node: keys
-        for node, keys in nodes.items()
-        if node in configured or keys.keys() != {"0", "1"} or versions.count(keys) > 1
-    }
-    return used or dict(list(nodes.items())[:1])
-
-
 def newest_keys(name: str, own: Mapping[str, bytes], nodes: Mapping[str, Mapping[str, bytes]]) -> dict[str, bytes]:
     """Return the newest version of the key repository *name*: the site's *own*, or that of one of the member *nodes*.
 
@@ -233,8 +216,8 @@ def newest_keys(name: str, own: Mapping[str, bytes], nodes: Mapping[str, Mapping
     for node, keys in newest.items():
         if any(merged.setdefault(index, key) != key for index, key in keys.items()):
             raise Problem(
-                f"{name} were rotated separately on {next(iter(newest))} and {node}, so nothing was changed. "
-                "Copy the repository that you want to keep to the other nodes"
+                f"{name} were created or rotated separately on {next(iter(newest))} and {node}, so nothing was "
+                "changed. Copy the repository that you want to keep to the other nodes"
             )
     # Old keys that the site has dropped stay dropped, if it is otherwise up to date.
     is_current = all(merged.get(index) == key.strip() for index, key in own.items()) and primary(own) == highest

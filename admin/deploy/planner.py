@@ -140,18 +140,10 @@ class Planner:
             for name, settings in plan.corosync_nodes(facts.corosync).items():
                 if name in self.cluster.nodes and settings.get("nodeid", "").isdecimal():
                     files.setdefault(f"{NODE_IDS}/{name}", f"{settings['nodeid']}\n".encode())
-        configured = [
-            node
-            for node, facts in members.items()
-            if any(
-                file.overrides and "keystone" in file.read_by and file.path in facts.files for file in self.files(node)
-            )
-        ]
         for name in KEY_REPOSITORIES.values():
             own = {index: files.pop(f"{name}/{index}") for index in Secrets(files).names_in(name)}
             theirs = {node: facts.keys[name] for node, facts in members.items() if facts.keys.get(name)}
-            newest = plan.newest_keys(name, own, plan.keys_in_use(theirs, configured))
-            files |= {f"{name}/{index}": key for index, key in newest.items()}
+            files |= {f"{name}/{index}": key for index, key in plan.newest_keys(name, own, theirs).items()}
         return files
 
     def _rotate(self, files: dict[str, bytes], kinds: Collection[str], members: dict[str, Facts]) -> tuple[str, ...]:

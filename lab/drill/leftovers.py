@@ -22,14 +22,13 @@ _UNDO_FAULTS = f"""set -e; set -- {undo.DIRECTORY}/*; ({undo.FIRE}); rm -rf {und
 {iptables.REMOVE}"""
 
 
-def require_healthy(cluster: RealCluster, timeout: float, *, audited: bool = False) -> None:
+def require_healthy(cluster: RealCluster, timeout: float) -> None:
     """Raise Failed unless *cluster* can lose a node now. Each of the three checks waits up to *timeout* seconds.
 
-    Pacemaker's view is not enough: a ``systemd:`` resource runs in a partition too. *audited* means that the services
-    have just been asked.
+    Pacemaker's view is not enough: a ``systemd:`` resource runs in a partition too.
     """
     health.wait_serving(cluster, timeout)
-    findings = () if audited else audit(cluster, timeout=timeout)
+    findings = audit(cluster, timeout=timeout)
     if problems := [f"{each.name}: {each.detail}" for each in findings if each.value != VALID]:
         raise Failed(cluster.masked(f"{cluster} is not healthy: {'; '.join(problems)}"))
     cluster.wait_for(cluster.replica_problems, timeout)
@@ -50,7 +49,8 @@ class Caretaker:
         cluster = self._cluster
         if cluster.switches.failure:
             raise Failed(f"no further fault is injected, because {cluster.switches.failure}")
-        self._settle(audited=audited)
+        # *audited* is also true for scenarios that have no audit, so a real cluster is always asked.
+        self.settle()
         if "rabbitmq" in cluster.services:
             # An earlier queue could expire during this fault.
             self._delete_queues()
@@ -63,12 +63,9 @@ class Caretaker:
         return ""
 
     def settle(self) -> None:
-        self._settle(audited=True)
-
-    def _settle(self, *, audited: bool) -> None:
         with self._progress.step("checking that the cluster is healthy"):
             try:
-                require_healthy(self._cluster, health.RECOVERY_TIMEOUT, audited=audited)
+                require_healthy(self._cluster, health.RECOVERY_TIMEOUT)
             except Failed as failure:
                 raise Failed(f"no further fault is injected, because {failure}") from None
         for node in self._cluster.nodes:

@@ -30,7 +30,7 @@ while [ $quiet -lt "$2" ]; do
     if rm alive 2>/dev/null; then quiet=0; else quiet=$((quiet + 1)); fi
 done
 echo "undoing a fault, because quorate chaos is gone"
-for attempt in $(seq 1200); do sh -e undo && exec rm -r "$1"; sleep 3; done
+for attempt in $(seq 1200); do [ -e undo ] || exit 0; sh -e undo && exec rm -r "$1"; sleep 3; done
 """
 # Arguments: DIRECTORY LEASE WATCH. As a unit of its own, the timer outlives the ssh session.
 _ARM = """set -e; umask 077; mkdir -p "$1"; cat >"$1/undo"; printf %s "$3" >"$1/watch"

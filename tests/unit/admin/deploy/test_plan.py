@@ -259,14 +259,6 @@ def test_keys_in_use_win_over_the_sites_with_the_same_index() -> None:
     assert plan.newest_keys("fernet-keys", repository(2), {"n1": repository(1), "n2": in_use}) == in_use
 
 
-def test_keys_from_keystones_package_do_not_prevent_adding_keystone() -> None:
-    fresh = {node: {index: f"{node}{index}".encode() for index in "01"} for node in ("n1", "n2", "n3")}
-    assert plan.keys_in_use(fresh, ()).keys() == {"n1"}
-    assert plan.keys_in_use(fresh, ["n2", "n3"]).keys() == {"n2", "n3"}
-    assert plan.keys_in_use(fresh | {"n3": repository(2)}, ["n2"]).keys() == {"n2", "n3"}
-    assert plan.keys_in_use(fresh | {"n3": fresh["n2"]}, ()).keys() == {"n2", "n3"}
-
-
 def test_key_that_the_site_has_dropped_does_not_come_back() -> None:
     assert plan.newest_keys("fernet-keys", repository(3, 2), {"n1": repository(3)}) == repository(3, 2)
 

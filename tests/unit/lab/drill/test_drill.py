@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from quorate.admin.progress import Progress
 from quorate.cib.document import document_of
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.safe_xml import parse_xml
@@ -241,6 +242,19 @@ def test_a_hang_outlasts_the_monitor_and_fences_only_with_permission() -> None:
     cluster, hang = real(keystone_with(MONITOR))[0], scenarios.select(["hang-keystone"])
     assert plan.select(hang, cluster, [])[0] == []
     assert plan.select(hang, cluster, [plan.POWER])[0][0].hold > 80
+
+
+def test_the_services_and_the_fencing_must_work_before_every_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, remote = real()
+    remote.on("mariadb --batch", "WSREP_READY\tON\n").on("stonith_admin", Result(1, "", "Timer expired"))
+    monkeypatch.setattr("quorate.lab.cluster.health.RECOVERY_TIMEOUT", 0)
+    caretaker = leftovers.Caretaker(cluster, Progress())
+    with pytest.raises(Failed, match=r"no further fault.*galera component"):
+        caretaker.restore(audited=True)
+    with pytest.raises(Failed):
+        cluster.power.off("n1")
+    with pytest.raises(Failed, match=r"no further fault.*fence device of n1"):
+        caretaker.restore()
 
 
 def test_a_queue_without_a_usable_replica_is_noticed() -> None:
