@@ -33,7 +33,7 @@ INSTALLER = PYTHONPATH=.src $(PYTHON) -BSm quorate.admin.installer
 
 .PHONY: help
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 30
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 30
 
 .PHONY: lab
 lab: engine $(VENV)/.installed ## Start the three-node lab, run the smoke scenarios and write an HTML report
@@ -60,7 +60,7 @@ else
 endif
 
 .PHONY: test-all
-test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-cloud test-debian13 ## Run every test: the checks and the next seven targets
+test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-cloud test-debian13 test-khepri ## Run every test: the checks and the next eight targets
 
 .PHONY: test-offline
 test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
@@ -71,7 +71,7 @@ test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including
 test-lab: engine $(VENV)/.installed ## Run all tests on the default lab
 	@lab/setup.sh packages libfaketime
 	$(UP)
-	$(ON_LAB) -m 'not (ndb or heartbeat or deploy or cloud)'
+	$(ON_LAB) -m 'not (ndb or heartbeat or deploy or cloud or khepri)'
 
 # These create their own labs. A second running lab would compete for the CPUs and cause timeouts.
 .PHONY: test-ndb
@@ -99,6 +99,10 @@ test-debian13: engine $(VENV)/.installed ## Remove the default lab and run the c
 	$(QUORATE) lab down --name $(LAB)
 	QUORATE_PROFILE=cloud $(ON_LAB) -m cloud
 	$(QUORATE) lab down --name $(LAB)
+
+.PHONY: test-khepri
+test-khepri: engine lab-down ## Remove the default lab and inject faults into the current RabbitMQ, with Khepri
+	$(ON_LAB) -m khepri
 
 .PHONY: check
 check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation

@@ -6,7 +6,7 @@ rejects ``cluster_status``, is unresponsive twice in a row without being overloa
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq import cluster_status, definitions, orphaned_consumers, partitions, policies, stores
+from quorate.agents.rabbitmq import cluster_status, definitions, partitions, policies, stores
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_USAGE, TOOL_TIMED_OUT, ControlError
 from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, QueueCheck, run_check
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
@@ -59,8 +59,6 @@ class DeepMonitor:
         # Probes and manual calls always query the broker.
         if self._broker.context.recurring:
             self._cache.load()
-        if self._cache.links_changed:
-            orphaned_consumers.schedule_scan(self._broker)
         status, problems = self._check_service()
         if self._depth < 20:
             problems = self._check_vhosts() + problems
@@ -68,9 +66,6 @@ class DeepMonitor:
             problems += self._check_tls()
         if self._depth >= 20:
             problems += self._check_cluster(status)
-        if self._depth < 20 and self._params.flag("inject_code"):
-            # This comes last because it may use all the remaining time.
-            orphaned_consumers.scan_if_scheduled(self._broker, self._may_change)
         if problems:
             raise OcfError(DEGRADED, "; ".join(problems))
 

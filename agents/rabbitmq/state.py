@@ -141,12 +141,6 @@ CLOSED = StateFile(
     lifetime="Until it accepts clients again, or the stop.",
     if_lost="The next monitor asks the broker again.",
 )
-LINKS_CHANGED = StateFile(
-    "{run}/{id}.links-changed",
-    purpose="When a change in the connections between the brokers was last detected.",
-    lifetime="Until the scans for orphaned consumers end.",
-    if_lost="The remaining scans are skipped.",
-)
 STATUS_CACHE = StateFile(
     "{run}/{id}.status-cache",
     purpose="The last healthy `cluster_status`, and the connections between the brokers at that time.",
@@ -267,7 +261,6 @@ class NodeState:
         self.minority = marker(MINORITY)
         self.unresponsive = marker(UNRESPONSIVE)
         self.closed = marker(CLOSED)
-        self.links_changed = marker(LINKS_CHANGED)
         self.status_cache = marker(STATUS_CACHE)
 
     def publish(self, value: str) -> None:

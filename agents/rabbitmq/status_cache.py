@@ -29,7 +29,6 @@ class StatusCache:
     Attributes:
         status: The last healthy ``cluster_status``, or empty.
         vhosts: The virtual hosts at the last full check, or None if a full check is due.
-        links_changed: Whether the links differ from the cached ones.
     """
 
     def __init__(self, marker: Marker, clock: Clock, links: list[str]) -> None:
@@ -39,13 +38,11 @@ class StatusCache:
         self._checked_at = 0.0
         self.status: Status = {}
         self.vhosts: list[str] | None = None
-        self.links_changed = False
 
     def load(self) -> None:
         try:
             data = json.loads(self._marker.read())
-            self.links_changed = data["links"] != self._links
-            if not self.links_changed:
+            if data["links"] == self._links:
                 self.status, self._checked_at = data["status"], data["checked_at"]
                 if 0 <= self._clock.time() - self._checked_at < FULL_CHECK_INTERVAL:
                     self.vhosts = data["vhosts"]

@@ -66,8 +66,9 @@ def up(
     the Docker engine can run it. Raises Unavailable if systemd is requested and cannot run.
     """
     progress = progress or Progress()
-    image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb, profile=lab.profile)
-    layer = f"{layers.layer_below_code(release, ndb=lab.on_ndb, profile=lab.profile)} {_containers_digest()}"
+    image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb, khepri=lab.on_khepri, profile=lab.profile)
+    below_code = layers.layer_below_code(release, ndb=lab.on_ndb, khepri=lab.on_khepri, profile=lab.profile)
+    layer = f"{below_code} {_containers_digest()}"
     with state.locked(lab.name):
         record = state.read(lab.name)
         reusable = _is_reusable(lab, record, release, layer, bare) and with_systemd in (None, lab.has_systemd)

@@ -54,6 +54,11 @@ class Lab(ClusterUnderTest):
         return profile_of(self.topology)
 
     @property
+    def on_khepri(self) -> bool:
+        """Whether the topology enables Khepri, so that the lab needs the image with the current RabbitMQ."""
+        return "+khepri_db" in self.topology.config.options("rabbitmq-env").get("FEATURE_FLAGS", "").split(",")
+
+    @property
     def has_systemd(self) -> bool:
         """Whether the nodes boot systemd. True for a lab that has not been created yet."""
         record = state.read(self.name)

@@ -6,6 +6,7 @@ A layer whose tag exists is not rebuilt. The agents change most often, so they a
 from __future__ import annotations
 
 import io
+import itertools
 import tarfile
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
@@ -23,7 +24,7 @@ from quorate.lab import paths
 from quorate.lab.images import apt, mysql_cluster
 from quorate.lab.images.base import make_base
 from quorate.lab.images.buildlog import BuildLog
-from quorate.lib.errors import Failed
+from quorate.lib.errors import Failed, Problem
 
 IMAGE_LABEL = "quorate.image"
 """Label of every Quorate image; its value is the layer's name."""
@@ -38,6 +39,7 @@ PROFILE_LAYERS = {"default": (), "cloud": ("cloud",), "full": ("cloud", "overlay
 _STOCK_LAYERS = LAYERS[: LAYERS.index("system") + 1]
 _MINIMAL_LAYERS = ("base", "system")
 _COMPUTE_LAYERS = (*_STOCK_LAYERS, "compute", "node")
+_KHEPRI_RELEASE = 13
 
 TITLES = {
     "base": "package sources",
@@ -50,6 +52,7 @@ TITLES = {
     "overlay": "cinder, heat and ceilometer",
     "clients": "Tempest and Chromium",
     "compute": "Open vSwitch and QEMU",
+    "khepri": "RabbitMQ from Debian's testing suite",
     "config": "configuration",
     "ndb": "MySQL Cluster",
     "node": "agents",
@@ -75,15 +78,23 @@ class Layer:
     context: Callable[[], Files]
 
 
-def plan(release: int, sources: apt.Sources, *, ndb: bool = False, profile: str = "default") -> tuple[Layer, ...]:
-    """Compute the layers of *profile* for Debian *release*, with NDB Cluster if *ndb*. Builds nothing."""
-    names = (*_STOCK_LAYERS, *PROFILE_LAYERS[profile], "config", *(["ndb"] if ndb else []), "node")
+def plan(
+    release: int, sources: apt.Sources, *, ndb: bool = False, khepri: bool = False, profile: str = "default"
+) -> tuple[Layer, ...]:
+    """Compute the layers of *profile* for Debian *release*. Builds nothing.
+
+    *ndb* adds NDB Cluster, and *khepri* the RabbitMQ of Debian's testing suite, which raises Problem on Debian 12.
+    """
+    if khepri and release < _KHEPRI_RELEASE:
+        raise Problem(f"a topology with the feature flag khepri_db needs --release {_KHEPRI_RELEASE}")
+    names = (*_STOCK_LAYERS, *PROFILE_LAYERS[profile], *["khepri"] * khepri, "config", *["ndb"] * ndb, "node")
     return _chain(names, release, sources)
 
 
 def current_tags(release: int, sources: apt.Sources) -> set[str]:
     """Return the tags of all up-to-date layers, for every profile and database, whether they are built or not."""
-    chains = [plan(release, sources, ndb=ndb, profile=profile) for profile in PROFILE_LAYERS for ndb in (False, True)]
+    variants = itertools.product(PROFILE_LAYERS, (False, True), {False, release >= _KHEPRI_RELEASE})
+    chains = [plan(release, sources, ndb=ndb, khepri=khepri, profile=profile) for profile, ndb, khepri in variants]
     chains.append(_chain((*_STOCK_LAYERS, "clients"), release, sources))
     chains += [_chain(names, release, sources) for names in (_COMPUTE_LAYERS, _MINIMAL_LAYERS)]
     return {root_tag(release, sources), *(layer.tag for chain in chains for layer in chain)}
@@ -115,6 +126,7 @@ def ensure(
     progress: Progress | None = None,
     *,
     ndb: bool = False,
+    khepri: bool = False,
     profile: str = "default",
 ) -> str:
     """Build the missing layers, prune outdated ones, and return the tag of the node image.
@@ -122,7 +134,7 @@ def ensure(
     Raises Failed with the end of the build log if a layer cannot be built.
     """
     sources = apt.machine_sources(release)
-    layers = plan(release, sources, ndb=ndb, profile=profile)
+    layers = plan(release, sources, ndb=ndb, khepri=khepri, profile=profile)
     return _ensure_chain(client, layers, release, sources, progress or Progress())
 
 
@@ -167,9 +179,9 @@ def _ensure_chain(
     return layers[-1].tag
 
 
-def layer_below_code(release: int, *, ndb: bool = False, profile: str = "default") -> str:
+def layer_below_code(release: int, *, ndb: bool = False, khepri: bool = False, profile: str = "default") -> str:
     """Return the tag of the layer below the agents. If it changes, the containers must be recreated."""
-    return plan(release, apt.machine_sources(release), ndb=ndb, profile=profile)[-2].tag
+    return plan(release, apt.machine_sources(release), ndb=ndb, khepri=khepri, profile=profile)[-2].tag
 
 
 def prune(

@@ -1,33 +1,47 @@
-"""The deep monitor disconnects consumers whose queue was deleted after a broker failure."""
+"""A broker cancels the consumers of a queue that its peer has deleted after a failure, and no others."""
 
 from __future__ import annotations
 
 import pytest
-from pika import exceptions
 
 from quorate.lab.docker.lab import Lab
-from quorate.lib.rc import SUCCESS
-from tests.support.lab.agent_actions import NODE, run_action
 from tests.support.lab.queues import channel
 
-DELETED_QUEUE = "deleted-under-its-client"
+# The policy does not mirror queues with such names.
+DELETED, KEPT = "deleted_fanout_1", "kept_fanout_1"
+CLASSIC = {"x-queue-type": "classic", "x-expires": 60_000}
 
 
-def test_a_client_that_consumes_from_a_deleted_queue_is_disconnected(lab: Lab) -> None:
-    orphan, healthy = channel(lab, NODE), channel(lab, NODE)
+@pytest.mark.core
+def test_the_consumer_of_a_deleted_queue_is_cancelled_and_can_declare_it_again(lab: Lab) -> None:
+    client = channel(lab, "n1")
+    received: list[bytes] = []
+
+    def subscribe(queue: str) -> None:
+        client.queue_declare(queue, arguments=CLASSIC)
+        client.basic_consume(queue, lambda *message: received.append(message[-1]), auto_ack=True, consumer_tag=queue)
+
+    def cancelled() -> list[str]:
+        client.connection.sleep(0.2)
+        return ["the consumer is still subscribed"] * (DELETED in client.consumer_tags)
+
     try:
-        for consumer, queue in ((orphan, DELETED_QUEUE), (healthy, "is-there")):
-            # An exclusive queue is cleaned up with its connection.
-            consumer.queue_declare(queue, exclusive=True)
-            consumer.basic_consume(queue, lambda *_: None)
-        # Surviving brokers delete a dead broker's queues like this, even those that were already redeclared.
-        delete = f'mnesia:dirty_delete(rabbit_queue, rabbit_misc:r(<<"/">>, queue, <<"{DELETED_QUEUE}">>)).'
-        lab.exec(NODE, ["rabbitmqctl", "--quiet", "eval", delete], timeout=40)
-        lab.exec(NODE, ["sh", "-c", "date +%s > /run/quorate/rabbitmq.links-changed"])
-        assert run_action(lab, "rabbitmq", "monitor", depth=10).rc == SUCCESS
-        with pytest.raises(exceptions.ConnectionClosedByBroker, match="was deleted with its broker"):
-            orphan.connection.process_data_events(5)
-        healthy.connection.process_data_events(0.5)
-        assert healthy.is_open
+        # An ordinary deletion must not harm the next queue of that name.
+        client.queue_declare(KEPT, arguments=CLASSIC)
+        client.queue_delete(KEPT)
+        subscribe(KEPT)
+        subscribe(DELETED)
+        # Surviving brokers delete a dead broker's queues like this, even those that were already declared again.
+        record = f'{{rabbit_queue, rabbit_misc:r(<<"/">>, queue, <<"{DELETED}">>)}}'
+        lab.exec("n2", ["rabbitmqctl", "eval", f"mnesia:transaction(fun() -> mnesia:delete({record}) end)."])
+        lab.wait_for(cancelled, 20)
+        subscribe(DELETED)
+        client.connection.sleep(2)
+        for queue in (DELETED, KEPT):
+            client.basic_publish("", queue, queue.encode())
+        client.connection.sleep(2)
+        assert sorted(received) == [DELETED.encode(), KEPT.encode()]
     finally:
-        healthy.connection.close()
+        for queue in (DELETED, KEPT):
+            client.queue_delete(queue)
+        client.connection.close()

@@ -71,9 +71,6 @@ class RabbitNode:
         self.critical_queues: dict[str, list[str]] = {}
         self.partition_handling = "pause_minority"
         self.shrink_errors: list[dict[str, object]] = []
-        # Rows of list_channels and list_consumers.
-        self.channels: list[dict[str, object]] = []
-        self.consumers: list[dict[str, object]] = []
 
     @property
     def mirrors(self) -> bool:
@@ -167,11 +164,6 @@ class RabbitNode:
             return self.closed
         if "ra_server_sup_sup" in args[0]:
             return Result(0, f"{self.raft_system_down}\n".lower(), "")
-        if "sys:get_state" in args[0]:
-            return Result(0, str([row["pid"] for row in self.channels if not row.get("healthy")]), "")
-        if "close_connections" in args[0]:
-            self.channels = [row for row in self.channels if f'"{row["connection"]}"' not in args[0]]
-            return Result(0, "ok\n", "")
         if "list_local_leaders" in args[0]:
             corrected = 0
             if "ra_directory" in args[0]:
@@ -193,13 +185,6 @@ class RabbitNode:
         if self.vhost_restart.rc == 0:
             self.down_vhosts.remove(args[0].removeprefix("--vhost="))
         return self.vhost_restart
-
-    def ctl_list_channels(self, args: list[str], vhost: str) -> Result:
-        return Result(0, "".join("\t".join(str(row[key]) for key in args[:4]) + "\n" for row in self.channels), "")
-
-    def ctl_list_consumers(self, args: list[str], vhost: str) -> Result:
-        rows = [row for row in self.consumers if row.get("vhost", "/") == vhost]
-        return Result(0, "".join(f"{row[args[2]]}\n" for row in rows), "")
 
     def ctl_sync_queue(self, args: list[str], vhost: str) -> Result:
         (row,) = [row for row in self.queues if (row.get("vhost", "/"), row["name"]) == (vhost, args[-1])]

@@ -37,6 +37,8 @@ RETIRED = {
     # A message does not quote an earlier error.
     "{run}/{id}.restart-failed",
     "{run}/{id}.start-error",
+    # The broker itself watches for orphaned consumers from its next start.
+    "{run}/{id}.links-changed",
 }
 
 

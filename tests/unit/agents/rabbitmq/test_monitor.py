@@ -287,12 +287,9 @@ def test_status_is_cached_while_the_links_are_unchanged(monitor: MonitorRunner, 
     # A link was re-established.
     monitor.connect((at("10.0.0.1", 41002), TO_N2[1]), FROM_N3)
     monitor.node.status = {"partitions": {"rabbit@n3": ["rabbit@n2"]}}
-    # The change also schedules a scan for orphaned consumers.
-    assert monitor(rc=DEGRADED) == monitor(rc=DEGRADED) == [*STATUS, "list_channels"]
+    assert monitor(rc=DEGRADED) == monitor(rc=DEGRADED) == STATUS
     monitor.node.status = {}
-    assert (monitor(), monitor()) == ([*STATUS, "list_channels"], ["list_channels"])
-    monitor.node.host.clock.sleep(300)
-    assert (monitor(), monitor()) == (["list_channels"], [])
+    assert (monitor(), monitor()) == (STATUS, [])
 
 
 def test_blocked_message_reveals_an_alarm_despite_the_cache(monitor: MonitorRunner, amqp: FakeAmqp) -> None:

@@ -15,7 +15,6 @@ from quorate.agents.rabbitmq.state import STANDALONE
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode, publish_states, started
-from tests.unit.agents.rabbitmq.test_orphaned_consumers import Node
 from tests.unit.agents.rabbitmq.test_start import (
     MEMBERSHIP_ATTRIBUTE,
     PEERS,
@@ -152,13 +151,10 @@ def test_start_lowers_the_priority_of_an_old_policy(cluster: FakeCluster) -> Non
     assert node.policies[0]["priority"] == PRIORITY < 0
 
 
-def test_monitor_changes_nothing_while_unmanaged() -> None:
-    clients = Node()
-    node = clients.fake
-    before = clients.monitor()
-    clients.connect("A2")
+def test_monitor_changes_nothing_while_unmanaged(cluster: FakeCluster) -> None:
+    node = started(cluster)
+    node.host.ran.clear()
     node.host.attributes.unmanaged = "rabbitmq is not managed"
-    assert clients.monitor() == before
     node.policies = []
     node.stale_log_names = 1
     node.queues = [
@@ -174,14 +170,6 @@ def test_monitor_changes_nothing_while_unmanaged() -> None:
     node.host.attributes.unmanaged = ""
     node.act("monitor", depth=20, recurring=True)
     assert node.policies
-
-
-def test_differing_consumer_counts_alone_disconnect_nobody() -> None:
-    clients = Node()
-    before = clients.monitor()
-    clients.fake.channels = [{**row, "healthy": True} for row in clients.fake.channels]
-    clients.connect("A2")
-    assert clients.monitor() == before
 
 
 @pytest.mark.parametrize("members", ["rabbit@n1", "rabbit@n1,rabbit@x,rabbit@y"])
@@ -238,9 +226,8 @@ def test_standalone_khepri_broker_is_terminated(cluster: FakeCluster) -> None:
 def test_inject_code_controls_all_erlang_code(cluster: FakeCluster, inject: bool) -> None:
     node = started(cluster, inject_code=str(inject))
     node.queues = [{"name": "q", "type": "quorum", "members": node.members, "online": node.members}]
-    node.host.files.put("/run/quorate/rabbitmq.links-changed", f"{cluster.clock.time() - 1:.0f}")
     for depth, stuck in ((10, 0), (20, 0), (20, 1)):
         node.stuck = stuck
         node.act("monitor", depth=depth, inject_code=str(inject))
     assert any(b"-eval" in node.host.files.read(f"/proc/{pid}/environ") for pid in node.host.processes) == inject
-    assert bool(node.calls_to("eval")) == bool(node.calls_to("list_channels")) == inject
+    assert bool(node.calls_to("eval")) == inject
