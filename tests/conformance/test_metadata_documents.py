@@ -13,13 +13,7 @@ from quorate.cib.secret import objection
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.metadata import render
 
-# Debian 12's Pacemaker and resource-agents packages have only the OCF 1.0 DTD. For 1.1, use the schema of a newer
-# Pacemaker or a copy of the official one next to the checkout.
-RNG_CANDIDATES = (
-    Path("/usr/share/pacemaker/api/ocf-ra-1.1.rng"),
-    Path(__file__).parents[3] / "shared/ocf/ra-api-1.1.rng",
-)
-RNG = next((path for path in RNG_CANDIDATES if path.exists()), None)
+# Debian 12 has only the OCF 1.0 DTD. tests/lab/test_ocf_schema.py validates against the schema of 1.1.
 DTD = Path("/usr/share/resource-agents/ra-api-1.dtd")
 # The actions allowed by the OCF 1.0 DTD.
 ACTIONS_1_0 = {
@@ -48,20 +42,6 @@ every_agent = pytest.mark.parametrize("agent", AGENTS, ids=lambda a: a.name)
 
 def document(agent: type[Agent], api: str) -> etree._Element:
     return etree.fromstring(render(agent, __version__, api).encode(), etree.XMLParser(load_dtd=False, no_network=True))
-
-
-@every_agent
-@pytest.mark.skipif(RNG is None, reason="no OCF 1.1 schema is installed")
-def test_valid_against_the_official_1_1_schema(agent: type[Agent]) -> None:
-    schema = etree.RelaxNG(etree.parse(RNG))
-    assert schema.validate(document(agent, "1.1")), schema.error_log
-
-
-@pytest.mark.skipif(RNG is None, reason="no OCF 1.1 schema is installed")
-def test_schema_rejects_invalid_metadata() -> None:
-    root = document(AGENTS[0], "1.1")
-    root.remove(root.find("actions"))  # type: ignore[arg-type]
-    assert not etree.RelaxNG(etree.parse(RNG)).validate(root)
 
 
 @every_agent

@@ -60,7 +60,8 @@ def sql(machines: Machines, node: str, statement: str) -> str:
 
 
 def assert_clean(machines: Machines) -> None:
-    assert not machines.lab.health().failures
+    failures = machines.lab.health().failures
+    assert not failures, failures
     assert "The cluster matches the topology." in machines.run("deploy", "--dry-run")
 
 

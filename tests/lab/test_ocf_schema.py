@@ -1,4 +1,4 @@
-"""Every agent's metadata must satisfy the OCF 1.1 schema of pcs. It is laxer than the official one."""
+"""Every agent's metadata must satisfy the OCF 1.1 schema that Pacemaker 3 ships."""
 
 from __future__ import annotations
 
@@ -12,11 +12,19 @@ from tests.conformance.test_metadata_documents import document, every_agent
 
 pytestmark = pytest.mark.core
 
+# Debian 12's Pacemaker lacks the schema, so it comes from Debian 13's package.
+FETCH = """
+schema=/usr/share/pacemaker/api/ocf-ra-1.1.rng
+[ ! -e $schema ] || exec cat $schema
+sed -i '/^$/,$d; s/^Suites: .*/Suites: trixie/' /etc/apt/sources.list.d/lab.sources
+cd /tmp && apt-get -q update >&2 && apt-get -q download pacemaker-common >&2
+dpkg-deb --fsys-tarfile pacemaker-common_*.deb | tar -xO .$schema
+"""
+
 
 @pytest.fixture(scope="module")
 def schema(node_image: str) -> etree.RelaxNG:
-    command = ["sh", "-c", "dpkg --listfiles pcs | grep -m 1 /ocf-1.1.rng$ | xargs cat"]
-    text = engine.connect().containers.run(node_image, entrypoint=command, network_mode="none", remove=True)
+    text = engine.connect().containers.run(node_image, entrypoint=["sh", "-c", FETCH], network_mode="host", remove=True)
     return etree.RelaxNG(etree.fromstring(text))
 
 
@@ -25,7 +33,7 @@ def test_the_metadata_is_valid(schema: etree.RelaxNG, agent: type[Agent]) -> Non
     assert schema.validate(document(agent, "1.1")), schema.error_log
 
 
-def test_the_schema_rejects_metadata_without_a_name(schema: etree.RelaxNG) -> None:
+def test_the_schema_rejects_metadata_without_actions(schema: etree.RelaxNG) -> None:
     root = document(AGENTS[0], "1.1")
-    del root.attrib["name"]
+    etree.strip_elements(root, "actions")
     assert not schema.validate(root)

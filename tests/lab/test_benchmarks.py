@@ -1,0 +1,33 @@
+"""A short run of each benchmark. ``recovery`` and ``amqp-scale`` have theirs in test_recovery and test_amqp_scale."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from quorate.lab import paths
+from quorate.lab.docker.lab import Lab
+
+SHORT = {
+    "agent-cpu": (),
+    "cib-scale": ("--nodes", "10", "--rounds", "1"),
+    "detection": ("--rounds", "1", "--services", "keystone"),
+    "false-positives": ("--scale", "0.005"),
+    "idle-cpu": ("--seconds", "3"),
+}
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("name", SHORT)
+def test_the_benchmark_reports_figures(lab: Lab, tmp_path: Path, name: str) -> None:
+    page = tmp_path / "report.md"
+    argv = [sys.executable, "-m", "tests.bench", name, *SHORT[name], f"--name={lab.name}", f"--markdown={page}"]
+    result = subprocess.run([*argv, "--json"], cwd=paths.PROJECT, capture_output=True, text=True, check=False)
+    # A missed limit is a result of the benchmark, and depends on the machine.
+    assert result.returncode == ("Failed: " in result.stderr), result.stderr
+    assert json.loads(result.stdout)
+    assert any(character.isdigit() for character in page.read_text().partition("--")[2])
