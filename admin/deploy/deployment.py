@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 
@@ -30,7 +30,7 @@ from quorate.cib.plan import history_workarounds
 from quorate.cib.plan.diff import differences
 from quorate.cib.topology.model import SENTINEL
 from quorate.lib.cluster.parallel import call_each
-from quorate.lib.errors import Problem
+from quorate.lib.errors import Failed, Problem
 from quorate.lib.redact import redact_known
 from quorate.lib.untrusted import printable
 
@@ -400,6 +400,9 @@ class Deployment:
         with self._step("waiting until every instance is ready"):
             # A cleanup starts the monitors again, and a busy node can make one of them report a warning again.
             for remaining in range(_CLEANUP_ROUNDS, -1, -1):
+                # Their first results arrive before the transition ends.
+                with suppress(Failed):
+                    self.cluster.settle()
                 self._pacemaker.wait_ready("the cluster to be ready", lambda row: True)
                 if not (failures := self._pacemaker.status().failures):
                     return

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from quorate.agents.rabbitmq import cluster_status, definitions, partitions, policies, stores
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_USAGE, TOOL_TIMED_OUT, ControlError
-from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, QueueCheck, run_check
+from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, OutOfTime, QueueCheck, run_check
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
 from quorate.lib.ocf.readiness import LocalFault, Unverified
 from quorate.lib.probes.tcp import HealthCheckError
@@ -65,7 +65,7 @@ class DeepMonitor:
         if self._params.number("tls_port"):
             problems += self._check_tls()
         if self._depth >= 20:
-            problems += self._check_cluster(status)
+            problems += self._tolerate_one_timeout(self._check_cluster(status))
         if problems:
             raise OcfError(DEGRADED, "; ".join(problems))
 
@@ -176,6 +176,22 @@ class DeepMonitor:
         return []
 
     # --- depth 20
+
+    def _tolerate_one_timeout(self, problems: list[str]) -> list[str]:
+        """Return *problems*, but only log a lack of time unless the previous recurring monitor also had one.
+
+        The first monitor runs just when a node starts all its services, and Pacemaker keeps showing what it reports.
+        """
+        marker, late = self._broker.state.unfinished, [each for each in problems if isinstance(each, OutOfTime)]
+        if not self._broker.context.recurring:
+            return problems
+        if not late:
+            marker.remove()
+        elif not marker.exists():
+            marker.write()
+            self._broker.log.warning(f"monitor: left to the next monitor: {'; '.join(late)}")
+            return [each for each in problems if each not in late]
+        return problems
 
     def _check_cluster(self, status: Status) -> list[str]:
         broker, cache = self._broker, self._cache

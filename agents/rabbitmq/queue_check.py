@@ -25,14 +25,19 @@ MAX_RAFT_CHECKS = 3
 MIN_COMMAND_TIME = 3.0
 
 
+class OutOfTime(str):
+    """The problem that a check has no result, because its time ran out."""
+
+
 def run_check(deadline: Deadline, subject: str, check: Callable[[], list[str]]) -> list[str]:
     """Return the problems that *check* finds. A failed command or a lack of time is also a problem."""
     if deadline.remaining() < MIN_COMMAND_TIME:
-        return [f"No time left to check {subject}"]
+        return [OutOfTime(f"No time left to check {subject}")]
     try:
         return check()
     except ControlError as error:
-        return [f"Cannot check {subject}: {error.reason}"]
+        problem = f"Cannot check {subject}: {error.reason}"
+        return [OutOfTime(problem) if error.status in (EX_TEMPFAIL, TOOL_TIMED_OUT) else problem]
 
 
 def unreplicated_queues(broker: Broker, status: Status, deadline: Deadline) -> str:

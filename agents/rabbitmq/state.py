@@ -135,6 +135,12 @@ UNRESPONSIVE = StateFile(
     lifetime="Until that check passes, or the stop.",
     if_lost="The restart needs one more failed check.",
 )
+UNFINISHED = StateFile(
+    "{run}/{id}.unfinished",
+    purpose="Exists if the last depth-20 monitor ran out of time.",
+    lifetime="Until one finishes, or the stop.",
+    if_lost="A lack of time is reported one monitor later.",
+)
 CLOSED = StateFile(
     "{run}/{id}.closed",
     purpose="Why the broker last said that it accepts no clients: `draining`, `stopped` or another word.",
@@ -260,6 +266,7 @@ class NodeState:
         self.failed = marker(FAILURE_PUBLISHED)
         self.minority = marker(MINORITY)
         self.unresponsive = marker(UNRESPONSIVE)
+        self.unfinished = marker(UNFINISHED)
         self.closed = marker(CLOSED)
         self.status_cache = marker(STATUS_CACHE)
 
@@ -314,5 +321,5 @@ class NodeState:
 
     def clear_monitor_markers(self) -> None:
         """Discard the failures that monitors recorded for the previous broker process."""
-        for marker in (self.unresponsive, self.minority, self.failed, self.closed):
+        for marker in (self.unresponsive, self.unfinished, self.minority, self.failed, self.closed):
             marker.remove()

@@ -729,6 +729,12 @@ def test_failing_virtual_host_does_not_hide_other_problems(
     assert third.startswith("Cannot check queues in vhost down")
 
 
+def test_a_recurring_monitor_reports_only_a_repeated_lack_of_time(cluster: FakeCluster) -> None:
+    node = started(cluster)
+    codes = [node.act("monitor", depth=20, timeout=seconds, recurring=True)[0] for seconds in (3, 3, 3, 35, 3)]
+    assert codes == [SUCCESS, DEGRADED, DEGRADED, SUCCESS, SUCCESS]
+
+
 def test_checks_are_skipped_when_time_runs_out(cluster: FakeCluster) -> None:
     node = started(cluster)
     rc, reason = node.act("monitor", depth=20, timeout=3)
