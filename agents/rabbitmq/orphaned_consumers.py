@@ -31,32 +31,34 @@ fun(Queue) ->
 end
 """
 
-# A pause stops Mnesia, which ends the subscription.
+# This loop sees every change of every queue. Interpreted, it would do a third of the broker's work in a failover.
+_LOOP = """\
+watch(Mnesia, End) ->
+  receive
+    {_, Mnesia, process, _, _} -> ok;
+    {mnesia_table_event, {delete, _, _, [Queue], _}} ->
+      catch node(amqqueue:get_pid(Queue)) =:= node() andalso not amqqueue:is_durable(Queue)
+        andalso spawn(fun() -> catch End(Queue) end),
+      watch(Mnesia, End);
+    _ -> watch(Mnesia, End)
+  end.
+"""
+
+# A pause stops Mnesia, which ends the subscription. Events wait in the mailbox while the loop is being compiled.
 _WATCH = f"""\
 spawn(fun() ->
   register(quorate_orphaned_consumers, self()),
-  End = {_END_IF_ORPHANED},
-  Watch = fun Watch(Mnesia) ->
-    receive
-      {{_, Mnesia, process, _, _}} -> ok;
-      {{mnesia_table_event, {{delete, _, _, [Queue], _}}}} ->
-        catch node(amqqueue:get_pid(Queue)) =:= node() andalso not amqqueue:is_durable(Queue)
-          andalso spawn(fun() -> catch End(Queue) end),
-        Watch(Mnesia);
-      _ -> Watch(Mnesia)
-    end
+  Subscribe = fun() ->
+    true = lists:member(rabbit_boot_state:get(), [core_started, ready]),
+    Mnesia = whereis(mnesia_subscr),
+    {{ok, _}} = mnesia:subscribe({{table, rabbit_queue, detailed}}),
+    unlink(Mnesia),
+    {{ok, Module, Code}} = compile:forms([element(2, erl_parse:parse_form(element(2, erl_scan:string(Form))))
+      || Form <- ["-module(quorate_orphaned_consumers).", "-export([watch/2]).", "{_LOOP}"]], []),
+    code:load_binary(Module, "", Code),
+    Module:watch(monitor(process, Mnesia), {_END_IF_ORPHANED})
   end,
-  (fun Subscribe() ->
-    catch begin
-      true = lists:member(rabbit_boot_state:get(), [core_started, ready]),
-      Mnesia = whereis(mnesia_subscr),
-      {{ok, _}} = mnesia:subscribe({{table, rabbit_queue, detailed}}),
-      unlink(Mnesia),
-      Watch(monitor(process, Mnesia))
-    end,
-    timer:sleep(1000),
-    Subscribe()
-  end)()
+  (fun Repeat() -> catch Subscribe(), timer:sleep(1000), Repeat() end)()
 end)
 """
 

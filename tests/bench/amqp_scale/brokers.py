@@ -44,6 +44,8 @@ def python_command(lab: Lab) -> list[str]:
     """Return the command that runs Python in a throwaway container of the node image, on the lab's network."""
     return [
         *("docker", "run", "--rm", "--interactive", "--init", "--log-driver=none", "--env=OSLO_LOCK_PATH=/tmp"),
+        # A hypervisor has CPUs of its own, so a busy broker does not slow it down.
+        "--cpu-shares=8192",
         f"--network={lab.layout.network}",
         f"--label={engine.LAB_LABEL}={lab.name}",
         f"--label={engine.ROLE_LABEL}={VHOST}",

@@ -90,6 +90,9 @@ def report_lag() -> None:
 
 
 def main() -> None:
+    # Each thread that waits for the interpreter lock wakes once in this time. With 400 threads, the default of 5 ms
+    # leaves no CPU time for anything else once they have fallen behind.
+    sys.setswitchinterval(0.5)
     threading.excepthook = lambda failure: emit("defect", repr(failure.exc_value)[:300])
     logging.basicConfig(level=logging.ERROR, handlers=[ErrorLog()])
     _, open_files = resource.getrlimit(resource.RLIMIT_NOFILE)
