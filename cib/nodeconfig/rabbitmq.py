@@ -41,6 +41,9 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "distribution.listener.interface": host.address,
         # The default of 128 is too small when the clients of a failed broker all reconnect.
         "tcp_listen_options.backlog": "4096",
+        # Each worker runs one Mnesia transaction, and mostly waits for the peers. A failover needs several for every
+        # queue. The default is one worker for each core.
+        "default_worker_pool_size": "64",
         "cluster_partition_handling": parameters["partition_handling"],
         # Detect an unresponsive peer after about 15 s instead of 60 s.
         "net_ticktime": "15",

@@ -65,7 +65,7 @@ class Hypervisor:
 
     def run(self, turn: float) -> None:
         interval, resolution = self._job["interval"], self._job["resolution"]
-        time.sleep(turn * interval)
+        time.sleep(turn * min(interval, 10))
         self._server.start()
         while True:
             since = time.monotonic()

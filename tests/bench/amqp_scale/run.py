@@ -178,6 +178,7 @@ class _Run:
 
     async def _check_fleet(self) -> None:
         """Require a new answer from every hypervisor, and that all receive a fanout cast."""
+        self._fleet.wake()
         if await self._wait_for_answers(time.monotonic(), "with all brokers running"):
             reached, total = self._fleet.fanout(), self._settings.hypervisors
             await self._wait(

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from quorate.lib.errors import Problem
 
 KILL, POWER_OFF = "kill", "power-off"
-_PROBES_PER_SECOND = 300
+_PROBES_PER_SECOND = 200
 
 
 @dataclass(frozen=True)

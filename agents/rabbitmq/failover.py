@@ -1,0 +1,112 @@
+"""Erlang code that lets the clients of a dead broker get their classic queues back. It is idle with Khepri.
+
+When a broker dies, the others promote the mirrors of its queues, and each of them deletes its unmirrored, transient
+queues by name. Its clients reconnect meanwhile, and declare those queues again. That goes wrong in two ways.
+
+**The clients starve the failover.** A channel that declares a dead queue asks all brokers about it every 30 ms: see
+``retry_wait`` in https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_amqqueue.erl. Hundreds
+of such channels leave no time for the transactions that they are waiting for. A channel interceptor makes them sleep
+until the queue has a new leader, or is gone.
+
+**A consumer is orphaned.** It declares its queue after one broker has deleted it, and before the next does. That
+deletes the new queue's record and bindings, but not its process. So the client stays subscribed and receives nothing:
+this is the service that "hangs after a failover until it is restarted". See
+https://github.com/rabbitmq/rabbitmq-server/issues/9798. A process completes such a deletion. The channels then cancel
+the consumers, as for any deleted queue, and the clients declare it again.
+"""
+
+from __future__ import annotations
+
+# It is compiled, because it sees every change of every queue. Each form starts in the first column.
+_MODULE = """\
+-module(quorate_failover).
+-behaviour(rabbit_channel_interceptor).
+-export([run/1, description/0, applies_to/0, init/1, intercept/3]).
+
+run(Mnesia) ->
+  % RabbitMQ opens no channel if two interceptors apply to the same method.
+  Taken = lists:append([Other:applies_to() || {_, Other} <- rabbit_registry:lookup_all(channel_interceptor)]),
+  lists:member('queue.declare', Taken)
+    orelse rabbit_registry:register(channel_interceptor, <<"quorate_failover">>, quorate_failover),
+  watch(monitor(process, Mnesia)).
+
+description() -> [].
+applies_to() -> ['queue.declare'].
+init(Channel) -> catch rabbit_channel:get_vhost(Channel).
+intercept(Method, Content, VHost) ->
+  catch await_failover(rabbit_misc:r(VHost, queue, element(3, Method))),
+  {Method, Content}.
+
+await_failover(Name) ->
+  % A failed match means that there is nothing to wait for. The leader of a quorum queue is not a pid.
+  [Pid] = leader(Name),
+  false = lists:member(node(Pid), [node() | nodes()])
+    andalso rpc:call(node(Pid), erlang, is_process_alive, [Pid], 5000) =:= true,
+  await_change(Name, Pid, 240).
+
+await_change(Name, Pid, Tries) ->
+  case leader(Name) of
+    [Pid] when Tries > 0 -> timer:sleep(250), await_change(Name, Pid, Tries - 1);
+    % A node monitor answers when it has deleted all that it will.
+    [] -> gen_server:multi_call([node() | nodes()], rabbit_node_monitor, partitions, 10000);
+    _ -> ok
+  end.
+
+leader(Name) -> [amqqueue:get_pid(Each) || Each <- ets:lookup(rabbit_queue, Name), amqqueue:get_state(Each) =:= live].
+
+watch(Mnesia) ->
+  receive
+    {'DOWN', Mnesia, _, _, _} -> ok;
+    {mnesia_table_event, {delete, _, _, [Queue], _}} ->
+      catch node(amqqueue:get_pid(Queue)) =:= node() andalso not amqqueue:is_durable(Queue)
+        andalso spawn(fun() -> catch end_if_orphaned(amqqueue:get_name(Queue), amqqueue:get_pid(Queue)) end),
+      watch(Mnesia);
+    _ -> watch(Mnesia)
+  end.
+
+end_if_orphaned(Name, Pid) ->
+  % Mnesia reports a deletion just before it applies it.
+  timer:sleep(500),
+  % A queue that is deleted in the ordinary way removes its record while it exits, so it never answers.
+  {ok, Messages, Consumers} = gen_server2:call(Pid, stat, infinity),
+  false = lists:member(Pid, leader(Name)),
+  % The process must be killed, and not restarted. On any other exit, it would change the next queue of its name.
+  {dictionary, Dictionary} = process_info(Pid, dictionary),
+  [Supervisor | _] = proplists:get_value('$ancestors', Dictionary),
+  Down = monitor(process, Pid),
+  erlang:suspend_process(Supervisor),
+  exit(Pid, kill),
+  receive {'DOWN', Down, _, _, _} -> exit(Supervisor, kill) end,
+  logger:warning("Quorate: cancelled ~b consumer(s) of ~ts, which RabbitMQ had deleted with ~b message(s)",
+    [Consumers, rabbit_misc:rs(Name), Messages]).
+"""
+
+# A pause stops Mnesia and the registry, which ends the subscription and the registration.
+_START = """\
+spawn(fun() ->
+  register(quorate_failover, self()),
+  Run = fun() ->
+    true = lists:member(rabbit_boot_state:get(), [core_started, ready]),
+    Mnesia = whereis(mnesia_subscr),
+    true = is_pid(Mnesia) andalso ets:info(rabbit_queue, size) =/= undefined,
+    mnesia:subscribe({table, rabbit_queue, detailed}),
+    unlink(Mnesia),
+    erlang:module_loaded(quorate_failover) orelse begin
+      {ok, Module, Code} = compile:forms(
+        [element(2, erl_parse:parse_form(element(2, erl_scan:string(Form)))) || Form <- [%s]], []),
+      code:load_binary(Module, "", Code)
+    end,
+    quorate_failover:run(Mnesia)
+  end,
+  (fun Repeat() -> catch Run(), timer:sleep(1000), Repeat() end)()
+end)
+"""
+
+
+def flags() -> str:
+    """Return the flags for ERL_AFLAGS that start this code in the broker's VM."""
+    import re
+
+    source = re.sub(r"(?m)^ +%.*\n", "", _MODULE).replace("'", r"\047").replace('"', r"\042")
+    forms = ",".join(f'"{form}"' for form in re.split(r"\n(?=\S)", source))
+    return f"-eval '{' '.join((_START % forms).split())}'"
