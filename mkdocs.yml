@@ -44,6 +44,7 @@ nav:
       - guides/rabbitmq.md
       - guides/rabbitmq-recovery.md
       - guides/quorum-queues.md
+      - guides/sizing.md
       - guides/openstack.md
       - guides/control-plane.md
       - guides/dns.md

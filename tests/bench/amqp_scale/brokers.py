@@ -5,6 +5,7 @@ from __future__ import annotations
 import configparser
 import time
 from contextlib import suppress
+from pathlib import Path
 
 from quorate.admin.rabbitmq.ctl import TIMEOUT, Ctl, Row, strings, text
 from quorate.cib.nodeconfig.openstack import FRAGMENT
@@ -22,6 +23,7 @@ from tests.bench.amqp_scale.settings import KILL, Settings
 VHOST = "amqp-scale"
 _SETUP_TIMEOUT = 300.0
 """Seconds allowed for rabbitmqctl before the run. Deleting a leftover vhost with thousands of queues is slow."""
+_IPV4 = Path("/proc/sys/net/ipv4")
 _FENCE_ACTION = ("crm_attribute", "--type", "crm_config", "--name", "stonith-action")
 
 
@@ -46,6 +48,8 @@ def python_command(lab: Lab) -> list[str]:
         *("docker", "run", "--rm", "--interactive", "--init", "--log-driver=none", "--env=OSLO_LOCK_PATH=/tmp"),
         # A hypervisor has CPUs of its own, so a busy broker does not slow it down.
         "--cpu-shares=8192",
+        # The simulated clients have this machine's settings, so the real ones get them too.
+        *(f"--sysctl=net.ipv4.{file.name}={file.read_text().strip()}" for file in _IPV4.glob("tcp_syn_*")),
         f"--network={lab.layout.network}",
         f"--label={engine.LAB_LABEL}={lab.name}",
         f"--label={engine.ROLE_LABEL}={VHOST}",

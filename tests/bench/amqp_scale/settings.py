@@ -22,7 +22,7 @@ class Settings:
     power_off: str = ""
     fence_action: str = "off"
     rounds: int = 1
-    interval: float = 10.0
+    interval: float = 60.0
     before: float = 20.0
     recovery_timeout: float = 300.0
     concurrency: int = 32
