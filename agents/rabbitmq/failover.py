@@ -6,7 +6,8 @@ queues by name. Its clients reconnect meanwhile, and declare those queues again.
 **The clients starve the failover.** A channel that declares a dead queue asks all brokers about it every 30 ms: see
 ``retry_wait`` in https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_amqqueue.erl. Hundreds
 of such channels leave no time for the transactions that they are waiting for. A channel interceptor makes them sleep
-until the queue has a new leader, or is gone.
+until the queue has a new leader, or is gone. The processes that run transactions also get a high priority, because
+a transaction would otherwise wait for all busy processes of all brokers once for each of its locks.
 
 **A consumer is orphaned.** It declares its queue after one broker has deleted it, and before the next does. That
 deletes the new queue's record and bindings, but not its process. So the client stays subscribed and receives nothing:
@@ -28,6 +29,9 @@ run(Mnesia) ->
   Taken = lists:append([Other:applies_to() || {_, Other} <- rabbit_registry:lookup_all(channel_interceptor)]),
   lists:member('queue.declare', Taken)
     orelse rabbit_registry:register(channel_interceptor, <<"quorate_failover">>, quorate_failover),
+  Workers = [Worker || {_, Worker, _, _} <- supervisor:which_children(worker_pool_sup)],
+  [spawn(fun() -> catch sys:replace_state(Each, fun(State) -> process_flag(priority, high), State end, infinity) end)
+    || Each <- [mnesia_tm, mnesia_locker | Workers]],
   watch(monitor(process, Mnesia)).
 
 description() -> [].
@@ -35,7 +39,11 @@ applies_to() -> ['queue.declare'].
 init(Channel) -> catch rabbit_channel:get_vhost(Channel).
 intercept(Method, Content, VHost) ->
   catch await_failover(rabbit_misc:r(VHost, queue, element(3, Method))),
+  % A client that has given up would not bind the queue. Its next connection could then consume from it in vain.
+  has_client(0) orelse rabbit_misc:protocol_error(not_found, "the client left during the failover of its queue", []),
   {Method, Content}.
+
+has_client(Delay) -> receive {'EXIT', _, shutdown} = Exit -> self() ! Exit, false after Delay -> true end.
 
 await_failover(Name) ->
   % A failed match means that there is nothing to wait for. The leader of a quorum queue is not a pid.
@@ -46,7 +54,7 @@ await_failover(Name) ->
 
 await_change(Name, Pid, Tries) ->
   case leader(Name) of
-    [Pid] when Tries > 0 -> timer:sleep(250), await_change(Name, Pid, Tries - 1);
+    [Pid] when Tries > 0 -> has_client(250) andalso await_change(Name, Pid, Tries - 1);
     % A node monitor answers when it has deleted all that it will.
     [] -> gen_server:multi_call([node() | nodes()], rabbit_node_monitor, partitions, 10000);
     _ -> ok
