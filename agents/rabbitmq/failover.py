@@ -38,10 +38,12 @@ description() -> [].
 applies_to() -> ['queue.declare'].
 init(Channel) -> catch rabbit_channel:get_vhost(Channel).
 intercept(Method, Content, VHost) ->
-  catch await_failover(rabbit_misc:r(VHost, queue, element(3, Method))),
+  Outcome = (catch await_failover(rabbit_misc:r(VHost, queue, element(3, Method)))),
   % A client that has given up would not bind the queue. Its next connection could then consume from it in vain.
-  has_client(0) orelse rabbit_misc:protocol_error(not_found, "the client left during the failover of its queue", []),
-  {Method, Content}.
+  case Outcome =/= timeout andalso has_client(0) of
+    true -> {Method, Content};
+    false -> rabbit_misc:amqp_error(not_found, "the failover of the queue has not ended in time", [], 'queue.declare')
+  end.
 
 has_client(Delay) -> receive {'EXIT', _, shutdown} = Exit -> self() ! Exit, false after Delay -> true end.
 
@@ -49,12 +51,14 @@ await_failover(Name) ->
   % A failed match means that there is nothing to wait for. The leader of a quorum queue is not a pid.
   [Pid] = leader(Name),
   false = lists:member(node(Pid), [node() | nodes()])
-    andalso rpc:call(node(Pid), erlang, is_process_alive, [Pid], 5000) =:= true,
+    andalso rpc:call(node(Pid), erlang, is_process_alive, [Pid]) =:= true,
+  % RabbitMQ itself gives up after the same 60 s.
   await_change(Name, Pid, 240).
 
 await_change(Name, Pid, Tries) ->
   case leader(Name) of
-    [Pid] when Tries > 0 -> has_client(250) andalso await_change(Name, Pid, Tries - 1);
+    [Pid] when Tries =:= 0 -> timeout;
+    [Pid] -> has_client(250) andalso await_change(Name, Pid, Tries - 1);
     % A node monitor answers when it has deleted all that it will.
     [] -> gen_server:multi_call([node() | nodes()], rabbit_node_monitor, partitions, 10000);
     _ -> ok

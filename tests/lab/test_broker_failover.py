@@ -1,8 +1,12 @@
-"""A broker cancels the consumers of a queue that its peer has deleted after a failure, and no others."""
+"""Clients that declare their queues during a failover: they sleep until it ends, and are never left orphaned."""
 
 from __future__ import annotations
 
+import socket
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
+from pika.exceptions import AMQPError
 
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import channel
@@ -45,3 +49,29 @@ def test_the_consumer_of_a_deleted_queue_is_cancelled_and_can_declare_it_again(l
         for queue in (DELETED, KEPT):
             client.queue_delete(queue)
         client.connection.close()
+
+
+def test_a_declaration_sleeps_until_the_dead_queue_is_gone_and_ends_with_its_client(lab: Lab) -> None:
+    def evaluate(code: str) -> str:
+        prefix = f'Name = rabbit_misc:r(<<"/">>, queue, <<"{DELETED}">>)'
+        return lab.exec("n1", ["rabbitmqctl", "eval", f"{prefix}, {code}."]).out
+
+    def wait_for_sleepers(count: int) -> None:
+        code = "[process_info(Each, current_function) || Each <- rabbit_channel:list_local()]"
+        lab.wait_for(lambda: [f"not {count} asleep"] * (evaluate(code).count("quorate_failover") != count), 20)
+
+    patient, leaving = channel(lab, "n1"), channel(lab, "n1")
+    dead = 'amqqueue:new(Name, spawn(fun() -> ok end), false, false, none, [], <<"/">>, #{}, rabbit_classic_queue)'
+    evaluate(f"mnesia:dirty_write(rabbit_queue, amqqueue:set_state({dead}, live))")
+    with ThreadPoolExecutor() as pool:
+        try:
+            first, second = (pool.submit(each.queue_declare, DELETED, arguments=CLASSIC) for each in (patient, leaving))
+            wait_for_sleepers(2)
+            vars(leaving.connection)["_impl"]._transport._sock.shutdown(socket.SHUT_RDWR)
+            wait_for_sleepers(1)
+            assert isinstance(second.exception(10), AMQPError)
+        finally:
+            evaluate("mnesia:dirty_delete(rabbit_queue, Name)")
+        assert first.result(20).method.queue == DELETED
+    patient.queue_delete(DELETED)
+    patient.connection.close()
