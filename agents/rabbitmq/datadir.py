@@ -12,6 +12,7 @@ from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.rabbitmq.environment import NodeEnv
+    from quorate.agents.rabbitmq.state import Marker
     from quorate.lib.system.host import Host
 
 MEMBERS = "cluster_nodes.config"
@@ -32,6 +33,12 @@ SEPARATE = StateFile(
     lifetime="Until the node has joined the cluster. `rabbitmqctl reset` also deletes it.",
     if_lost="The database could boot again beside the real cluster, and is not reported as diverged.",
 )
+ENABLED_FLAGS = ServiceFile(
+    "{mnesia_base}/{nodename}-feature_flags",
+    purpose="The enabled feature flags. The agent restores the file if a power loss during a boot has left it empty.",
+    lifetime="As long as the database.",
+    if_lost="The agent no longer recognises a Khepri database, and refuses to start it.",
+)
 VHOST_CONFIG = ServiceFile(
     "{vhost_dir}/.config",
     purpose="The segment size of a virtual host. The agent rewrites the file if a power loss has left it empty.",
@@ -48,7 +55,7 @@ class DataDirectory:
         self._env = env
         self._user = user
         self.path = env.directory
-        self.feature_flags_path = f"{env.base}/{env.name}-feature_flags"
+        self.feature_flags_path = ENABLED_FLAGS.path(mnesia_base=env.base, nodename=env.name)
 
     def has_data(self) -> bool:
         """Whether the directory contains anything. Raises OcfError if it cannot be listed."""
@@ -66,6 +73,28 @@ class DataDirectory:
         """Whether the list of enabled feature flags, which is beside the directory, exists but is incomplete."""
         path = self.feature_flags_path
         return self._host.files.exists(path) and not self._read(path).rstrip().endswith(b"].")
+
+    def protect_feature_flags(self, copy: Marker) -> bool:
+        """Save the feature flags file in *copy* before a boot. Return True if it had to be restored from there instead.
+
+        RabbitMQ 4.3 truncates and rewrites the file at every boot, without syncing it. A second power loss soon after
+        the first would therefore leave it empty on all nodes. Raises OSError.
+        """
+        path = self.feature_flags_path
+        if not self._host.files.exists(path):
+            copy.remove()
+        elif not self.has_corrupt_feature_flags():
+            copy.write(self._read(path).decode(errors="replace"))
+        elif copy.exists() and not self._read(path).strip(b"\0"):
+            self._host.files.write(path, copy.read().encode(), 0o640, user=self._user)
+            return True
+        return False
+
+    def sync_feature_flags(self, copy: Marker) -> None:
+        """Put the file on disk after a boot. Remove the *copy*, which would lack later flags. Raises OcfError."""
+        if self._host.files.exists(self.feature_flags_path):
+            self._change("sync", "--", self.feature_flags_path)
+        copy.remove()
 
     def members(self) -> frozenset[str]:
         """The Erlang names of the cluster's members; empty if unknown."""

@@ -254,10 +254,11 @@ class Coordinator:
 
     def _require_bootable_database(self) -> None:
         """Raise OcfError if RabbitMQ would erase the database's tables, or fail or hang without saying why."""
-        if self._data.has_lost_schema():
-            raise self._broker.needs_rebuild("schema.DAT is missing or corrupt")
+        # The feature flags say whether there must be a schema.
         if self._data.has_corrupt_feature_flags():
             raise self._broker.needs_rebuild("The feature flags file is corrupt")
+        if self._data.has_lost_schema():
+            raise self._broker.needs_rebuild("schema.DAT is missing or corrupt")
         if self._data.has_truncated_vhost_config():
             raise self._broker.needs_rebuild("A virtual host's .config file is truncated")
         if self._data.belongs_to_another_node():
@@ -398,6 +399,8 @@ class Start:
     def run(self) -> StartAction:
         """Start the broker, and return the action that succeeded once it serves clients. Raises OcfError."""
         coordinator, clock = self._coordinator, self._clock
+        if self._data.protect_feature_flags(self._state.feature_flags):
+            self._log.warning(f"start: {self._data.feature_flags_path} was empty after the last boot; restored it")
         coordinator.enter_election()
         last_logged = ""
         last_progress_at = clock.monotonic()
@@ -420,6 +423,7 @@ class Start:
                 self._log.info(f"start: {decision}")
                 last_logged = repr(decision)
             if not waiting and self._carry_out(decision):
+                self._data.sync_feature_flags(self._state.feature_flags)
                 return decision.action
             if self._deadline.remaining() < 2 * POLL_INTERVAL:
                 raise OcfError(ERR_GENERIC, f"Start timed out after {self._deadline.length:.0f} s: {decision.reason}")

@@ -73,6 +73,12 @@ POLICY_APPLIED = StateFile(
     lifetime="Permanent.",
     if_lost="The next start checks the policy, and with Khepri also the members.",
 )
+FEATURE_FLAGS = StateFile(
+    "{home}/quorate-{id}.feature-flags",
+    purpose="A copy of the broker's feature flags file, which RabbitMQ rewrites while it boots and does not sync.",
+    lifetime="From before the boot until that file is on disk.",
+    if_lost="If a power loss during the boot has emptied that file, the node needs a rebuild.",
+)
 DEFINITIONS_CHECKSUM = StateFile(
     "{home}/quorate-{id}.definitions",
     purpose="The SHA-256 of the definitions file that was imported last.",
@@ -253,6 +259,7 @@ class NodeState:
         self._attribute = STATE_ATTRIBUTE.name(instance)
         self.membership_attribute = MEMBERSHIP_ATTRIBUTE.name(instance)
         self.membership = marker(MEMBERSHIP)
+        self.feature_flags = marker(FEATURE_FLAGS)
         self.last_database = marker(LAST_DATABASE)
         self.joining = marker(JOINING)
         self.policy_applied = marker(POLICY_APPLIED)

@@ -231,3 +231,21 @@ def test_inject_code_controls_all_erlang_code(cluster: FakeCluster, inject: bool
         node.act("monitor", depth=depth, inject_code=str(inject))
     assert any(b"-eval" in node.host.files.read(f"/proc/{pid}/environ") for pid in node.host.processes) == inject
     assert bool(node.calls_to("eval")) == inject
+
+
+def test_feature_flags_that_a_boot_has_emptied_are_restored_but_later_damage_is_not(cluster: FakeCluster) -> None:
+    node = with_running_peers(cluster)
+    node.put_database()
+    path, flags, boot = f"{DATA}-feature_flags", "[quorum_queue].", node.host.on_spawn
+    node.host.files.directories.add(DATA.rpartition("/")[0])
+    node.host.files.put(path, flags)
+    node.host.on_spawn = lambda process: node.host.files.put(path, "")
+    assert node.act("start")[0] == ERR_GENERIC
+    node.act("stop")
+    node.host.on_spawn = boot
+    assert node.act("start")[0] == SUCCESS
+    assert node.host.files.read(path).decode() == flags
+    assert ["sync", "--", path] in map(list, node.host.ran)
+    node.act("stop")
+    node.host.files.put(path, "")
+    assert "feature flags file is corrupt" in node.act("start")[1]
