@@ -233,7 +233,7 @@ def test_inject_code_controls_all_erlang_code(cluster: FakeCluster, inject: bool
     assert bool(node.calls_to("eval")) == inject
 
 
-def test_feature_flags_that_a_boot_has_emptied_are_restored_but_later_damage_is_not(cluster: FakeCluster) -> None:
+def test_feature_flags_that_a_boot_has_emptied_are_restored(cluster: FakeCluster) -> None:
     node = with_running_peers(cluster)
     node.put_database()
     path, flags, boot = f"{DATA}-feature_flags", "[quorum_queue].", node.host.on_spawn
@@ -246,6 +246,5 @@ def test_feature_flags_that_a_boot_has_emptied_are_restored_but_later_damage_is_
     assert node.act("start")[0] == SUCCESS
     assert node.host.files.read(path).decode() == flags
     assert ["sync", "--", path] in map(list, node.host.ran)
-    node.act("stop")
-    node.host.files.put(path, "")
-    assert "feature flags file is corrupt" in node.act("start")[1]
+    # A flag that an operator enables later would be missing in the copy.
+    assert not node.host.files.exists(f"{STATE}.feature-flags")
