@@ -67,7 +67,6 @@ class HttpService(Daemon):
     errors_may_come_from_backend = True
     # Every request is logged, and rendering Horizon's login page takes 9 ms.
     full_check_every = 5
-    readiness_interval = 5.0
     process_markers = (ENDPOINT,)
 
     _server: Server | None = None
@@ -96,6 +95,7 @@ class HttpService(Daemon):
 
     def __init__(self, context: Context, params: Params) -> None:
         super().__init__(context, params)
+        self.readiness_interval = params.seconds("readiness_interval")
         self.health = health.HealthCheck(
             self.processes,
             params,

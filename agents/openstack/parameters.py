@@ -26,6 +26,18 @@ def health_check(port: int, path: str) -> tuple[Parameter, ...]:
             "uWSGI is told to listen here; other servers must be configured to.",
         ),
         Parameter(
+            "readiness_interval",
+            "time",
+            "5s",
+            shortdesc="Readiness check interval",
+            longdesc="How often the sentinel sends the requests of the readiness check, most of which also reach "
+            "Keystone. A longer interval saves CPU time, but an instance that cannot work keeps its traffic longer. "
+            "It does not delay the detection of a crash or a hang.",
+            minimum=1,
+            maximum=300,
+            reloadable=True,
+        ),
+        Parameter(
             "probe_path",
             default=path,
             shortdesc="Health check path",

@@ -1,9 +1,17 @@
 # `quorate lab up --profile full` merges this into the lab's topology, after cloud.yaml.
 services:
-  cinder-api: {}
+  # With a check every 5 s, the 27 instances of the APIs saturate two cores while they are idle.
+  keystone: {parameters: {readiness_interval: 60s}}
+  nova-api: {parameters: {readiness_interval: 60s}}
+  dashboard: {parameters: {readiness_interval: 60s}}
+  placement: {parameters: {readiness_interval: 60s}}
+  glance-api: {parameters: {readiness_interval: 60s}}
+  neutron-api: {parameters: {readiness_interval: 60s}}
+  nova-metadata: {parameters: {readiness_interval: 60s}}
+  cinder-api: {parameters: {readiness_interval: 60s}}
   cinder-scheduler: {}
   cinder-volume: {}
-  heat-api: {}
+  heat-api: {parameters: {readiness_interval: 60s}}
   heat-engine: {}
   ceilometer-central: {}
   ceilometer-notification: {}
