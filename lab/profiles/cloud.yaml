@@ -1,11 +1,12 @@
 # `quorate lab up --profile cloud` merges this into the lab's topology: everything that booting a server needs, behind
 # round-robin DNS aliases. The lab also starts a hypervisor, compute1, with nova-compute on the fake driver.
 services:
-  placement: {}
-  glance-api: {}
-  neutron-api: {}
+  # The added APIs are checked less often than by default, because all nodes share two cores.
+  placement: {parameters: {readiness_interval: 20s}}
+  glance-api: {parameters: {readiness_interval: 20s}}
+  neutron-api: {parameters: {readiness_interval: 20s}}
   neutron-rpc-server: {}
-  nova-metadata: {}
+  nova-metadata: {parameters: {readiness_interval: 20s}}
   nova-conductor: {}
   nova-scheduler: {}
   nova-novncproxy: {}
