@@ -42,9 +42,12 @@ def test_data_policies_and_healthy_clients_are_preserved(sandbox: Sandbox) -> No
     expect("start")
     sandbox.sh("""rabbitmqctl set_policy ha-all plain '{"dead-letter-exchange":"dlx"}'""")
     assert sandbox.run("python3", "-c", CLIENTS).rc == 0
+    # A channel does not count its consumer of direct replies.
+    assert sorted(sandbox.sh("rabbitmqctl -s list_channels consumer_count").split()) == ["0", "1", "1"]
     sandbox.sh(f"rabbitmqctl eval '{DELETE}'")
     expect("monitor", depth=10)
-    assert sorted(sandbox.sh("rabbitmqctl -s list_channels consumer_count").split()) == ["0", "1", "1"]
+    assert sorted(sandbox.sh("rabbitmqctl -s list_channels consumer_count").split()) == ["0", "0", "1"]
+    assert sandbox.sh("rabbitmqctl -s list_consumers queue_name") == "plain"
     expect("stop")
 
     sandbox.sh("truncate -s 0 /srv/db/mq@localhost/{cluster_nodes.config,nodes_running_at_shutdown}")
