@@ -188,7 +188,11 @@ class DeepMonitor:
         if not late:
             marker.remove()
         elif not marker.exists():
-            marker.write()
+            try:
+                marker.write()
+            except OSError:
+                # Without the marker, every timeout would count as the first.
+                return problems
             self._broker.log.warning(f"monitor: left to the next monitor: {'; '.join(late)}")
             return [each for each in problems if each not in late]
         return problems
