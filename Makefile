@@ -18,8 +18,11 @@ PROFILE ?= default
 # The scenarios for `make chaos`, and the report directory.
 SCENARIOS ?= all
 REPORT ?=
+# How often `make chaos-compare` runs them.
+ROUNDS ?= 1
 REPORT := $(or $(REPORT),chaos-$(shell date +%Y%m%d-%H%M%S))
 HEARTBEAT_TOPOLOGY := lab/topologies/heartbeat.yaml
+ROUND = $(QUORATE) chaos run $(SCENARIOS) --seed $$round
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) --profile $(PROFILE) $(if $(SUBNET),--subnet $(SUBNET))
 # The tests of one file run in one process, because they share expensive fixtures.
 OFFLINE = $(BIN)/pytest --numprocesses 4 --dist loadfile tests/unit tests/conformance
@@ -132,13 +135,14 @@ chaos: engine $(VENV)/.installed ## Run fault scenarios under client load and wr
 	$(QUORATE) chaos run $(SCENARIOS) --name $(LAB) --release $(RELEASE) $(if $(SUBNET),--subnet $(SUBNET)) --report $(REPORT)
 
 .PHONY: chaos-compare
-chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbeat agents, then remove both labs (SCENARIOS, REPORT)
+chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbeat agents, then remove both labs (SCENARIOS, ROUNDS, REPORT)
 # The labs run one at a time, so that they do not compete for CPU.
-# Exit codes are ignored, because invalid verdicts belong in the comparison.
+# Exit code 1 is ignored, because invalid verdicts belong in the comparison.
 	$(QUORATE) lab down --name $(LAB)-heartbeat
-	-$(QUORATE) chaos run $(SCENARIOS) --name $(LAB) --seed 1 --report $(REPORT)/quorate
+	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB) --report $(REPORT)/quorate/$$round; [ $$? -le 1 ] || exit; done
 	$(QUORATE) lab down --name $(LAB)
-	-$(QUORATE) chaos run $(SCENARIOS) --name $(LAB)-heartbeat --topology $(HEARTBEAT_TOPOLOGY) --seed 1 --report $(REPORT)/heartbeat
+	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB)-heartbeat --topology $(HEARTBEAT_TOPOLOGY) \
+	  --report $(REPORT)/heartbeat/$$round; [ $$? -le 1 ] || exit; done
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/heartbeat --html $(REPORT)/index.html
 

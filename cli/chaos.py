@@ -364,6 +364,8 @@ def report(folder: Path, file: str | None) -> None:
 def compare(first: Path, second: Path, html_file: Path | None) -> None:
     """Compare the reports in two directories, for example of two sets of agents or before and after a change.
 
+    To compare several rounds, name directories that contain one report directory for each round.
+
     \b
     Example:
       quorate chaos compare out/quorate out/heartbeat --html comparison.html

@@ -123,6 +123,8 @@ def print_comparison(console: Console, comparison: Comparison) -> None:
         Text(f"B: {comparison.b.folder}  ({_providers(comparison.b.header.agents)}; {comparison.b.header.date})"),
         soft_wrap=True,
     )
+    if comparison.rounds_note:
+        console.print(Text(comparison.rounds_note), soft_wrap=True)
     grid = Table(box=box.SIMPLE_HEAD, padding=(0, 1))
     for heading in ("scenario", "A", "B"):
         grid.add_column(heading, no_wrap=True)

@@ -11,6 +11,7 @@ from dataclasses import replace
 from itertools import combinations
 
 from quorate.lab import faults
+from quorate.lab.chaos.comparison import COMPARISON
 from quorate.lab.chaos.health import HEALTH
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.chaos.smoke import SMOKE
@@ -313,6 +314,7 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
         "ten minutes, one node at a time; the default for your own cluster",
         tuple(each for name in _DRILL for each in SCENARIOS if each.name == name),
     ),
+    "comparison": ("six faults for any set of agents, judged by what the clients see", COMPARISON),
     "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
     "services": (
         "kill, terminate and hang each service of the profiles cloud and full",

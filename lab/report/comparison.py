@@ -1,13 +1,16 @@
-"""Compare two reports, scenario by scenario and metric by metric."""
+"""Compare two reports, or two series of rounds, scenario by scenario and metric by metric."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import math
+import statistics
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from quorate.lab.checkers.base import worst
 from quorate.lab.report import formatting
-from quorate.lab.report.model import Entry, Header, Report, WorkloadStats, read_report
+from quorate.lab.report.model import FILE, Entry, Header, Report, read_report
 
 SECONDS, COUNT, LATENCY = "s", "count", "latency"
 _NOISE = {SECONDS: 0.5, COUNT: 0.5, LATENCY: 0.01}
@@ -51,7 +54,7 @@ class Metric:
 
 @dataclass(frozen=True)
 class Pair:
-    """A scenario that is in both reports. *a* and *b* are its verdicts."""
+    """A scenario that is in both reports. *a* and *b* are its worst verdicts."""
 
     name: str
     a: str
@@ -70,18 +73,12 @@ class Pair:
     @property
     def longest_gap(self) -> Metric:
         """The longest time without a success in any workload."""
-        return self._aggregate("longest gap", max, SECONDS)
+        return self.metric("longest gap")
 
     @property
     def total_errors(self) -> Metric:
         """The failed and indeterminate requests of all workloads."""
-        return self._aggregate("errors", sum, COUNT)
-
-    def _aggregate(self, name: str, combine: Callable[[list[float]], float], unit: str) -> Metric:
-        per_workload = [metric for metric in self.metrics if metric.name.endswith(f": {name}")]
-        a = [metric.a for metric in per_workload if metric.a is not None]
-        b = [metric.b for metric in per_workload if metric.b is not None]
-        return Metric(name, combine(a) if a else None, combine(b) if b else None, unit)
+        return self.metric("errors")
 
 
 @dataclass(frozen=True)
@@ -91,6 +88,7 @@ class Side:
     folder: str
     header: Header
     only: tuple[str, ...]
+    rounds: int
 
 
 @dataclass(frozen=True)
@@ -99,44 +97,83 @@ class Comparison:
     b: Side
     pairs: tuple[Pair, ...]
 
+    @property
+    def rounds_note(self) -> str:
+        """How the rounds were combined, or an empty string if each side has only one."""
+        if self.a.rounds == self.b.rounds == 1:
+            return ""
+        return (
+            f"A has {formatting.count(self.a.rounds, 'round')} and B has {self.b.rounds}. "
+            "Verdicts are the worst, lost and duplicated items are totals, and all other figures are medians."
+        )
+
 
 def compare(a: Path, b: Path) -> Comparison:
-    """Compare the reports in the directories *a* and *b*. Raises :class:`Problem` if one cannot be read."""
-    left, right = read_report(a), read_report(b)
+    """Compare the directories *a* and *b*. Each is a report, or has one report for each round in its subdirectories.
+
+    Lost and duplicated items are added over the rounds, so that a rare loss shows. Other metrics are medians.
+    Raises :class:`Problem` if a report cannot be read.
+    """
+    left, right = _read_rounds(a), _read_rounds(b)
     in_a, in_b = _by_name(left), _by_name(right)
     return Comparison(
-        Side(str(a), left.header, tuple(name for name in in_a if name not in in_b)),
-        Side(str(b), right.header, tuple(name for name in in_b if name not in in_a)),
-        tuple(_pair(entry, in_b[name]) for name, entry in in_a.items() if name in in_b),
+        Side(str(a), left[0].header, tuple(name for name in in_a if name not in in_b), len(left)),
+        Side(str(b), right[0].header, tuple(name for name in in_b if name not in in_a), len(right)),
+        tuple(_pair(entries, in_b[name]) for name, entries in in_a.items() if name in in_b),
     )
 
 
-def _by_name(report: Report) -> dict[str, Entry]:
-    return {entry.name: entry for entry in report.entries}
+def _read_rounds(folder: Path) -> list[Report]:
+    files = sorted(folder.glob(FILE)) or sorted(folder.glob(f"*/{FILE}"))
+    return [read_report(file.parent) for file in files] or [read_report(folder)]
 
 
-def _pair(a: Entry, b: Entry) -> Pair:
-    return Pair(a.name, a.value, b.value, tuple(_metrics(a, b)))
+def _by_name(reports: Sequence[Report]) -> dict[str, list[Entry]]:
+    found: dict[str, list[Entry]] = {}
+    for report in reports:
+        for entry in report.entries:
+            found.setdefault(entry.name, []).append(entry)
+    return found
 
 
-def _metrics(a: Entry, b: Entry) -> Iterator[Metric]:
-    yield Metric("detected", a.detected_s, b.detected_s, SECONDS)
-    yield Metric("first recovered", a.first_recovered_s, b.first_recovered_s, SECONDS)
-    yield Metric("all recovered", a.all_recovered_s, b.all_recovered_s, SECONDS)
-    yield Metric("lost", a.lost, b.lost, COUNT)
-    yield Metric("duplicated", a.duplicated, b.duplicated, COUNT)
-    in_a, in_b = ({stats.workload: stats for stats in entry.workloads} for entry in (a, b))
-    for workload in dict.fromkeys([*in_a, *in_b]):
-        yield from _workload_metrics(workload, in_a.get(workload), in_b.get(workload))
+def _pair(a: Sequence[Entry], b: Sequence[Entry]) -> Pair:
+    in_a, in_b = _over_rounds(a), _over_rounds(b)
+    metrics = (Metric(name, in_a.get((name, unit)), in_b.get((name, unit)), unit) for name, unit in in_a | in_b)
+    return Pair(a[0].name, worst([each.value for each in a]), worst([each.value for each in b]), tuple(metrics))
 
 
-def _workload_metrics(workload: str, a: WorkloadStats | None, b: WorkloadStats | None) -> Iterator[Metric]:
-    def both(name: str, unit: str, x: float | None, y: float | None) -> Metric:
-        return Metric(f"{workload}: {name}", x, y, unit)
+def _over_rounds(entries: Sequence[Entry]) -> dict[tuple[str, str], float | None]:
+    series: dict[tuple[str, str], list[float | None]] = {}
+    for entry in entries:
+        for name, unit, value in _measurements(entry):
+            series.setdefault((name, unit), []).append(value)
+    return {key: (_total if key[0] in ("lost", "duplicated") else _median)(each) for key, each in series.items()}
 
-    yield both("errors", COUNT, a.errors if a else None, b.errors if b else None)
-    yield both("first to last error", SECONDS, a.downtime if a else None, b.downtime if b else None)
-    yield both("longest gap", SECONDS, a.gap if a else None, b.gap if b else None)
-    yield both("p95 before", LATENCY, a.before.p95 if a else None, b.before.p95 if b else None)
-    yield both("p95 during", LATENCY, a.during.p95 if a else None, b.during.p95 if b else None)
-    yield both("p99 during", LATENCY, a.during.p99 if a else None, b.during.p99 if b else None)
+
+def _total(values: Sequence[float | None]) -> float | None:
+    known = [value for value in values if value is not None]
+    return sum(known) if known else None
+
+
+def _median(values: Sequence[float | None]) -> float | None:
+    """A missing value counts as the worst, because a round that never recovered must not improve the result."""
+    median = statistics.median(math.inf if value is None else value for value in values)
+    return median if math.isfinite(median) else None
+
+
+def _measurements(entry: Entry) -> Iterator[tuple[str, str, float | None]]:
+    """Yield the name, the unit and the value of each metric."""
+    yield "errors", COUNT, _total([stats.errors for stats in entry.workloads])
+    yield "longest gap", SECONDS, max((stats.gap for stats in entry.workloads), default=None)
+    yield "lost", COUNT, entry.lost
+    yield "duplicated", COUNT, entry.duplicated
+    yield "detected", SECONDS, entry.detected_s
+    yield "first recovered", SECONDS, entry.first_recovered_s
+    yield "all recovered", SECONDS, entry.all_recovered_s
+    for stats in entry.workloads:
+        yield f"{stats.workload}: errors", COUNT, stats.errors
+        yield f"{stats.workload}: first to last error", SECONDS, stats.downtime
+        yield f"{stats.workload}: longest gap", SECONDS, stats.gap
+        yield f"{stats.workload}: p95 before", LATENCY, stats.before.p95
+        yield f"{stats.workload}: p95 during", LATENCY, stats.during.p95
+        yield f"{stats.workload}: p99 during", LATENCY, stats.during.p99

@@ -46,13 +46,28 @@ def test_metrics_have_both_values_and_a_ratio(comparison: Comparison) -> None:
     assert (recovery.a, recovery.b, recovery.ratio, recovery.trend) == (14.3, 28.6, 2.0, 1)
     assert (kill.metric("lost").a, kill.metric("lost").b) == (0, 12)
     assert {metric.trend for metric in power.metrics} == {0}
-    assert [metric.name for metric in kill.metrics][5:11] == [
+    assert [metric.name for metric in kill.metrics][7:13] == [
         f"keystone: {name}"
         for name in ("errors", "first to last error", "longest gap", "p95 before", "p95 during", "p99 during")
     ]
-    gaps = [metric.a for metric in kill.metrics if metric.name.endswith("longest gap") and metric.a is not None]
+    gaps = [metric.a for metric in kill.metrics if metric.name.endswith(": longest gap") and metric.a is not None]
     assert kill.longest_gap.a == max(gaps)
     assert kill.metric("no such metric").a is None
+
+
+def test_rounds_give_medians_but_never_hide_a_loss(tmp_path: Path) -> None:
+    rounds = {
+        "a": KILL,
+        "b/1": replace(KILL, all_recovered_s=40.0),
+        "b/2": replace(KILL, all_recovered_s=15.0, verdicts=(runs.LOST,)),
+        "b/3": replace(KILL, all_recovered_s=20.0),
+    }
+    for name, plan in rounds.items():
+        runs.save(tmp_path / name, [runs.outcome(plan, tmp_path / name)])
+    comparison = compare(tmp_path / "a", tmp_path / "b")
+    (pair,) = comparison.pairs
+    assert (pair.b, pair.recovery_time.b, pair.metric("lost").b) == ("invalid", 20.0, 12)
+    assert "A has 1 round and B has 3." in render_comparison(comparison)
 
 
 def test_ratios_and_trends() -> None:

@@ -1,0 +1,35 @@
+"""The scenario group ``comparison``: six faults that suit any set of agents, judged by what the clients see.
+
+The SQL clients use HAProxy and the queue is mirrored, as for the services on Debian 12. Every fault hits the first
+node, whose database server HAProxy prefers.
+"""
+
+from __future__ import annotations
+
+from quorate.lab import faults
+from quorate.lab.chaos.scenario import MIRRORED, Scenario
+from quorate.lab.faults.base import Fault
+from quorate.lab.faults.disk import HungDisk
+from quorate.lab.faults.power import PowerFault
+from quorate.lab.faults.process import Signal
+from quorate.lab.faults.unready import READ_LOCK
+
+_FIRST_NODE = (1,)
+_DATABASE = ("sql-proxy", "nova-api")
+_EVERYTHING = ("sql-set", MIRRORED, "nova-api")
+"""Without ``sql-proxy``, whose clients stand for services on the nodes, and would lose their power too."""
+
+
+def _scenario(name: str, fault: Fault, workloads: tuple[str, ...], hold: float = 0, *, audit: bool = False) -> Scenario:
+    return Scenario(f"compare-{name}", fault.description, fault, workloads, hold, recovery=300.0, audit=audit)
+
+
+COMPARISON = (
+    # An audited scenario first repairs what the total outage of the previous round has damaged.
+    _scenario("database-crash", Signal("KILL", "galera", _FIRST_NODE), _DATABASE, audit=True),
+    _scenario("locking-backup", READ_LOCK, _DATABASE, 30),
+    _scenario("hung-disk", HungDisk("galera", _FIRST_NODE), _DATABASE, 30),
+    _scenario("broker-crash", Signal("KILL", "rabbitmq", _FIRST_NODE), (MIRRORED,)),
+    _scenario("power-off", PowerFault("power-off", _FIRST_NODE), _EVERYTHING, 20),
+    _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, 5),
+)
