@@ -63,7 +63,7 @@ else
 endif
 
 .PHONY: test-all
-test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-cloud test-debian13 test-khepri ## Run every test: the checks and the next eight targets
+test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-cloud test-debian13 test-khepri test-host ## Run every test: the checks and the next nine targets
 
 .PHONY: test-offline
 test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
@@ -106,6 +106,11 @@ test-debian13: engine $(VENV)/.installed ## Remove the default lab and run the c
 .PHONY: test-khepri
 test-khepri: engine lab-down ## Remove the default lab and inject faults into the current RabbitMQ, with Khepri
 	$(ON_LAB) -m khepri
+
+.PHONY: test-host
+test-host: engine lab-down ## Remove the default lab and run a small one in QEMU, on stock Debian with cgroup v2 and AppArmor
+	@lab/setup.sh packages qemu-system-x86
+	tests/host/run.sh
 
 .PHONY: check
 check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation
