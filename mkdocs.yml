@@ -21,6 +21,7 @@ validation:
 nav:
   - Overview: README.md
   - Guides:
+      - guides/tutorial.md
       - guides/lab.md
       - guides/install.md
       - guides/access.md
@@ -61,6 +62,7 @@ nav:
       - reference/lint-rules.md
       - reference/ndb-rules.md
   - Results:
+      - results/tests.md
       - results/recovery.md
       - results/chaos.md
       - results/cloud.md
