@@ -18,7 +18,7 @@ from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import cloud
 from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.operations import await_state
+from quorate.lab.faults.operations import active_nodes, await_state
 from tests.support.lab.sandbox import Sandbox
 
 # The first test also creates the lab.
@@ -96,6 +96,22 @@ def test_server_create_with_a_controller_off(lab: Lab, workstation: Sandbox, nod
         lost = dict(lab.topology.frontend.addresses)[node]
         await_state("record withdrawn", lambda: lost not in workstation.sh("getent ahostsv4 compute.cloud.test"))
         workstation.sh(f"openstack server delete --wait without-{node}")
+
+
+def test_heat_creates_a_volume_without_the_node_of_cinder_volume(lab: Lab, workstation: Sandbox) -> None:
+    """Cinder's fake driver stores nothing, but the request passes through every daemon of both projects."""
+    if "heat-engine-clone" not in lab.clones():
+        pytest.skip("the profile has neither Heat nor Cinder")
+    name = f"stack-{int(time.time())}"
+    volume = {"type": "OS::Cinder::Volume", "properties": {"name": name, "size": 1}}
+    put(workstation, "/tmp/stack", json.dumps({"heat_template_version": "2021-04-16", "resources": {"disk": volume}}))
+    (node,) = active_nodes(lab, "cinder-volume-clone")
+    with powered_off(lab, node):
+        await_state("cinder-volume moved", lambda: bool(set(active_nodes(lab, "cinder-volume-clone")) - {node}))
+        workstation.sh(f"openstack stack create --wait --timeout 10 --template /tmp/stack {name}")
+        assert workstation.sh(f"openstack volume show -f value -c status {name} 2>/dev/null") == "available"
+        workstation.sh(f"openstack stack delete --wait --yes {name}")
+        assert name not in workstation.sh("openstack volume list")
 
 
 def test_horizon_session_survives_its_node(lab: Lab, workstation: Sandbox) -> None:
