@@ -133,7 +133,14 @@ class RabbitMQ(Clustered):
             # An existing cluster has its policy, and checking it slows the start. But a database that this version has
             # not configured yet may lack the policy, or have it at priority 0.
             policy_unchecked = data.has_data() and not self.state.policy_applied.exists()
-            action = Start(self.broker, self._absent_peers(), self.startup).run()
+            start = Start(self.broker, self._absent_peers(), self.startup)
+            action = start.run()
+            if start.still_booting:
+                self.log.info("start: the broker is still restoring its queue replicas; the monitor takes over")
+                self.state.background_boot.write(f"{self.host.clock.time():.3f}")
+                self._store.clear_disconnection()
+                self.mark_publish_pending()
+                return
             self._configure(with_policies=action is StartAction.FORM or policy_unchecked)
             self.on_running()
         except Exception:
@@ -148,6 +155,9 @@ class RabbitMQ(Clustered):
         self.broker.record_database()
         self.broker.try_synchronise_membership()
         self.state.publish(RUN)
+        if self.state.background_boot.exists():
+            self.state.background_boot.remove()
+            self.broker.data_directory().sync_feature_flags(self.state.feature_flags)
 
     def _absent_peers(self) -> AbsentPeers:
         from quorate.agents.common.absent_peers import AbsentPeers
@@ -212,9 +222,9 @@ class RabbitMQ(Clustered):
         try:
             self._check_health(self.check_deadline())
         except HealthCheckError as error:
-            from quorate.agents.rabbitmq.monitor import explain_refusal
+            from quorate.agents.rabbitmq.monitor import explain_refusal, judge_boot
 
-            raise explain_refusal(self.broker, error, ask=True) from None
+            raise judge_boot(self.broker) or explain_refusal(self.broker, error, ask=True) from None
         unverified = None
         try:
             super().inspect()
@@ -351,7 +361,7 @@ class RabbitMQ(Clustered):
         return rc
 
     def _handle_failure(self, error: OcfError) -> OcfError:
-        """Record a failed monitor and return the error to report, which is OCF_DEGRADED in a drain or short pause."""
+        """Record a failed monitor and return the error to report, which is OCF_DEGRADED if the broker needs time."""
         from quorate.agents.rabbitmq.monitor import Drained, judge_failure
 
         error = judge_failure(self.broker, self._store, error)

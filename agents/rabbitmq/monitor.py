@@ -1,14 +1,16 @@
-"""Tell apart the reasons for which a running broker accepts no clients: a pause, a drain and ``stop_app``.
+"""Tell apart the reasons for which a running broker accepts no clients: a boot, a pause, a drain and ``stop_app``.
 
-Its ports look the same in all three cases. A restart could lose a paused broker's messages, and would undo a drain.
+Its ports look the same in all cases. A restart could lose a paused broker's messages, and would undo a drain.
 """
 
 from __future__ import annotations
 
+from quorate.agents.common.clustered import Joining
 from quorate.agents.rabbitmq.cluster_status import drained_brokers
 from quorate.agents.rabbitmq.ctl import EX_USAGE, ControlError
+from quorate.agents.rabbitmq.parameters import BACKGROUND_BOOT_TIMEOUT
 from quorate.agents.rabbitmq.state import FORM, PAUSED, statuses_of
-from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,12 +40,24 @@ class Drained(OcfError):
         super().__init__(DEGRADED, REASONS[DRAINING])
 
 
+def judge_boot(broker: Broker) -> OcfError | None:
+    """Return what to report if a start has left the broker booting and it accepts no clients yet, or else None."""
+    since = broker.state.background_boot.read_time()
+    if not since or not broker.is_paused():
+        return None
+    if (elapsed := broker.host.clock.time() - since) > BACKGROUND_BOOT_TIMEOUT:
+        return OcfError(ERR_GENERIC, f"Broker has not finished its boot {elapsed:.0f} s after its start: check its log")
+    return Joining("Broker has rejoined, and is still restoring its queue replicas")
+
+
 def judge_failure(broker: Broker, store: StateStore, error: OcfError) -> OcfError:
     """Return what a monitor that has failed with *error* reports, and record why the broker accepts no clients.
 
     A paused or stopped broker is OCF_DEGRADED until ``pause_timeout`` expires. It may resume at any moment, and a
     restart would then lose messages that only it has. The pause timer is in *store*.
     """
+    if booting := judge_boot(broker):
+        return booting
     if not broker.is_paused():
         return error
     timeout, paused_for = broker.params.seconds("pause_timeout"), store.track_disconnection()

@@ -11,6 +11,8 @@ from quorate.agents.common.parameters import READINESS_TIMEOUT, supervision_para
 from quorate.lib.ocf.declare import Parameter
 
 UNSET = "unset"
+# Seconds. The longest boot with the queues of 1300 hypervisors took 213 s (docs/results/scale.md).
+BACKGROUND_BOOT_TIMEOUT = 900
 
 PARAMETERS = (
     PEERS,
@@ -151,6 +153,19 @@ PARAMETERS = (
         "How long a broker that is paused by partition handling is reported as degraded before its monitor fails. "
         "The broker resumes by itself when it can reach a majority. This timeout is doubled while a majority of the "
         "brokers is paused or booting.",
+    ),
+    Parameter(
+        "transfer_wait",
+        "time",
+        "30s",
+        shortdesc="Time that a start waits for the queue replicas",
+        minimum=0,
+        maximum=86400,
+        longdesc="A returning broker restores all its queue replicas before it accepts clients, and Pacemaker recovers "
+        "no other resource while a start runs. So if a majority of the brokers serves, the start returns this long "
+        "after the broker has rejoined them. The monitor then reports degraded until the boot ends, for at most "
+        f"{BACKGROUND_BOOT_TIMEOUT // 60} minutes.",
+        reloadable=True,
     ),
     Parameter(
         "stop_sync_timeout",

@@ -378,7 +378,11 @@ class Coordinator:
 
 
 class Start:
-    """One start action. It may boot the broker several times if the decision changes."""
+    """One start action. It may boot the broker several times if the decision changes.
+
+    Attributes:
+        still_booting: Whether the start has left the rest of the boot to the monitor.
+    """
 
     def __init__(self, broker: Broker, absent: AbsentPeers, startup: Startup) -> None:
         self._broker = broker
@@ -395,9 +399,10 @@ class Start:
         self._hung_peers = boot.HungPeerDetector(broker.host, self._others, broker.params.number("port"))
         self._collided = False
         self._cookie_checked = False
+        self.still_booting = False
 
     def run(self) -> StartAction:
-        """Start the broker, and return the action that succeeded once it serves clients. Raises OcfError."""
+        """Start the broker, and return the action that succeeded. Raises OcfError."""
         coordinator, clock = self._coordinator, self._clock
         if self._data.protect_feature_flags(self._state.feature_flags):
             self._log.warning(f"start: {self._data.feature_flags_path} was empty after the last boot; restored it")
@@ -423,7 +428,8 @@ class Start:
                 self._log.info(f"start: {decision}")
                 last_logged = repr(decision)
             if not waiting and self._carry_out(decision):
-                self._data.sync_feature_flags(self._state.feature_flags)
+                if not self.still_booting:
+                    self._data.sync_feature_flags(self._state.feature_flags)
                 return decision.action
             if self._deadline.remaining() < 2 * POLL_INTERVAL:
                 raise OcfError(ERR_GENERIC, f"Start timed out after {self._deadline.length:.0f} s: {decision.reason}")
@@ -460,7 +466,8 @@ class Start:
         if action in (*USES_OWN_TABLES, *USES_PEER_TABLES):
             try:
                 self._coordinator.verify_same_cluster()
-                self._verify_stores()
+                if not self.still_booting:
+                    self._verify_stores()
             except OcfError:
                 self._startup.terminate(self._deadline)
                 raise
@@ -518,7 +525,7 @@ class Start:
             self._coordinator.publish(DATA)
 
     def _boot(self, decision: Decision) -> bool:
-        """Spawn the broker and wait until it serves. Return False if it has to be terminated and booted again."""
+        """Spawn the broker and follow its boot. Return False if it has to be terminated and booted again."""
         action, coordinator = decision.action, self._coordinator
         if self._collided:
             self._stagger_boot()
@@ -527,7 +534,9 @@ class Start:
         try:
             if action in (*USES_OWN_TABLES, *USES_PEER_TABLES) and not self._wait_for_tables(action):
                 return False
-            self._startup.wait_until_ready(self._deadline)
+            self.still_booting = action is StartAction.REJOIN and self._outlasts_transfer_wait()
+            if not self.still_booting:
+                self._startup.wait_until_ready(self._deadline)
         except OcfError as error:
             if action not in USES_PEER_TABLES:
                 raise
@@ -537,6 +546,22 @@ class Start:
                 coordinator.mark_removed("this broker is no longer a cluster member")
             return False
         return True
+
+    def _outlasts_transfer_wait(self) -> bool:
+        """Wait for a broker that has its tables. Return True if it may finish its boot after the start has returned.
+
+        That needs a serving majority, so that no election depends on this broker. It is not allowed twice in a row,
+        because only a start that sees a boot fail can report the cause. Raises OcfError if the broker exits.
+        """
+        broker = self._broker
+        if self._state.background_boot.exists() or not self._state.policy_applied.exists():
+            return False
+        deadline = self._deadline.within(broker.params.seconds("transfer_wait"))
+        while not self._deadline.passed() and self._startup.problem():
+            if deadline.passed():
+                return 2 * len(broker.serving_peers()) > len(self._peers) and broker.is_paused()
+            self._clock.sleep(POLL_INTERVAL / 5)
+        return False
 
     def _verify_stores(self) -> None:
         """Raise OcfError if the broker serves without one of its stores, and a majority can serve in its place."""

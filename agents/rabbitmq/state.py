@@ -123,6 +123,12 @@ NODE_ENV = StateFile(
     lifetime="Until the stop.",
     if_lost="The agent uses the configured ones, which are wrong if they have been edited since the start.",
 )
+BACKGROUND_BOOT = StateFile(
+    "{run}/{id}.background-boot",
+    purpose="When a start returned although the broker was still booting. Later starts wait for the whole boot.",
+    lifetime="Until the broker serves. A stop leaves it in place.",
+    if_lost="The booting broker counts as paused, and is restarted after `pause_timeout`.",
+)
 FAILURE_PUBLISHED = StateFile(
     "{run}/{id}.failed",
     purpose="This node publishes the state `failed`.",
@@ -241,6 +247,14 @@ class Marker:
     def read(self) -> str:
         return self._files.read(self.path).decode(errors="replace")
 
+    def read_time(self) -> float:
+        """Return the Unix time that the file holds, or 0 if it is missing or invalid."""
+        try:
+            time = float(self.read())
+        except (OSError, ValueError):
+            return 0.0
+        return time if 0 < time < float("inf") else 0.0
+
     def write(self, text: str = "") -> None:
         self._files.write(self.path, text.encode())
 
@@ -270,6 +284,7 @@ class NodeState:
         self.conflicts = marker(CONFLICTS)
         self.aborted_for = marker(ABORTED_FOR)
         self.node_env = marker(NODE_ENV)
+        self.background_boot = marker(BACKGROUND_BOOT)
         self.failed = marker(FAILURE_PUBLISHED)
         self.minority = marker(MINORITY)
         self.unresponsive = marker(UNRESPONSIVE)
@@ -299,11 +314,7 @@ class NodeState:
 
     def last_write_time(self) -> float:
         """Return the saved time of the last database write, or 0 if it is missing or invalid."""
-        try:
-            time = float(self.last_write.read())
-        except (OSError, ValueError):
-            return 0.0
-        return time if 0 < time < float("inf") else 0.0
+        return self.last_write.read_time()
 
     def lists_minority(self, peers: int) -> bool:
         """Return whether the broker's status file lists at most half of its *peers* as running. False if unknown.

@@ -1,4 +1,4 @@
-"""Clients that declare their queues during a failover: they sleep until it ends, and are never left orphaned."""
+"""A broker's failover and return hold up neither the clients that declare their queues nor Pacemaker."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from pika.exceptions import AMQPError
 
+from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import channel
 
@@ -75,3 +76,30 @@ def test_a_declaration_sleeps_until_the_dead_queue_is_gone_and_ends_with_its_cli
         assert first.result(20).method.queue == DELETED
     patient.queue_delete(DELETED)
     patient.connection.close()
+
+
+def test_pacemaker_recovers_other_resources_while_a_broker_boots_slowly(lab: Lab) -> None:
+    def pid(node: str, program: str) -> str:
+        return lab.exec(node, ["pgrep", "-xo", program], check=False).out
+
+    def state() -> str:
+        return lab.exec("n2", ["attrd_updater", "--query", "--name", "quorate-rabbitmq"]).out
+
+    # A booting broker can copy this table, but its recovery of the bindings then waits for the lock.
+    hold = "mnesia:read_lock_table(rabbit_semi_durable_route), timer:sleep(240000)"
+    spawn = f"register(held, spawn(fun() -> mnesia:transaction(fun() -> {hold} end) end))."
+    lab.exec("n1", ["rabbitmqctl", "eval", spawn])
+    try:
+        lab.exec("n2", ["pkill", "-KILL", "-x", "beam.smp"])
+        lab.wait_for(lambda: ["no degraded monitor"] * ("restoring its queue" not in str(lab.health().failures)), 120)
+        broker, cache = pid("n2", "beam.smp"), pid("n3", "memcached")
+        lab.exec("n3", ["pkill", "-KILL", "-x", "memcached"])
+        lab.wait_for(lambda: ["memcached was not recovered"] * (pid("n3", "memcached") in ("", cache)), 30)
+        assert 'value="data"' in state()
+        assert "wait until it has joined" in lab.exec("n2", ["quorate-status", "--timeout", "30"], check=False).out
+    finally:
+        lab.exec("n1", ["rabbitmqctl", "eval", "exit(whereis(held), kill)."])
+    lab.wait_for(lambda: ["n2 is not published as running"] * ('value="run"' not in state()), 90)
+    assert pid("n2", "beam.smp") == broker
+    lab.cleanup()
+    health.wait_serving(lab)
