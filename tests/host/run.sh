@@ -24,14 +24,14 @@ await() {
 
 install_debian() {
     local container
-    container=$(docker create --network host --env PIP_CERT=/etc/ssl/certs/ca-certificates.crt "$1" bash -ec '
-        cp /etc/ssl/certs/ca-certificates.crt /root/
+    container=$(docker create --network host --volume /etc/ssl/certs/ca-certificates.crt:/mnt/ca.crt:ro \
+        --env PIP_CERT=/mnt/ca.crt "$1" bash -ec '
         apt-get -q update
         apt-get -qy install linux-image-amd64 initramfs-tools systemd-sysv udev dbus apparmor openssh-server \
             iproute2 e2fsprogs procps make git python3
         make -C /srv packages
-        # The tags of the images depend on this file.
-        mv /root/ca-certificates.crt /etc/ssl/certs/
+        # The tags of the images can depend on this file.
+        cp /mnt/ca.crt /etc/ssl/certs/ca-certificates.crt
         make -C /srv .venv/.installed
         apt-get -qy --download-only install docker.io docker-cli iptables
         printf "[Match]\nName=en*\n[Network]\nAddress=10.0.2.15/24\n" >/etc/systemd/network/guest.network
