@@ -389,8 +389,9 @@ class RabbitMQ(Clustered):
             self.log.warning(f"monitor: {error.reason}")
 
     def deep_check(self) -> None:
-        from quorate.agents.rabbitmq.deep_monitor import DeepMonitor
+        from quorate.agents.rabbitmq.deep_monitor import TIME_SHARE, DeepMonitor
 
+        self.deadline = self.deadline.share(TIME_SHARE)
         self.broker.try_synchronise_membership()
         checks = self.explain_timeout, self.check_readiness, self.may_change, self.skipped_changes
         try:

@@ -25,6 +25,10 @@ if TYPE_CHECKING:
 
     Check = Literal["status", "message"]
 
+# The fraction of the action's time for these checks. On an overloaded node they use all that they get, and the agent
+# needs seconds to start and to exit. If Pacemaker's timeout expired, it would restart a broker that serves.
+TIME_SHARE = 0.85
+
 
 class DeepMonitor:
     """One deep monitor. Its checks return lists of problems, worded for the exit reason.

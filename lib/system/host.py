@@ -194,6 +194,8 @@ class Result:
 
 
 TIMED_OUT = 124
+# Seconds to wait for a killed command. Without CPU time, or with a hung disk, its exit could outlast the action.
+_EXIT_WAIT = 1.0
 
 
 class _Interrupted(BaseException):
@@ -266,9 +268,9 @@ class RealHost:
         except subprocess.TimeoutExpired:
             try:
                 os.killpg(process.pid, signal.SIGKILL)
-            except ProcessLookupError:
+                process.wait(_EXIT_WAIT)
+            except (ProcessLookupError, subprocess.TimeoutExpired):
                 pass
-            process.wait()
             return Result(TIMED_OUT, "", f"{argv[0]} timed out after {timeout:.1f} s")
         except _Interrupted:
             self.kill(-process.pid, signal.SIGKILL)

@@ -750,6 +750,20 @@ def test_tool_timeout_never_fails_the_monitor(cluster: FakeCluster) -> None:
         assert node.act("monitor", depth=10)[0] == DEGRADED
 
 
+def test_starved_monitor_ends_before_pacemakers_timeout(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a starved node, the agent's own start and exit took over 2 s, and a broker that served was restarted."""
+    node = started(cluster)
+    clock, began = node.host.clock, node.host.clock.monotonic()
+
+    def starved(argv: list[str], *, timeout: float, **options: object) -> Result:
+        clock.sleep(timeout + 4)
+        return Result(124, "", "timed out")
+
+    monkeypatch.setattr(node.host, "run", starved)
+    assert node.act("monitor", depth=10, timeout=25)[0] == DEGRADED
+    assert clock.monotonic() - began < 25
+
+
 def test_unresponsive_broker_fails_the_monitor(cluster: FakeCluster) -> None:
     node = started(cluster)
     working_ctl = node.host.commands["/usr/sbin/rabbitmqctl"]
