@@ -54,9 +54,13 @@ class Accounts:
         """Create the missing databases and accounts. No password of an existing account is changed."""
         # A server that has started may still be joining, or be waiting for its promotion.
         self._pacemaker.wait("the database to accept the accounts", self._create_in_database)
+        self._pacemaker.wait("the broker to accept the account", self._create_in_broker)
+
+    def _create_in_broker(self) -> list[str]:
         if hosts := self._hosts("rabbitmq"):
             vhost = rabbitmq.services_vhost(self._site.services["rabbitmq"])
             add_broker_user(self._cluster, hosts[0], *rabbitmq.login(self._secrets), vhost)
+        return []
 
     def _create_in_database(self) -> list[str]:
         for node in self._independent_servers():

@@ -140,6 +140,8 @@ class RabbitMQ(Clustered):
                 self.state.background_boot.write(f"{self.host.clock.time():.3f}")
                 self._store.clear_disconnection()
                 self.mark_publish_pending()
+                # Peers check this state over TCP, and take the broker for paused. They would trust "data" blindly.
+                self.state.publish(RUN)
                 return
             self._configure(with_policies=action is StartAction.FORM or policy_unchecked)
             self.on_running()
@@ -391,6 +393,8 @@ class RabbitMQ(Clustered):
     def deep_check(self) -> None:
         from quorate.agents.rabbitmq.deep_monitor import TIME_SHARE, DeepMonitor
 
+        # The broker serves, even if these checks end as degraded.
+        self.state.clear_election_markers()
         self.deadline = self.deadline.share(TIME_SHARE)
         self.broker.try_synchronise_membership()
         checks = self.explain_timeout, self.check_readiness, self.may_change, self.skipped_changes

@@ -9,14 +9,14 @@ from quorate.agents.common.clustered import Joining
 from quorate.agents.rabbitmq.cluster_status import drained_brokers
 from quorate.agents.rabbitmq.ctl import EX_USAGE, ControlError
 from quorate.agents.rabbitmq.parameters import BACKGROUND_BOOT_TIMEOUT
-from quorate.agents.rabbitmq.state import FORM, PAUSED, statuses_of
+from quorate.agents.rabbitmq.state import FORM, PAUSED, RUN, statuses_of
+from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.state import StateStore
     from quorate.agents.rabbitmq.broker import Broker
-    from quorate.lib.probes.tcp import HealthCheckError
 
 DRAINING, STOPPED = "draining", "stopped"
 REASONS = {
@@ -41,10 +41,19 @@ class Drained(OcfError):
 
 
 def judge_boot(broker: Broker) -> OcfError | None:
-    """Return what to report if a start has left the broker booting and it accepts no clients yet, or else None."""
+    """Return what to report for a failed health check if a start has left the broker booting, or else None.
+
+    Once no peer serves, the broker counts as paused, and gets only ``pause_timeout``.
+    """
     since = broker.state.background_boot.read_time()
-    if not since or not broker.is_paused():
+    if not since or all(broker.status_at(address) != RUN for address in broker.other_peers().values()):
         return None
+    if not broker.is_paused():
+        try:
+            # The boot may have ended just after the health check.
+            amqp_start(broker.host, broker.endpoint(), broker.deadline().within(broker.params.seconds("check_timeout")))
+        except HealthCheckError:
+            return None
     if (elapsed := broker.host.clock.time() - since) > BACKGROUND_BOOT_TIMEOUT:
         return OcfError(ERR_GENERIC, f"Broker has not finished its boot {elapsed:.0f} s after its start: check its log")
     return Joining("Broker has rejoined, and is still restoring its queue replicas")

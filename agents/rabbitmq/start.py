@@ -551,7 +551,7 @@ class Start:
         """Wait for a broker that has its tables. Return True if it may finish its boot after the start has returned.
 
         That needs a serving majority, so that no election depends on this broker. It is not allowed twice in a row,
-        because only a start that sees a boot fail can report the cause. Raises OcfError if the broker exits.
+        or after a crash report, because only a start can say why a boot has failed. Raises OcfError if the broker exits.
         """
         broker = self._broker
         if self._state.background_boot.exists() or not self._state.policy_applied.exists():
@@ -559,7 +559,8 @@ class Start:
         deadline = self._deadline.within(broker.params.seconds("transfer_wait"))
         while not self._deadline.passed() and self._startup.problem():
             if deadline.passed():
-                return 2 * len(broker.serving_peers()) > len(self._peers) and broker.is_paused()
+                has_majority = 2 * len(broker.serving_peers()) > len(self._peers)
+                return has_majority and broker.is_paused() and not boot.has_crash_report(self._boot_log())
             self._clock.sleep(POLL_INTERVAL / 5)
         return False
 
