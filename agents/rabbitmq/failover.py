@@ -71,12 +71,13 @@ watch(Mnesia) ->
     {'DOWN', Mnesia, _, _, _} -> ok;
     {mnesia_table_event, {delete, _, _, [Queue], _}} ->
       catch node(amqqueue:get_pid(Queue)) =:= node() andalso not amqqueue:is_durable(Queue)
-        andalso spawn(fun() -> catch end_if_orphaned(amqqueue:get_name(Queue), amqqueue:get_pid(Queue)) end),
+        andalso spawn(fun() -> catch end_if_orphaned(Queue) end),
       watch(Mnesia);
     _ -> watch(Mnesia)
   end.
 
-end_if_orphaned(Name, Pid) ->
+end_if_orphaned(Queue) ->
+  {Name, Pid} = {amqqueue:get_name(Queue), amqqueue:get_pid(Queue)},
   % Mnesia reports a deletion just before it applies it.
   timer:sleep(500),
   % A queue that is deleted in the ordinary way removes its record while it exits, so it never answers.
@@ -87,6 +88,9 @@ end_if_orphaned(Name, Pid) ->
   [Supervisor | _] = proplists:get_value('$ancestors', Dictionary),
   Down = monitor(process, Pid),
   erlang:suspend_process(Supervisor),
+  % The next queue of this name would crash on the directory of its index. If it is here already, it owns that.
+  lists:member(node(), [node(Each) || Each <- leader(Name), is_pid(Each)])
+    orelse (catch rabbit_variable_queue:delete_crashed(Queue)),
   exit(Pid, kill),
   receive {'DOWN', Down, _, _, _} -> exit(Supervisor, kill) end,
   logger:warning("Quorate: cancelled ~b consumer(s) of ~ts, which RabbitMQ had deleted with ~b message(s)",
