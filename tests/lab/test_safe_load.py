@@ -103,7 +103,8 @@ def test_empty_cluster_and_second_load(shell: PacemakerShell) -> None:
 def test_busy_cluster_keeps_everything_else(shell: PacemakerShell, maintenance: str) -> None:
     make_busy(shell)
     shell(f"crm_attribute --name maintenance-mode --update {maintenance}; {SETTLE}")
-    history = "cibadmin --query --xpath \"//lrm_rsc_op[@id='backup_last_0']\""
+    # Pacemaker 3 writes the same operation again after a load, with another crm-debug-origin.
+    history = "cibadmin --query --xpath \"//lrm_rsc_op[@id='backup_last_0']\" | grep -o 'transition-key=.*'"
     before, operations = settings(shell), shell(history)
     shell(f"{LOAD}; {SETTLE}")
     after = settings(shell)
