@@ -1,4 +1,4 @@
-"""Erlang code that lets the clients of a dead broker get their queues back. It is idle with Khepri.
+"""Erlang code that lets the clients of a dead broker get their classic queues back. It is idle with Khepri.
 
 When a broker dies, the others promote the mirrors of its queues, and each of them deletes its unmirrored, transient
 queues by name. Its clients reconnect meanwhile, and declare those queues again. That goes wrong in two ways.
@@ -7,8 +7,7 @@ queues by name. Its clients reconnect meanwhile, and declare those queues again.
 ``retry_wait`` in https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_amqqueue.erl. Hundreds
 of such channels leave no time for the transactions that they are waiting for. A channel interceptor makes them sleep
 until the queue has a new leader, or is gone. The processes that run transactions also get a high priority, because
-a transaction would otherwise wait for all busy processes of all brokers once for each of its locks. So do the two that
-store the votes of all quorum queues: a late vote causes a new election, and the replica crashes after 30 s.
+a transaction would otherwise wait for all busy processes of all brokers once for each of its locks.
 
 **A consumer is orphaned.** It declares its queue after one broker has deleted it, and before the next does. That
 deletes the new queue's record and bindings, but not its process. So the client stays subscribed and receives nothing:
@@ -32,7 +31,7 @@ run(Mnesia) ->
     orelse rabbit_registry:register(channel_interceptor, <<"quorate_failover">>, quorate_failover),
   Workers = [Worker || {_, Worker, _, _} <- supervisor:which_children(worker_pool_sup)],
   [spawn(fun() -> catch sys:replace_state(Each, fun(State) -> process_flag(priority, high), State end, infinity) end)
-    || Each <- [mnesia_tm, mnesia_locker, ra_log_meta, (catch dets:info(ra_log_meta, pid)) | Workers]],
+    || Each <- [mnesia_tm, mnesia_locker | Workers]],
   watch(monitor(process, Mnesia)).
 
 description() -> [].
