@@ -466,8 +466,7 @@ class Start:
         if action in (*USES_OWN_TABLES, *USES_PEER_TABLES):
             try:
                 self._coordinator.verify_same_cluster()
-                if not self.still_booting:
-                    self._verify_stores()
+                self._verify_stores()
             except OcfError:
                 self._startup.terminate(self._deadline)
                 raise
@@ -551,7 +550,7 @@ class Start:
         """Wait for a broker that has its tables. Return True if it may finish its boot after the start has returned.
 
         That needs a serving majority, so that no election depends on this broker. It is not allowed twice in a row,
-        or after a crash report, because only a start can say why a boot has failed. Raises OcfError if the broker exits.
+        or after a crash report, because only a start can say why a boot fails. Raises OcfError if the broker exits.
         """
         broker = self._broker
         if self._state.background_boot.exists() or not self._state.policy_applied.exists():
@@ -567,7 +566,8 @@ class Start:
     def _verify_stores(self) -> None:
         """Raise OcfError if the broker serves without one of its stores, and a majority can serve in its place."""
         broker = self._broker
-        if not boot.has_crash_report(self._boot_log()) or 2 * len(broker.serving_peers()) <= len(self._peers):
+        is_suspect = not self.still_booting and boot.has_crash_report(self._boot_log())
+        if not is_suspect or 2 * len(broker.serving_peers()) <= len(self._peers):
             return
         self._clock.sleep(self._deadline.at_most(CRASH_LOOP_TIME))
         try:
