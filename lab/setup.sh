@@ -196,6 +196,8 @@ start_engine() {
     need_root "starting the Docker engine"
     has_apt || require_programs dockerd iptables
     install_missing "${ENGINE_PACKAGES[@]}"
+    # The tests and benchmarks run the client, which Debian 13's docker.io only recommends.
+    command -v docker >/dev/null || install_missing docker-cli
     if [ -d /run/systemd/system ] && systemctl cat docker.service >/dev/null 2>&1; then
         log "engine: starting docker.service"
         systemctl start docker.service || die "docker.service did not start: see journalctl -u docker"

@@ -7,6 +7,7 @@ PATH=$PWD/.venv/bin:$PATH
 aa-enabled
 [[ $(runuser -u nobody -- make lab 2>&1) == *"repeat this command with sudo"* ]]
 make engine
+docker version
 quorate lab up --systemd --topology tests/host/topology.yaml
 # These need the loop-mounted disks, the io controller, and the fencing gateway, which AppArmor confines.
 quorate chaos run slow-disk-galera smoke-power-off --topology tests/host/topology.yaml --report /tmp/report
