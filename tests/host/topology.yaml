@@ -17,7 +17,10 @@ fencing:
 
 services:
   galera:
-    parameters: {suspect_timeout: 10s, check_timeout: 10s}
+    parameters: {suspect_timeout: 10s, check_timeout: 30s}
+    operations:
+      monitor: {interval: 60s, timeout: 120s}
+      monitor-10: {interval: 300s, timeout: 120s}
 
 config:
   corosync: {token: 5000}
