@@ -157,8 +157,8 @@ class RabbitMQ(Clustered):
         self.broker.record_database()
         self.broker.try_synchronise_membership()
         self.state.publish(RUN)
-        if self.state.background_boot.exists():
-            self.state.background_boot.remove()
+        # A start that returned during the boot has left this copy.
+        if self.state.feature_flags.exists():
             self.broker.data_directory().sync_feature_flags(self.state.feature_flags)
 
     def _absent_peers(self) -> AbsentPeers:

@@ -88,9 +88,8 @@ end_if_orphaned(Queue) ->
   [Supervisor | _] = proplists:get_value('$ancestors', Dictionary),
   Down = monitor(process, Pid),
   erlang:suspend_process(Supervisor),
-  % The next queue of this name would crash on the directory of its index. If it is here already, it owns that.
-  lists:member(node(), [node(Each) || Each <- leader(Name), is_pid(Each)])
-    orelse (catch rabbit_variable_queue:delete_crashed(Queue)),
+  % The next queue of this name would crash on the directory of its index. If it exists already, it may be using that.
+  ets:member(rabbit_queue, Name) orelse (catch rabbit_variable_queue:delete_crashed(Queue)),
   exit(Pid, kill),
   receive {'DOWN', Down, _, _, _} -> exit(Supervisor, kill) end,
   logger:warning("Quorate: cancelled ~b consumer(s) of ~ts, which RabbitMQ had deleted with ~b message(s)",

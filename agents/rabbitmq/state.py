@@ -334,6 +334,8 @@ class NodeState:
 
     def clear_election_markers(self) -> None:
         """Discard what was recorded about the last outage. Call this only when the broker is serving."""
+        # This goes first, because the sentinel lets the monitors run for as long as last_write exists.
+        self.background_boot.remove()
         for marker in (self.last_write, self.stopped_earlier, self.candidates, self.conflicts, self.aborted_for):
             marker.remove()
 

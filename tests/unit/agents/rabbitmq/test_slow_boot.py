@@ -37,6 +37,15 @@ def test_the_data_counts_as_old_until_the_broker_serves(node: RabbitNode) -> Non
     assert not any(map(node.host.files.exists, markers))
 
 
+def test_a_killed_monitor_does_not_make_a_later_pause_look_like_an_endless_boot(node: RabbitNode) -> None:
+    assert node.act("start") == (SUCCESS, "")
+    node.come_up(None)
+    # A monitor removes this before it announces the broker.
+    node.host.files.remove("/run/quorate/rabbitmq.publish-pending")
+    assert node.act("monitor", recurring=True)[0] == SUCCESS
+    assert not node.host.files.exists("/run/quorate/rabbitmq.background-boot")
+
+
 def test_without_a_serving_peer_the_broker_counts_as_paused(node: RabbitNode) -> None:
     assert node.act("start") == (SUCCESS, "")
     unreachable = "n1=10.0.0.1 n2=10.0.9.2 n3=10.0.9.3"
