@@ -281,7 +281,7 @@ def bench_recovery(
 def bench_cib_scale(session: Session, nodes: int, rounds: int) -> int:
     """Measure generating and linting the CIB of a large cluster. Needs no lab.
 
-    Exits with 1 if, for 1300 nodes, generating takes 2 s of CPU or linting takes 5 s.
+    Exits with 1 if, for 1300 nodes, generating or linting takes 5 s of CPU.
 
     \b
     Example:

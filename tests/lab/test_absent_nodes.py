@@ -16,6 +16,7 @@ from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
 from quorate.lab.docker.disks import Disk
 from quorate.lab.docker.lab import Lab
+from quorate.lab.healing import retry
 from quorate.lab.services import service
 from tests.support.lab.queues import assert_one_broker_cluster, await_leader, fill, members, message_count, publish
 from tests.support.lab.release import REPLICATED_TYPE
@@ -28,6 +29,7 @@ SURVIVORS = ("n1", "n2")
 ABSENT = "n3"
 ABSENT_NODE_TIMEOUT = 30
 MESSAGES = 50
+FIND_SET_ASIDE = ("find", "/var/lib/rabbitmq/mnesia", "-maxdepth", "1", "-name", "*.set-aside-*")
 
 
 @pytest.fixture
@@ -46,12 +48,21 @@ def poweroff_lab(lab: Lab) -> Iterator[Lab]:
     try:
         yield lab
     finally:
-        for node in lab.nodes:
-            lab.power.on(node)
+        # After a failed test, fencing that is still pending can power a node off again.
+        retry(lambda: power_on_all(lab), 120)
         lab.exec("n1", ["crm_attribute", "--name", "stonith-action", "--delete"])
         lab.cleanup()
         health.wait_serving(lab, 300)
         health.wait_serving(lab)
+        # A failed test can leave this directory, and later tests assert that there is none.
+        lab.exec(ABSENT, [*FIND_SET_ASIDE, "-exec", "rm", "-r", "{}", "+"])
+
+
+def power_on_all(lab: Lab) -> None:
+    """Power on every node and wait until all are online. Raises Failed after 60 s."""
+    for node in lab.nodes:
+        lab.power.on(node)
+    lab.wait_online(60)
 
 
 def await_database(lab: Lab, nodes: tuple[str, ...], password: str, timeout: float) -> tuple[int, float]:
@@ -96,8 +107,7 @@ def await_members(lab: Lab, nodes: tuple[str, ...]) -> None:
 
 def remove_set_aside_data(lab: Lab) -> None:
     """Assert that the removed member moved its data directory aside, then delete that directory."""
-    find = ["find", "/var/lib/rabbitmq/mnesia", "-maxdepth", "1", "-name", "*.set-aside-*"]
-    aside = lab.exec(ABSENT, find).out.split()
+    aside = lab.exec(ABSENT, FIND_SET_ASIDE).out.split()
     assert len(aside) == 1, "the removed member must keep its old data"
     lab.exec(ABSENT, ["rm", "-r", *aside])
 

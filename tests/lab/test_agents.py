@@ -5,6 +5,7 @@ Disruptive manual actions run in maintenance mode, so that Pacemaker does not re
 
 from __future__ import annotations
 
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 from xml.etree import ElementTree
@@ -225,15 +226,17 @@ def test_no_secret_in_a_process_list_a_log_or_the_cib(lab: Lab) -> None:
     assert not [secret for secret in secrets if secret in cib]
 
 
-def test_galera_is_degraded_while_read_only_or_desynced(maintenance: Lab) -> None:
-    assert run_action(maintenance, "galera", "monitor", depth=10).rc == SUCCESS
+def test_galera_is_degraded_while_read_only_or_desynced(lab: Lab) -> None:
+    """The resource must be managed, because a monitor makes no test write in maintenance mode."""
+    assert run_action(lab, "galera", "monitor", depth=10).rc == SUCCESS
     for variable, expected in (
-        ("read_only", "read_only is ON: the server rejects writes"),
+        ("read_only", "The server refuses writes: .*--read-only.*"),
         ("wsrep_desync", "wsrep_desync is ON: the server may lag behind the cluster"),
     ):
-        maintenance.exec(NODE, ["mariadb", "-e", f"SET GLOBAL {variable}=ON"])
+        lab.exec(NODE, ["mariadb", "-e", f"SET GLOBAL {variable}=ON"])
         try:
-            result = run_action(maintenance, "galera", "monitor", depth=10)
-            assert (result.rc, exit_reason(result)) == (DEGRADED, expected)
+            result = run_action(lab, "galera", "monitor", depth=10)
+            assert result.rc == DEGRADED, result.err
+            assert re.fullmatch(expected, exit_reason(result))
         finally:
-            maintenance.exec(NODE, ["mariadb", "-e", f"SET GLOBAL {variable}=OFF"])
+            lab.exec(NODE, ["mariadb", "-e", f"SET GLOBAL {variable}=OFF"])

@@ -21,12 +21,14 @@ SHORT = {
 }
 
 
-@pytest.mark.timeout(1200)
+@pytest.mark.timeout(1800)
 @pytest.mark.parametrize("name", SHORT)
 def test_the_benchmark_reports_figures(lab: Lab, tmp_path: Path, name: str) -> None:
     page = tmp_path / "report.md"
     argv = [sys.executable, "-m", "tests.bench", name, *SHORT[name], f"--name={lab.name}", f"--markdown={page}"]
-    result = subprocess.run([*argv, "--json"], cwd=paths.PROJECT, capture_output=True, text=True, check=False)
+    # After SIGTERM, a benchmark restores the lab. pytest's timeout would end it with SIGKILL.
+    argv = ["timeout", "--foreground", "1200", *argv, "--json"]
+    result = subprocess.run(argv, cwd=paths.PROJECT, capture_output=True, text=True, check=False)
     # A missed limit is a result of the benchmark, and depends on the machine.
     assert result.returncode == ("Failed: " in result.stderr), result.stderr
     assert json.loads(result.stdout)

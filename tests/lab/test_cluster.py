@@ -93,7 +93,7 @@ def test_each_database_is_synced_behind_the_proxy(lab: Lab) -> None:
     """The active HAProxy backend and both backups pass their health checks."""
     for node in lab.nodes:
         command = "echo 'show stat' | socat - UNIX-CONNECT:/run/haproxy/admin.sock | cut -d, -f1,2,18"
-        rows = dict(line.rsplit(",", 1) for line in lab.exec(node, ["sh", "-c", command]).out.split() if line[0] != "#")
+        rows = dict(line.rsplit(",", 1) for line in lab.exec(node, ["sh", "-c", command]).out.splitlines() if line)
         assert [rows[f"galera,{name}"] for name in NAMES] == ["UP"] * 3
         assert [rows[f"galera-majority,{name}"] for name in NAMES] == ["UP"] * 3
         assert [rows[f"keystone,{name}"] for name in NAMES] == ["UP"] * 3
@@ -202,10 +202,16 @@ def test_a_frozen_node_is_fenced(lab: Lab) -> None:
 # -- status and logs -------------------------------------------------------------------------------------------
 
 
+def status(lab: Lab) -> Result:
+    """Run ``quorate status``. Its exit code is the ``return_value``, which click discards in standalone mode."""
+    arguments = ["status", "--lab", lab.name, "--json", "--timeout", "30"]
+    return CliRunner().invoke(quorate_command, arguments, standalone_mode=False, catch_exceptions=False)
+
+
 @pytest.mark.core
 def test_status_as_json(lab: Lab) -> None:
-    result = CliRunner().invoke(quorate_command, ["status", "--lab", lab.name, "--json", "--timeout", "30"])
-    assert result.exit_code == 0, result.output
+    result = status(lab)
+    assert result.return_value == 0, result.output
     output = json.loads(result.output)
     assert output["verdict"] == "OK"
     galera = {
@@ -219,13 +225,14 @@ def test_status_is_unhealthy_if_only_clients_see_the_failure(lab: Lab) -> None:
     rule = ["INPUT", "!", "-i", "lo", "-p", "tcp", "--dport", "8774", "-j", "REJECT"]
     lab.exec("n2", ["iptables", "-I", *rule])
     try:
-        result = CliRunner().invoke(quorate_command, ["status", "--lab", lab.name, "--json", "--timeout", "30"])
+        result = status(lab)
         assert lab.health_problems() == ()
     finally:
         lab.exec("n2", ["iptables", "-D", *rule])
-    assert result.exit_code == 1
+    assert result.return_value == 1, result.output
     rows = json.loads(result.output)["rows"]
-    assert [(row["resource"], row["node"]) for row in rows if row["verdict"] != "OK"] == [("nova-api", "n2")]
+    problems = sorted((row["resource"], row["node"], row["affected_by"]) for row in rows if row["verdict"] != "OK")
+    assert problems == [("dns-compute", "n2", "nova-api on n2"), ("nova-api", "n2", "")]
 
 
 def test_the_command_line_runs_commands(lab: Lab) -> None:

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import pytest
 
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from tests.support.lab import queues
-from tests.support.lab.damage import assert_rejoins
+from tests.support.lab.damage import assert_rejoins, remove_copies
+
+
+@pytest.fixture(autouse=True)
+def _no_copies_afterwards(lab: Lab) -> Iterator[None]:
+    yield
+    remove_copies(lab, "n3")
 
 
 def faults(name: str) -> list[object]:

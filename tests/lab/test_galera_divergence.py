@@ -11,7 +11,7 @@ from quorate.admin.status.command import collect as collect_status
 from quorate.admin.status.model import Verdict
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
-from tests.support.lab.damage import advised_rebuild
+from tests.support.lab.damage import advised_rebuild, restore_galera
 from tests.support.lab.recovery import wait_for_exit_reason, wait_until
 from tests.support.lab.tables import DATABASE, assert_one_primary_component, prepare_database, rows, stopped, write
 
@@ -34,7 +34,7 @@ kill $!; wait; rm -r $copy
 def password(lab: Lab) -> Iterator[str]:
     """The password of the user of an empty test table."""
     yield prepare_database(lab)
-    lab.cleanup()
+    restore_galera(lab)
 
 
 def shell(lab: Lab, node: str, script: str) -> str:

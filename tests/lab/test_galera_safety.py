@@ -9,6 +9,7 @@ import pytest
 
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
+from tests.support.lab.damage import restore_galera
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.tables import (
     assert_one_primary_component,
@@ -36,8 +37,7 @@ kill $!; wait; rm /var/tmp/all.sql
 def password(lab: Lab) -> Iterator[str]:
     """The password of the user of an empty test table."""
     yield prepare_database(lab)
-    lab.exec("n1", ["crm_resource", "--clear", "--resource", "galera-clone"])
-    lab.cleanup()
+    restore_galera(lab)
 
 
 def is_running(lab: Lab, node: str) -> bool:

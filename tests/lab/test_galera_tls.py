@@ -239,4 +239,6 @@ def test_switch_to_tls_is_refused_at_once_and_works_in_two_rolling_restarts(clus
     cluster.stop("n3")
     for name in ("n1", "n3"):
         assert "could not rejoin" in cluster.install(name, "none").output
-        assert "present CA" in cluster.install(name, site=tmp_path / "lost", option="--keep-keys").output
+        # New secrets also have another password for the readiness check, which install.sh would refuse first.
+        refused = cluster.install(name, site=tmp_path / "lost", option="--keep-keys --replace-passwords")
+        assert "present CA" in refused.output

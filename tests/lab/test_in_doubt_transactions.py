@@ -68,7 +68,7 @@ def test_last_broker_to_stop_boots_without_asking_its_peers(stopped: Lab) -> Non
     before = run_on_all_nodes(lab, COUNT_STALLED_BOOTS)
     started_at = time.monotonic()
     lab.exec(lab.nodes[0], ["crm_resource", "--clear", "--resource", RESOURCE], timeout=30)
-    lab.wait_healthy(240)
+    health.wait_serving(lab, 240)
     print(f"three brokers with an in-doubt transaction: healthy after {time.monotonic() - started_at:.1f} s")
     assert run_on_all_nodes(lab, COUNT_STALLED_BOOTS) == before
     assert_one_broker_cluster(lab)
@@ -93,7 +93,7 @@ def test_stalled_boot_asks_peers_to_resolve_the_transaction(maintenance: Lab) ->
     lab.settle()
     lab.exec(stale, ["crm_attribute", "--name", "maintenance-mode", "--delete"])
     lab.settle(240)
-    lab.wait_healthy(240)
+    health.wait_serving(lab, 240)
     print(f"three brokers with an in-doubt transaction: healthy after {time.monotonic() - started_at:.1f} s")
     assert run_on_all_nodes(lab, COUNT_STALLED_BOOTS) != before
     assert_one_broker_cluster(lab)

@@ -26,6 +26,7 @@ from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import incidents
 from quorate.lab.faults.incidents import Incident
 from quorate.lab.faults.process import Processes
+from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 from tests.support.lab import queues
 from tests.support.lab.recovery import wait_until
@@ -37,10 +38,8 @@ SST_SECONDS = 310
 @contextmanager
 def incident(lab: Lab, fault: Incident) -> Iterator[None]:
     """Inject *fault*. The lab must recover once its cause has been corrected."""
-    with fault.inject(lab, random.Random(0)):
+    with healed_by(lambda: health.wait_serving(lab, 240), lab.cleanup), fault.inject(lab, random.Random(0)):
         yield
-    health.wait_serving(lab, 240)
-    lab.cleanup()
 
 
 def crash(lab: Lab, name: str, *nodes: str) -> None:
@@ -138,9 +137,27 @@ def test_wrong_erlang_cookie(lab: Lab) -> None:
         await_reason(lab, "n2", "Erlang cookie")
 
 
-@pytest.mark.parametrize("fault", [incidents.DELETED_KEYS, incidents.DIFFERENT_KEYS], ids=lambda fault: fault.name)
-def test_unusable_fernet_keys(lab: Lab, fault: Incident) -> None:
-    with incident(lab, fault):
+def is_withdrawn(lab: Lab, name: str) -> bool:
+    """Return whether clients avoid the service on n2, according to the HAProxy on n1 or else to the DNS server."""
+    if name == "dashboard":
+        # Without a floating address, HAProxy has no backend for the dashboard.
+        return collect_status(lab.remote).aliases.get("dashboard.cloud.test") == ["n1", "n3"]
+    command = f"echo get weight {name}/n2 | socat - /run/haproxy/admin.sock"
+    return lab.exec("n1", ["sh", "-c", command]).out.startswith("0 ")
+
+
+def test_deleted_fernet_keys(lab: Lab) -> None:
+    """A restart would not restore the keys, so the instance only loses its traffic."""
+    with incident(lab, incidents.DELETED_KEYS):
+        assert usable(collect_status(lab.remote), "keystone") == {"n1", "n3"}
+        await_reason(lab, "n2", "keys", 150)
+        wait_until("it loses its traffic", lambda: is_withdrawn(lab, "keystone"), 90)
+        assert usable(collect_status(lab.remote), "keystone") == {"n1", "n3"}
+    wait_until("it regains its traffic", lambda: not is_withdrawn(lab, "keystone"), 60)
+
+
+def test_different_fernet_keys(lab: Lab) -> None:
+    with incident(lab, incidents.DIFFERENT_KEYS):
         assert usable(collect_status(lab.remote), "keystone") == {"n1", "n3"}
         await_reason(lab, "n2", "keys", 150)
         report = await_status(lab, lambda report: not rows(report, "keystone")["n2"].answers, 150)
@@ -187,20 +204,22 @@ def test_application_that_cannot_load(lab: Lab, fault: Incident, cause: str) -> 
 def test_instance_that_alone_fails_its_clients_loses_its_traffic(lab: Lab, fault: Incident) -> None:
     """Its version document or login page works, so only a client's request shows the mistake."""
 
-    def is_withdrawn() -> bool:
-        command = f"echo get weight {fault.service}/n2 | socat - /run/haproxy/admin.sock"
-        return lab.exec("n1", ["sh", "-c", command]).out.startswith("0 ")
+    def is_restarted_and_withdrawn(report: Report) -> bool:
+        row = rows(report, fault.service)["n2"]
+        return bool(row.answers) and row.withdrawn
 
     def pid() -> str:
         return lab.exec("n2", ["cat", f"/run/quorate/{fault.service}.pid"]).out
 
     with incident(lab, fault):
-        wait_until("another node's HAProxy avoids it", is_withdrawn, 90)
+        # The kill also removes the DNS record, so first wait for the verdict on the restarted instance.
+        await_status(lab, is_restarted_and_withdrawn, 90)
+        wait_until("it loses its traffic", lambda: is_withdrawn(lab, fault.service), 30)
         before = pid()
         await_status(lab, lambda report: usable(report, fault.service) == {"n1", "n3"}, 60)
         time.sleep(20)
         assert pid() == before
-    wait_until("it regains its traffic", lambda: not is_withdrawn(), 60)
+    wait_until("it regains its traffic", lambda: not is_withdrawn(lab, fault.service), 60)
 
 
 def test_api_that_starts_while_the_database_is_full_is_degraded(lab: Lab) -> None:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import time
+from types import SimpleNamespace
 from typing import cast
 
+from quorate.agents.rabbitmq.broker import Broker
 from quorate.agents.rabbitmq.ctl import Control
+from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.queue_repair import unblock_queues
 from quorate.lab.docker.lab import Lab
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf.params import Params
 from tests.support.lab.queues import channel, fill, message_count
 from tests.support.lab.release import needs_mirrors
 
@@ -41,6 +44,7 @@ class RecordingLog:
 def test_stuck_mirror_synchronisation_is_aborted(lab: Lab) -> None:
     """A suspended mirror simulates one behind a network partition."""
     node, control, log = lab.nodes[0], LabControl(lab), RecordingLog()
+    broker = SimpleNamespace(log=log, params=Params(PARAMETERS, {}, lenient=True))
     fill(lab, node, QUEUE, 20)
 
     def set_policy(**definition: object) -> None:
@@ -57,7 +61,7 @@ def test_stuck_mirror_synchronisation_is_aborted(lab: Lab) -> None:
         time.sleep(5)
         unresponsive = ("list_unresponsive_queues", "--queue-timeout", "2", "name")
         assert QUEUE in control.text(*unresponsive)
-        assert unblock_queues(cast(Log, log), cast(Control, control)) == 1
+        assert unblock_queues(cast(Broker, broker), cast(Control, control)) == 1
         assert "aborted 1 queue synchronisation" in log.warnings[0]
         assert QUEUE not in control.text(*unresponsive)
         assert message_count(lab, node, QUEUE) == 20

@@ -32,7 +32,7 @@ from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.services import service
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
-from tests.support.lab.damage import assert_rejoins
+from tests.support.lab.damage import advised_rebuild, assert_rejoins
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.sandbox import open_sandbox
 from tests.support.lab.tables import prepare_database
@@ -320,12 +320,20 @@ def test_backup_taken_with_a_data_node_down_restores_all_rows(cluster: Lab) -> N
     query(lab, first, "DROP DATABASE saved")
 
 
+def rebuild_if_advised(lab: Lab, node: str) -> None:
+    """Wait until the lab serves, or until an exit reason names the rebuild command for *node*, and then run that."""
+    lab.wait_for(lambda: () if advised_rebuild(lab, "ndb-data", node) else health.health_problems(lab), 600)
+    if command := advised_rebuild(lab, "ndb-data", node):
+        lab.exec(node, [*command, "--no-copy", "--yes"], timeout=630)
+
+
 @pytest.mark.timeout(1800)
 def test_total_outage_with_an_absent_node_needs_confirmation(cluster: Lab) -> None:
     """Its data may be newer, so the others wait for it until the operator confirms, and then keep it out."""
     lab, (*others, absent) = cluster, cluster.nodes
-    lab.exec(absent, ["crm_attribute", "--name", "stonith-action", "--update", "off"])
     query(lab, absent, "CREATE DATABASE kept; CREATE TABLE kept.rows_written (id INT PRIMARY KEY) ENGINE=NDB")
+    lab.exec(absent, ["crm_attribute", "--name", "stonith-action", "--update", "off"])
+    rebuilt = False
     try:
         query(lab, absent, "INSERT INTO kept.rows_written VALUES (1), (2), (3)")
         # A commit is on disk with the next global checkpoint.
@@ -344,11 +352,16 @@ def test_total_outage_with_an_absent_node_needs_confirmation(cluster: Lab) -> No
         lab.power.on(absent)
         wait_for_exit_reason(lab, "Data diverged from the cluster")
         lab.exec(absent, ["quorate-recover", "ndb-data", "--rebuild", absent, "--yes"], timeout=630)
+        rebuilt = True
         lab.exec(absent, ["sh", "-c", f"rm -r {config.DATA_DIR}/*.set-aside-*"])
     finally:
         lab.power.on(absent)
         lab.wait_online(120)
         lab.exec(others[0], ["crm_attribute", "--name", "stonith-action", "--delete"])
+        # A failure above can leave the bans, or a diverged node that only the operator can rebuild.
+        lab.exec(others[0], ["crm_resource", "--clear", "--resource", "ndb-data-clone"])
+        if not rebuilt:
+            rebuild_if_advised(lab, absent)
         health.wait_serving(lab, 600)
     for node in lab.nodes:
         assert query(lab, node, "SELECT id FROM kept.rows_written ORDER BY id").split() == ["1", "2", "3", "4"]
@@ -376,9 +389,9 @@ def transporter_counts(lab: Lab, node: str) -> tuple[int, int]:
 def await_transporters(lab: Lab, total: int, encrypted: int) -> None:
     """Wait until the rolling restart has produced these transporter counts and the lab is healthy."""
     deadline = time.monotonic() + 900
-    while lab.health_problems() or transporter_counts(lab, lab.nodes[0]) != (total, encrypted):
+    while health.health_problems(lab) or transporter_counts(lab, lab.nodes[0]) != (total, encrypted):
         assert time.monotonic() < deadline, (
-            f"{transporter_counts(lab, lab.nodes[0])} instead of {total, encrypted}: {lab.health_problems()}"
+            f"{transporter_counts(lab, lab.nodes[0])} instead of {total, encrypted}: {health.health_problems(lab)}"
         )
         time.sleep(2)
 

@@ -46,6 +46,7 @@ def load(lab: Lab) -> Iterator[Callable[[etree._Element], None]]:
     finally:
         for node in lab.nodes:
             lab.power.on(node)
+        lab.wait_online(120)
         lab.reset_cib(before)
         lab.cleanup()
         lab.wait_healthy(240)
@@ -154,11 +155,14 @@ def test_node_loss(lab: Lab) -> None:
     result = proven(lab, NodeLoss(("n2",)))
     before = processes(lab)
     lab.power.off("n2")
-    await_offline(lab, "n2")
-    await_placement(lab, result.active)
-    assert result.fenced == ("n2",)
-    # Fencing powers the node on again.
-    lab.wait_healthy(180)
+    try:
+        await_offline(lab, "n2")
+        await_placement(lab, result.active)
+        assert result.fenced == ("n2",)
+        # Fencing powers the node on again.
+        lab.wait_healthy(180)
+    finally:
+        lab.power.on("n2")
     await_placement(lab, result.recovered)
     now = processes(lab)
     assert {key[1] for key in before if now[key] != before[key]} == {"n2"}

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cli.main import quorate_command
+from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.services import service
 from tests.bench import recovery_time
@@ -53,7 +54,7 @@ def await_new_instances(lab: Lab, before: dict[tuple[str, str], str], services: 
     while True:
         now = instances(lab, lab.nodes)
         old = [key for key in before if key[1] in services and now[key] in ("", before[key])]
-        problems = lab.health_problems()
+        problems = health.health_problems(lab)
         if not old and not problems:
             return
         assert time.monotonic() < deadline, f"not restarted: {old}; {problems}"

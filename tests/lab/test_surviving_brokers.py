@@ -10,6 +10,7 @@ from threading import Event
 import pika
 import pytest
 
+from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import channel
 from tests.support.lab.release import needs_mirrors
@@ -99,5 +100,5 @@ def test_clients_of_surviving_brokers_only_pause(lab: Lab, kind: str) -> None:
     assert max(pauses.values()) < MAX_PAUSE
     assert len(traffic.confirmed) > 100
     assert traffic.confirmed <= traffic.consumed
-    lab.wait_healthy(180)
+    health.wait_serving(lab)
     channel(lab, killed).queue_delete(queue)

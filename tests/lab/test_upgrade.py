@@ -104,7 +104,7 @@ def test_a_package_upgrade_restarts_no_service(lab: Lab, tmp_path: Path) -> None
             assert NEXT_VERSION in lab.exec(node, ["crm_resource", "--show-metadata", "ocf:quorate:galera"]).out
     finally:
         install(lab, original)
-    restart(lab, "sentinel")
+        restart(lab, "sentinel")
     assert main_pids(lab, *SERVICES) == services
 
 

@@ -14,7 +14,7 @@ import pytest
 from quorate.lab import services, workloads
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.runner import WARM_UP
-from quorate.lab.chaos.scenario import MIRRORED
+from quorate.lab.chaos.scenario import MIRRORED, SERVER_WORKLOADS
 from quorate.lab.checkers.base import INVALID, run_checker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker import state
@@ -25,7 +25,8 @@ from tests.support.lab.release import HAS_MIRRORS
 
 pytestmark = [pytest.mark.usefixtures("exclusive"), pytest.mark.usefixtures("polling")]
 # This lab has no NDB. That workload uses the same tables as the one for Galera.
-ABSENT = {"ping-ndb-sql"} if HAS_MIRRORS else {"ping-ndb-sql", MIRRORED}
+# The workloads that boot servers need the profile `cloud`.
+ABSENT = {"ping-ndb-sql", *SERVER_WORKLOADS, *(() if HAS_MIRRORS else (MIRRORED,))}
 NAMES = [name for kind in workloads.WORKLOADS if (name := kind().name) not in ABSENT]
 
 
@@ -86,7 +87,8 @@ def test_every_workload_succeeds_on_a_healthy_cluster(lab: Lab, tmp_path: Path) 
 @contextmanager
 def frozen(lab: Lab, node: str) -> Iterator[None]:
     """Suspend every service on *node*. Requires maintenance mode, or Pacemaker would restart them."""
-    names = "|".join(command for service in services.BASE_SERVICES for command in service.commands)
+    # A running HAProxy would send the workload sql-proxy to the database of another node.
+    names = "|".join(["haproxy", *(command for service in services.BASE_SERVICES for command in service.commands)])
     try:
         lab.exec(node, ["pkill", "-STOP", "-x", names])
         yield

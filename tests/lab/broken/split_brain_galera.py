@@ -11,13 +11,19 @@ sys.path.insert(0, __file__.rpartition("/resource.d/")[0] + "/lib")
 
 import quorate
 from quorate.agents.galera.agent import Galera
+from quorate.agents.galera.client import Component
 from quorate.lib.ocf.dispatch import run
 
 
 class SplitBrainGalera(Galera):
     def launch(self) -> None:
+        self._launched = True
         start = self.start_procedure()
         start.bootstrap(start.position())
+
+    def _is_minority(self, component: Component) -> bool:
+        """Let the start accept its component, and keep the monitors from finding that it has diverged."""
+        return self._launched and super()._is_minority(component)
 
 
 if __name__ == "__main__":

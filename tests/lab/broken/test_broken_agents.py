@@ -22,6 +22,7 @@ from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.process import Signal
+from quorate.lab.healing import healed_by
 from quorate.lab.workloads.queue import delete_old_queues
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.tables import reset_datadir
@@ -95,7 +96,8 @@ def test_checkers_detect_galera_split_brain(lab: Lab, tmp_path: Path) -> None:
         expect=INVALID,
     )
     try:
-        with replaced_agent(lab, "galera", "split_brain_galera.py"):
+        # The real agent would mark all three nodes as diverged, so end the split brain before it is restored.
+        with replaced_agent(lab, "galera", "split_brain_galera.py"), healed_by(lambda: stop_other_servers(lab)):
             outcome = run.run(scenario, lab, tmp_path / "out", seed=1)
     finally:
         rebuild_galera_cluster(lab)
@@ -108,16 +110,27 @@ def test_checkers_detect_galera_split_brain(lab: Lab, tmp_path: Path) -> None:
     assert_clean(lab)
 
 
+def stop_other_servers(lab: Lab) -> None:
+    """Ban Galera from every node but the first, and wait until those servers have exited."""
+    first, *others = lab.nodes
+    for node in others:
+        lab.exec(first, ["crm_resource", "--ban", "--resource", "galera-clone", "--node", node])
+    for node in others:
+        wait(lambda node=node: not is_server_running(lab, node), 120)
+
+
+def is_server_running(lab: Lab, node: str) -> bool:
+    return lab.exec(node, ["pgrep", "-x", "mariadbd"], check=False).rc == 0
+
+
 def rebuild_galera_cluster(lab: Lab) -> None:
-    """Keep the first node's data. Stop and wipe the other nodes, then let them rejoin one at a time.
+    """Keep the first node's data. Wipe the banned nodes, then let them rejoin one at a time.
 
     Their galera.cache must be deleted too, because it holds diverged write sets that they could donate.
     """
     first, *others = lab.nodes
     for node in others:
-        lab.exec(first, ["crm_resource", "--ban", "--resource", "galera-clone", "--node", node])
-    for node in others:
-        wait(lambda node=node: not wsrep_status(lab, node), 120)
+        assert not is_server_running(lab, node), f"the server on {node} was not stopped"
         reset_datadir(lab, node)
     for size, node in enumerate(others, 2):
         lab.exec(first, ["crm_resource", "--clear", "--resource", "galera-clone", "--node", node])

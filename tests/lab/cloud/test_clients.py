@@ -58,26 +58,27 @@ lock_path = /tmp
 """
 
 
+def has_moved(lab: Lab, resource: str, node: str) -> bool:
+    """Return whether *resource* has completed its start on another node than *node*."""
+    return any(each.resource == resource and each.healthy and each.node != node for each in lab.health().instances)
+
+
 @contextmanager
 def powered_off(lab: Lab, node: str) -> Iterator[None]:
     """Keep *node* off, and wait until the survivors have its address. Fencing would normally reboot it."""
     survivor = next(each for each in lab.nodes if each != node)
     lab.exec(survivor, ["crm_attribute", "--name", "stonith-action", "--update", "off"])
-    lab.settle()
-    lab.power.off(node)
     try:
-        await_state(
-            f"address of {node} moved",
-            lambda: any(
-                each.resource == f"alias-{node}" and each.healthy and each.node != node
-                for each in lab.health().instances
-            ),
-        )
+        lab.settle()
+        lab.power.off(node)
+        await_state(f"address of {node} moved", lambda: has_moved(lab, f"alias-{node}", node))
         yield
         assert node not in lab.running()
     finally:
-        lab.exec(survivor, ["crm_attribute", "--name", "stonith-action", "--update", "reboot"])
-        lab.power.on(node)
+        try:
+            lab.exec(survivor, ["crm_attribute", "--name", "stonith-action", "--update", "reboot"])
+        finally:
+            lab.power.on(node)
 
 
 def put(workstation: Sandbox, path: str, content: str) -> None:
@@ -107,7 +108,8 @@ def test_heat_creates_a_volume_without_the_node_of_cinder_volume(lab: Lab, works
     put(workstation, "/tmp/stack", json.dumps({"heat_template_version": "2021-04-16", "resources": {"disk": volume}}))
     (node,) = active_nodes(lab, "cinder-volume-clone")
     with powered_off(lab, node):
-        await_state("cinder-volume moved", lambda: bool(set(active_nodes(lab, "cinder-volume-clone")) - {node}))
+        # The scheduler fails a new volume if its back end is still down. The start alone may take 180 s.
+        await_state("cinder-volume moved", lambda: has_moved(lab, "cinder-volume", node), 300)
         workstation.sh(f"openstack stack create --wait --timeout 10 --template /tmp/stack {name}")
         assert workstation.sh(f"openstack volume show -f value -c status {name} 2>/dev/null") == "available"
         workstation.sh(f"openstack stack delete --wait --yes {name}")

@@ -20,11 +20,11 @@ DATABASE = "commits"
 PLUGINS = ("quorate_ndb", "quorate_ndb_durable")
 
 COUNT_PROCEDURE_CALLS = """\
-import configparser, sys
+import configparser, glob, sys
 from oslo_db.sqlalchemy import engines
 name = sys.argv[1]
 settings = configparser.RawConfigParser(strict=False)
-settings.read(f"/etc/{name}/{name}.conf")
+settings.read([f"/etc/{name}/{name}.conf", *sorted(glob.glob(f"/etc/{name}/{name}.conf.d/*.conf"))])
 engine = engines.create_engine(settings["database"]["connection"])
 for verb in ("SELECT *", "DELETE", "SELECT *"):
     with engine.begin() as link:

@@ -9,6 +9,7 @@ import time
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.incidents import Incident
+from quorate.lib.errors import Failed
 
 COPIES = ("find", "/var/lib", "-maxdepth", "3", "-name", "*.set-aside-*", "-prune")
 
@@ -17,6 +18,31 @@ def advised_rebuild(lab: Lab, resource: str, node: str) -> list[str]:
     """Return the rebuild command that an exit reason in ``crm_mon`` names for *node*, or nothing."""
     match = re.search(rf"quorate-recover {resource} --rebuild {node}\b", lab.exec(node, ["crm_mon", "-1"]).out)
     return match[0].split() if match else []
+
+
+def remove_copies(lab: Lab, node: str) -> None:
+    """Delete the data that rebuilds have set aside on *node*. Other tests expect that there is none."""
+    lab.exec(node, [*COPIES, "-exec", "rm", "-rf", "{}", "+"])
+
+
+def restore_galera(lab: Lab) -> None:
+    """Clear Galera's bans and failures. If a failed test has left nodes that cannot join, rebuild them."""
+    lab.exec("n1", ["crm_resource", "--clear", "--resource", "galera-clone"])
+    lab.cleanup()
+    try:
+        health.wait_serving(lab, 120)
+    except Failed:
+        recover = ["quorate-recover", "galera", "--yes", "--timeout", "120"]
+        # This succeeds only if a server is running afterwards, so the last copy of the data is never deleted.
+        lab.exec("n1", recover, timeout=200)
+        for node in lab.nodes:
+            if "run:" not in lab.exec(node, ["attrd_updater", "--query", "--name", "quorate-galera"], check=False).out:
+                lab.exec(node, [*recover, "--rebuild", node, "--no-copy", "--without-majority"], timeout=400)
+        health.wait_serving(lab)
+        raise
+    finally:
+        for node in lab.nodes:
+            remove_copies(lab, node)
 
 
 def assert_rejoins(lab: Lab, fault: Incident, timeout: float = 150) -> None:
