@@ -41,6 +41,14 @@ def quorate_command() -> None:
     """
 
 
+@quorate_command.result_callback()
+def _exit_with(code: int | None) -> int | None:
+    """Commands return their exit code, which click would discard for callers other than :func:`run`, such as tests."""
+    if code:
+        raise click.exceptions.Exit(code)
+    return code
+
+
 def main(argv: list[str] | None = None) -> None:
     """Run ``quorate`` with *argv*, by default the process's arguments, and exit."""
     run(quorate_command, "quorate", argv)

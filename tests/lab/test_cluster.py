@@ -203,15 +203,14 @@ def test_a_frozen_node_is_fenced(lab: Lab) -> None:
 
 
 def status(lab: Lab) -> Result:
-    """Run ``quorate status``. Its exit code is the ``return_value``, which click discards in standalone mode."""
     arguments = ["status", "--lab", lab.name, "--json", "--timeout", "30"]
-    return CliRunner().invoke(quorate_command, arguments, standalone_mode=False, catch_exceptions=False)
+    return CliRunner().invoke(quorate_command, arguments, catch_exceptions=False)
 
 
 @pytest.mark.core
 def test_status_as_json(lab: Lab) -> None:
     result = status(lab)
-    assert result.return_value == 0, result.output
+    assert result.exit_code == 0, result.output
     output = json.loads(result.output)
     assert output["verdict"] == "OK"
     galera = {
@@ -229,7 +228,7 @@ def test_status_is_unhealthy_if_only_clients_see_the_failure(lab: Lab) -> None:
         assert lab.health_problems() == ()
     finally:
         lab.exec("n2", ["iptables", "-D", *rule])
-    assert result.return_value == 1, result.output
+    assert result.exit_code == 1, result.output
     rows = json.loads(result.output)["rows"]
     problems = sorted((row["resource"], row["node"], row["affected_by"]) for row in rows if row["verdict"] != "OK")
     assert problems == [("dns-compute", "n2", "nova-api on n2"), ("nova-api", "n2", "")]

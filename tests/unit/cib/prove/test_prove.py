@@ -353,8 +353,8 @@ def test_topology_declares_invariants(tmp_path: Path) -> None:
     file = tmp_path / "topology.yaml"
     file.write_text(declared)
     command = ["cib", "prove", str(file), "-q", "--only", "loss of n1"]
-    result = CliRunner().invoke(quorate_command, command, standalone_mode=False)
-    assert result.return_value == 1
+    result = CliRunner().invoke(quorate_command, command)
+    assert result.exit_code == 1
     assert "galera-clone has 2 active; 3 required" in result.stdout
 
 
