@@ -23,6 +23,8 @@ _DATADIR = "/var/lib/quorate-plain"
 _SOCKET = f"--socket={_DATADIR}/socket"
 _PORT = 3309
 _STATEMENTS = "/run/quorate-deploy.sql"
+_LOADING = "quorate_loading"
+"""A table that exists only during a load. It shows that a load has failed, because DDL cannot be rolled back."""
 
 _STOP = f"""\
 pkill -KILL -f '^mariadbd --no-defaults --user=mysql --datadir={_DATADIR} '
@@ -81,8 +83,14 @@ def read(cluster: Cluster, node: str, database: str) -> Tables:
 
 
 def has_tables(cluster: Cluster, node: str, database: str) -> bool:
-    """Return whether *database* has a table in the SQL node on *node*."""
-    return bool(accounts.sql(cluster, node, f"SHOW TABLES FROM {database}").strip())
+    """Return whether *database* has a table in the SQL node on *node*. Raises Failed if it is partly loaded."""
+    tables = accounts.sql(cluster, node, f"SHOW TABLES FROM {database}").split()
+    if _LOADING in tables:
+        raise Failed(
+            f"the database {database} is incomplete, because an earlier deployment did not finish loading it: "
+            f"run `mariadb -e 'DROP DATABASE {database}'` on {node}, and deploy again"
+        )
+    return bool(tables)
 
 
 def load(cluster: Cluster, node: str, tables: Mapping[str, Tables]) -> None:
@@ -90,7 +98,10 @@ def load(cluster: Cluster, node: str, tables: Mapping[str, Tables]) -> None:
     for database, dump in tables.items():
         # The dump's header disables strict mode. Keep it on, so that no value is silently truncated.
         rows = portable(dump.rows).replace("'NO_AUTO_VALUE_ON_ZERO'", "'NO_AUTO_VALUE_ON_ZERO,STRICT_ALL_TABLES'")
-        statements = f"{loadable(dump.conversion)}\nSET foreign_key_checks = 0;\n{rows}"
+        statements = (
+            f"CREATE TABLE {_LOADING} (id INT PRIMARY KEY) ENGINE=NDB;\n{loadable(dump.conversion)}\n"
+            f"SET foreign_key_checks = 0;\n{rows}\nDROP TABLE {_LOADING};\n"
+        )
         cluster.put(node, [File(_STATEMENTS, statements.encode(), mode=0o600)])
         script = f'exec <{_STATEMENTS}; rm {_STATEMENTS}; exec mariadb --batch "$1"'
         machines.run_to_completion(cluster, node, ["sh", "-c", script, "sh", database], f"loading {database} into NDB")

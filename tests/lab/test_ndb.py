@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.cluster import File
-from quorate.admin.deploy.ndb import Tables, load
+from quorate.admin.deploy.ndb import Tables, has_tables, load
 from quorate.admin.ndb_schema.convert import Conversion, convert
 from quorate.admin.ndb_schema.live import alters
 from quorate.admin.ndb_schema.loading import portable
@@ -30,6 +30,7 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.services import service
+from quorate.lib.errors import Failed
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
 from tests.support.lab.damage import advised_rebuild, assert_rejoins
@@ -75,6 +76,18 @@ def test_every_table_of_the_services_is_in_ndb(cluster: Lab) -> None:
         assert rows[0] == "ndbcluster"
         assert len(rows) == 2
         assert int(rows[1]) > 150
+
+
+def test_a_partly_loaded_database_is_not_taken_for_complete(cluster: Lab) -> None:
+    schema = convert(read_schema(read_source("CREATE TABLE t (i INT PRIMARY KEY);", "t.sql")))
+    query(cluster, "n1", "CREATE DATABASE partial")
+    try:
+        with pytest.raises(Failed, match="Duplicate entry"):
+            load(cluster.remote, "n1", {"partial": Tables(schema, "INSERT INTO t VALUES (1), (1);")})
+        with pytest.raises(Failed, match="DROP DATABASE partial"):
+            has_tables(cluster.remote, "n1", "partial")
+    finally:
+        query(cluster, "n1", "DROP DATABASE partial")
 
 
 @pytest.mark.timeout(900)
