@@ -157,6 +157,12 @@ def ensure_stock(client: docker.DockerClient, release: int = apt.DEFAULT_RELEASE
     return _ensure_chain(client, _chain(names, release, sources), release, sources, Progress())
 
 
+def ensure_base(client: docker.DockerClient, release: int) -> str:
+    """Like :func:`ensure`, for minimal Debian with this machine's package sources."""
+    sources = apt.machine_sources(release)
+    return _ensure_chain(client, _chain(["base"], release, sources), release, sources, Progress())
+
+
 def _ensure_chain(
     client: docker.DockerClient, layers: tuple[Layer, ...], release: int, sources: apt.Sources, progress: Progress
 ) -> str:

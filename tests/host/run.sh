@@ -33,6 +33,7 @@ install_debian() {
         # The tags of the images can depend on this file.
         cp /mnt/ca.crt /etc/ssl/certs/ca-certificates.crt
         make -C /srv .venv/.installed
+        python3 -m compileall -q /srv/{admin,agents,cib,cli,lab,lib}
         apt-get -qy --download-only install docker.io docker-cli iptables
         printf "[Match]\nName=en*\n[Network]\nAddress=10.0.2.15/24\n" >/etc/systemd/network/guest.network
         systemctl enable systemd-networkd
@@ -64,9 +65,8 @@ prepare() {
     step "preparing the guest's disk (about 5 min once the images exist; the output is in $LOG)"
     images=$(.venv/bin/python -c '
 from quorate.lab.docker import engine
-from quorate.lab.images import apt, layers
-layers.ensure(engine.connect(), 13)
-print(layers.plan(13, apt.machine_sources(13))[0].tag, layers.ensure(engine.connect()))')
+from quorate.lab.images import layers
+print(layers.ensure_base(engine.connect(), 13), layers.ensure(engine.connect()))')
     {
         install_debian "${images% *}"
         load_image "${images#* }"

@@ -1,7 +1,7 @@
 # Only Galera, with timeouts that suit software emulation.
 cluster:
   name: quorate
-  options: {dc-deadtime: 10s, load-threshold: 9000%}
+  options: {dc-deadtime: 10s, cluster-delay: 180s, load-threshold: 9000%}
 
 nodes:
   - {name: n1, address: 172.30.77.11}
@@ -21,6 +21,7 @@ services:
     operations:
       monitor: {interval: 60s, timeout: 120s}
       monitor-10: {interval: 300s, timeout: 120s}
+      notify: {timeout: 120s}
 
 config:
   corosync: {token: 5000}

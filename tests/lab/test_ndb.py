@@ -83,9 +83,9 @@ def test_a_partly_loaded_database_is_not_taken_for_complete(cluster: Lab) -> Non
     query(cluster, "n1", "CREATE DATABASE partial")
     try:
         with pytest.raises(Failed, match="Duplicate entry"):
-            load(cluster.remote, "n1", {"partial": Tables(schema, "INSERT INTO t VALUES (1), (1);")})
+            load(cluster, "n1", {"partial": Tables(schema, "INSERT INTO t VALUES (1), (1);")})
         with pytest.raises(Failed, match="DROP DATABASE partial"):
-            has_tables(cluster.remote, "n1", "partial")
+            has_tables(cluster, "n1", "partial")
     finally:
         query(cluster, "n1", "DROP DATABASE partial")
 
