@@ -63,8 +63,7 @@ nav:
       - reference/ndb-rules.md
   - Results:
       - results/tests.md
-      - results/recovery.md
-      - results/chaos.md
+      - results/comparison.md
       - results/cloud.md
       - results/deploy.md
       - results/drill.md
