@@ -11,4 +11,5 @@ docker version
 quorate lab up --systemd --topology tests/host/topology.yaml
 python tests/host/faults.py
 quorate lab down
+set +x
 [[ $(dmesg) != *'apparmor="DENIED"'* ]]
