@@ -17,26 +17,32 @@ from typing import Any, NoReturn, TypeVar
 _Key = TypeVar("_Key")
 Job = Callable[[], Iterable[Any]]
 """Yields ever more complete results, which can be pickled and are not None."""
+_AT_ONCE = 2
 
 
-def run_forked(jobs: Mapping[_Key, Job], seconds: float) -> dict[_Key, Any]:
+def run_forked(jobs: Mapping[_Key, Job], seconds: float, spread: float = 0) -> dict[_Key, Any]:
     """Run *jobs* in parallel for at most *seconds*, and return the last result that each has yielded.
+
+    During the first *spread* seconds, the jobs take turns, so that they do not starve each other of CPU time. A job
+    that hangs delays the next one only by its share of that time.
 
     A job without a result is left out. An exception only ends its job. The children are killed, but may remain until
     this process exits. Call this only while there is no other thread. Raises OSError if a child cannot be created.
     """
-    end = time.monotonic() + seconds
+    began = time.monotonic()
+    waiting = [(spread * number / len(jobs), key) for number, key in enumerate(jobs)]
     running: dict[Any, _Key] = {}
     children: list[int] = []
     results: dict[_Key, Any] = {}
     try:
-        for key, job in jobs.items():
-            reader, writer = Pipe(duplex=False)
-            running[reader] = key
-            with writer:
-                children.append(os.fork() or _run_child(job, writer))
-        while running and (remaining := end - time.monotonic()) > 0:
-            ready: list[Any] = wait(list(running), remaining)
+        while (waiting or running) and (elapsed := time.monotonic() - began) < seconds:
+            while waiting and (len(running) < _AT_ONCE or waiting[0][0] <= elapsed):
+                reader, writer = Pipe(duplex=False)
+                running[reader] = key = waiting.pop(0)[1]
+                with writer:
+                    children.append(os.fork() or _run_child(jobs[key], writer))
+            until = began + (min(waiting[0][0], seconds) if waiting else seconds)
+            ready: list[Any] = wait(list(running), max(until - time.monotonic(), 0))
             for each in ready:
                 try:
                     result = each.recv()

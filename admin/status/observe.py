@@ -56,6 +56,9 @@ QUERY_TIMEOUT = 3.0
 # Seconds at the end of the time limit. In the first, a check that has timed out tests the disk and gives its result.
 # In the second, Pacemaker and the sentinel are asked again.
 VERDICT_TIME, REFRESH_TIME = 0.6, 0.5
+CHECK_TIME = 20.0
+"""Seconds that are kept for each check. If there is more time, the checks take turns: started together, twenty of them
+can overload a small node, and then report their own timeouts."""
 _LATE = Check(True, None, "The check did not finish in time", late=True)
 _SENTINEL_SHAPE = {"readiness": READINESS_SHAPE, "reports": [dict.fromkeys(("instance", "reason", "outcome"), str)]}
 
@@ -74,7 +77,7 @@ def observe(host: Host, deadline: Deadline) -> Observation:
         host.call_with_timeout(lambda: nodes.append(Node(host, Request(), registry.BY_NAME)), deadline.length / 2)
         node, end = nodes[0], deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
         jobs = _jobs(node, end)
-        results = run_forked(overview | jobs, deadline.remaining() - REFRESH_TIME)
+        results = run_forked(overview | jobs, deadline.remaining() - REFRESH_TIME, end.remaining() - CHECK_TIME)
         # Pacemaker's view should not be older than the checks.
         results |= run_forked(overview, deadline.remaining())
     except TimeoutError as cause:

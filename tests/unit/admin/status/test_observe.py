@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import signal
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -134,3 +135,21 @@ def test_a_check_that_never_returns_is_late(host: FakeHost, monkeypatch: pytest.
     monkeypatch.setattr(Galera, "inspect", lambda _: signal.pause())
     found = observed(host, 3)
     assert (found.checks["db"].late, found.crm_mon) == (True, "<r/>")
+
+
+def test_jobs_take_turns_if_there_is_time() -> None:
+    def job() -> Iterator[tuple[float, float]]:
+        began = time.monotonic()
+        time.sleep(0.2)
+        yield began, time.monotonic()
+
+    first, second, third = sorted(run_forked(dict.fromkeys("abc", job), 120, spread=90).values())
+    assert third[0] >= min(first[1], second[1])
+
+
+def test_hung_jobs_do_not_take_the_turn_of_another() -> None:
+    def hang() -> Iterator[str]:
+        signal.pause()
+        yield "woken"
+
+    assert run_forked({"a": hang, "b": hang, "c": lambda: iter(["done"])}, 3, spread=0.3) == {"c": "done"}
