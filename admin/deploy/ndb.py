@@ -87,8 +87,10 @@ def has_tables(cluster: Cluster, node: str, database: str) -> bool:
     tables = accounts.sql(cluster, node, f"SHOW TABLES FROM {database}").split()
     if _LOADING in tables:
         raise Failed(
-            f"the database {database} is incomplete, because an earlier deployment did not finish loading it: "
-            f"run `mariadb -e 'DROP DATABASE {database}'` on {node}, and deploy again"
+            f"an earlier deployment did not finish loading the database {database}, "
+            f"which still has the table {_LOADING}. If no service has used that database, "
+            f"run `mariadb -e 'DROP DATABASE {database}'` on {node}, and deploy again. "
+            "If you have completed it yourself, drop only that table"
         )
     return bool(tables)
 
