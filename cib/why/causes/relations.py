@@ -73,9 +73,13 @@ def ordered_after_stopped(situation: Situation, resource: Resource, node: str) -
             yield _waiting(resource, edge, unmet)
             continue
         setting, nodes = situation.cib.meta(edge.first, "clone-min"), situation.available_on(edge.first)
-        if setting and len(nodes) < (number(setting.value) or 0):
+        if setting and len(nodes) < (minimum := number(setting.value) or 0):
             text = f"{resource.subject} waits for clone-min={setting.value} instances of {edge.first} ({edge.id})"
-            missing = [host for host in permitted_nodes(situation.cib, edge.first) if host not in nodes]
+            hosts = permitted_nodes(situation.cib, edge.first)
+            if len(hosts) < minimum:
+                # The constraints that exclude the other nodes are then part of the cause.
+                hosts = [each.name for each in situation.cib.nodes]
+            missing = [host for host in hosts if host not in nodes]
             for host in missing:
                 needed = _unmet(situation, edge.first, False, host)
                 yield Cause("clone-min", f"{text}, and {host} has none", (edge.id, setting.id), dependency=needed)

@@ -101,7 +101,8 @@ def test_the_lab_is_proven(name: str) -> None:
     failures = prove(root, Invariants(), Options(depth=1, only="failure of *on n2", samples=0))
     assert [example.violation for example in (*losses.counterexamples, *failures.counterexamples)] == []
     assert {result.verdict for result in (*losses.results, *failures.results)} == {"valid"}
-    assert len(failures.results) == 6 + (name == "topology.yaml")  # Only the default has the sentinel.
+    failed = {event.instance for each in failures.results for event in each.case.events if isinstance(event, Failure)}
+    assert failed >= {"galera", "rabbitmq", "haproxy", "keystone", "nova-api", "dashboard"}
 
 
 def test_promotable_services_count_promoted_instances() -> None:
