@@ -43,11 +43,12 @@ class ReadinessCheck:
         if not self._may_change("send a test message"):
             raise Unverified("Messages are not verified while the resource is unmanaged")
         self._count_members()
+        # Each step gets time of its own, so that it is not blamed for the slowness of the one before.
+        at_least = deadline.length / 2
         # A monitor could not exit during a stall that all nodes share, and its timeout would restart every broker.
         if self._broker.context.action != "monitor":
-            require_working_disk(self._disk, deadline.remaining())
-        # After a slow write, the broker gets its own time, so that it is not blamed for the disk.
-        self._send_message(Deadline(deadline.clock, max(deadline.remaining(), deadline.length / 2)))
+            require_working_disk(self._disk, max(deadline.remaining(), at_least))
+        self._send_message(Deadline(deadline.clock, max(deadline.remaining(), at_least)))
 
     def close(self) -> None:
         """Close the connection, which deletes the queue."""
