@@ -24,6 +24,8 @@ Locate = Callable[[Deployed], Location]
 FRAGMENT = "60-quorate.conf"
 KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
 TRUSTEES = ("heat",)
+# heat-engine starts only with these (heat.common.config.startup_sanity_check).
+_HEAT_KEY_LENGTHS = (16, 24, 32)
 """The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
 _WITHOUT_BROKER = ("keystone", "placement")
 # oslo.messaging ignores the options that it does not know. Debian 12's has only the first and the last.
@@ -187,7 +189,19 @@ def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secret
         # With Debian's empty secret, any client could read any server's metadata.
         return {"neutron": {"service_metadata_proxy": "true", **_metadata_secret(secrets)}}
     # The agent's ping works without this option, but the daemon would log an error for each.
-    return {"DEFAULT": {"rpc_ping_enabled": "true"}} if getattr(agent, "topic", "") else {}
+    options = {"rpc_ping_enabled": "true"} if getattr(agent, "topic", "") else {}
+    if service.name == "heat-engine":
+        options["auth_encryption_key"] = _heat_key(secrets)
+    return {"DEFAULT": options}
+
+
+def _heat_key(secrets: Secrets) -> str:
+    """Return the key that encrypts the credentials of stacks in the database. Heat's default key is public."""
+    name = "heat-encryption-key"
+    key = secrets.password(name, forbidden="\\\"'$")[: max(_HEAT_KEY_LENGTHS)]
+    if len(key) not in _HEAT_KEY_LENGTHS:
+        raise secrets.problem(name, "must have 16, 24 or 32 characters")
+    return key
 
 
 def _metadata_secret(secrets: Secrets) -> dict[str, str]:

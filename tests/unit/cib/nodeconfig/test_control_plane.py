@@ -55,6 +55,12 @@ def test_users_are_sent_to_the_front_end() -> None:
     assert "novncproxy_base_url = https://cloud.example.org:16080/vnc_lite.html" in FILES[HYPERVISORS][NOVA_CONF]
 
 
+def test_all_heat_engines_share_a_generated_key() -> None:
+    fragments = [FILES[node]["/etc/heat/heat.conf.d/60-quorate.conf"] for node in "ab"]
+    (key,) = {text.partition("\nauth_encryption_key = ")[2].partition("\n")[0] for text in fragments}
+    assert len(key) == 32
+
+
 def test_heat_has_an_unscoped_trustee_login() -> None:
     trustee = FILES["a"]["/etc/heat/heat.conf.d/60-quorate.conf"].partition("[trustee]")[2].partition("\n[")[0]
     assert ("username = heat" in trustee, "project_name" in trustee) == (True, False)
