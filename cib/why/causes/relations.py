@@ -78,7 +78,7 @@ def ordered_after_stopped(situation: Situation, resource: Resource, node: str) -
             hosts = permitted_nodes(situation.cib, edge.first)
             if len(hosts) < minimum:
                 # The constraints that exclude the other nodes are then part of the cause.
-                hosts = [each.name for each in situation.cib.nodes]
+                hosts = list(situation.hosts)
             missing = [host for host in hosts if host not in nodes]
             for host in missing:
                 needed = _unmet(situation, edge.first, False, host)
