@@ -24,6 +24,8 @@ EMPTY_LOG_TIMEOUT = 30.0
 HUNG_PEER_CHECK_DELAY = 12.0
 # Seconds for which a peer must be unresponsive to count as hung.
 HUNG_PEER_THRESHOLD = 5.0
+# Seconds until a line is in the log file. Erlang's delayed_write keeps it in memory for 2 s.
+LOG_DELAY = 2.5
 AMQP_HANDSHAKE_TIMEOUT = 1.0
 
 _TABLES_SYNCED = "Successfully synced tables"
@@ -45,6 +47,11 @@ def has_collided(log: list[str]) -> bool:
     seconds later (rabbitmq/rabbitmq-server#15502).
     """
     return _contains(log, "mnesia_monitor crashed", "{connect_nodes,")
+
+
+def is_complete(log: list[str]) -> bool:
+    """Return whether the log covers the start of the stores, which precedes that of the listeners."""
+    return _contains(log, "Ready to start client connection listeners")
 
 
 def has_crash_report(log: list[str]) -> bool:

@@ -566,8 +566,12 @@ class Start:
     def _verify_stores(self) -> None:
         """Raise OcfError if the broker serves without one of its stores, and a majority can serve in its place."""
         broker = self._broker
-        is_suspect = not self.still_booting and boot.has_crash_report(self._boot_log())
-        if not is_suspect or 2 * len(broker.serving_peers()) <= len(self._peers):
+        if self.still_booting or 2 * len(broker.serving_peers()) <= len(self._peers):
+            return
+        written = self._deadline.within(boot.LOG_DELAY)
+        while (log := self._boot_log()) and not boot.is_complete(log) and not written.passed():
+            self._clock.sleep(POLL_INTERVAL / 5)
+        if not boot.has_crash_report(log):
             return
         self._clock.sleep(self._deadline.at_most(CRASH_LOOP_TIME))
         try:

@@ -71,6 +71,24 @@ def test_broker_that_serves_without_its_quorum_queues_is_stopped() -> None:
     assert (rc, reason.endswith(COMMAND), changed_data(node)) == (ERR_GENERIC, True, False)
 
 
+def test_crash_report_that_reaches_the_log_late_is_not_missed(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = crashing("serves")
+    node.down_vhosts = ["/"]
+    clock, tail = node.host.clock, node.host.files.tail
+    flushed_at: list[float] = []
+
+    def buffered(path: str, lines: int, since: int = 0, **options: bool) -> list[str]:
+        log = tail(path, lines, since, **options)
+        if path != LOG or not log:
+            return log
+        flushed_at.append(clock.monotonic() + 2)
+        return log if clock.monotonic() >= flushed_at[0] else log[:1]
+
+    monkeypatch.setattr(node.host.files, "tail", buffered)
+    rc, reason = node.act("start")
+    assert (rc, reason.startswith("Virtual host down")) == (ERR_GENERIC, True)
+
+
 def test_no_member_is_deleted_that_could_not_be_added_again() -> None:
     node = crashing("serves")
     assert node.act("start") == (SUCCESS, "")
