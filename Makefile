@@ -67,7 +67,7 @@ test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-c
 
 .PHONY: test-offline
 test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
-	@lab/setup.sh packages lintian prometheus openssh-server
+	@lab/setup.sh packages lintian prometheus openssh-server haproxy memcached pcs
 	$(OFFLINE) -m 'not lab$(UNLESS_ROOT)'
 
 .PHONY: test-lab

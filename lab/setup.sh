@@ -13,7 +13,7 @@ readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crm
     curl openssh-client)
 # What the lab needs of those packages, for a host without apt.
 readonly PROGRAMS=(debootstrap dpkg-deb dh crm_simulate crm xmllint python3 curl ssh)
-readonly UNWANTED_SERVICES=(pacemaker corosync prometheus ssh)
+readonly UNWANTED_SERVICES=(haproxy memcached pcsd pcsd-ruby pacemaker corosync prometheus ssh)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
 readonly LOCK=/run/quorate-setup.lock
@@ -68,12 +68,20 @@ disable_new_services() {
     local service
     command -v systemctl >/dev/null || return 0
     for service in "$@"; do
-        installed "${service/#ssh/openssh-server}" || continue
+        installed "$(package_of "$service")" || continue
         log "packages: disabling $service.service, just installed as a dependency (undo: systemctl enable $service)"
         systemctl disable --quiet "$service" || log "packages: could not disable $service.service; it may start at boot"
         # Ubuntu starts sshd through its socket.
         [ "$service" != ssh ] || systemctl disable --quiet ssh.socket || true
     done
+}
+
+package_of() {
+    case $1 in
+    ssh) echo openssh-server ;;
+    pcsd*) echo pcs ;;
+    *) echo "$1" ;;
+    esac
 }
 
 require_programs() {
@@ -119,7 +127,7 @@ install_missing() {
     fi
     local service absent=()
     for service in "${UNWANTED_SERVICES[@]}"; do
-        installed "${service/#ssh/openssh-server}" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
+        installed "$(package_of "$service")" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
     done
     apt-get -q -y -o "DPkg::Lock::Timeout=$APT_LOCK_TIMEOUT" --no-install-recommends install "${missing[@]}" \
         >>$APT_LOG 2>&1 </dev/null || {

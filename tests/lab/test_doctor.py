@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import subprocess
 import sys
@@ -175,10 +176,10 @@ def test_the_printed_fix_repairs_a_unit(cluster: Cluster, verb: str, unit: str) 
 LOCAL_FAULTS = [
     ("limits", "rabbitmq-server.service", drop_in("rabbitmq-server", "LimitNOFILE=1024")),
     ("packages", "/usr/sbin/mariadbd", hidden("/usr/sbin/mariadbd")),
-    ("packages", "pika", hidden(f"{SITE_PACKAGES}/pika")),
+    ("packages", "pymysql", hidden(f"{SITE_PACKAGES}/pymysql")),
     ("packages", "fence_quorate_lab", hidden("/usr/sbin/fence_quorate_lab")),
     ("packages", "ocf:heartbeat:IPaddr2", hidden("/usr/lib/ocf/resource.d/heartbeat/IPaddr2")),
-    ("galera", "rsync", hidden("/usr/bin/rsync")),
+    ("galera", "socat", hidden("/usr/bin/socat")),
     ("galera", "innodb_flush_log_at_trx_commit", option("innodb-flush-log-at-trx-commit = 2")),
     ("galera", "innodb_doublewrite", option("skip-innodb-doublewrite")),
     ("galera", "options", option("wsrep_bogus=1")),
@@ -263,15 +264,17 @@ def test_keys_that_differ_are_found_and_never_transmitted(cluster: Cluster) -> N
         faults.enter_context(cluster.fault("n1", spy, "rm /root/spy /root/traffic"))
         for index, (inject, undo) in enumerate(KEYS.values()):
             faults.enter_context(cluster.fault("n3", *(s.replace("saved", f"saved{index}") for s in (inject, undo))))
+        runs = []
         for _ in range(2):
             assert cluster.findings("--check keys --ssh /root/spy --host n1 --host n2 --host n3") == {
                 ("", "error", path) for path in KEYS
             }
-        traffic = cluster.nodes["n1"].sh("cat /root/traffic")
-    replies = [json.loads(line) for line in traffic.splitlines() if line.startswith("{")]
-    digests = [{key["digest"] for key in reply["facts"]["keys"].values()} - {""} for reply in replies]
-    assert len(digests) == 6
-    assert not set.union(*digests[:3]) & set.union(*digests[3:])
+            runs.append(cluster.nodes["n1"].sh("cat /root/traffic; : >/root/traffic"))
+    first, second = (set(re.findall(r'"digest": ?"(\w+)"', each)) for each in runs)
+    # Each key has two values, but the missing repository has no digest.
+    assert len(first) == len(second) == 2 * len(KEYS) - 1
+    assert not first & second
+    traffic = "".join(runs)
     stored = (path for path in (cluster.directory / "site/secrets").rglob("*") if path.parent.name != "node-ids")
     secrets = [path.read_bytes().strip() for path in stored if path.is_file()]
     assert len(secrets) > 5

@@ -74,14 +74,15 @@ def occupy_loopback(node: Sandbox, port: int) -> None:
 def test_galera_joins_by_sst_and_ist(systemd_sandbox: Sandbox, addresses: tuple[str, str], sst: str) -> None:
     pair = Pair(systemd_sandbox, addresses)
     first, second = pair.nodes
-    pair.write(GALERA_FILE, f"{GALERA}wsrep_sst_method = {sst}")
+    # The image's configuration encrypts the SST, for which rsync would need stunnel.
+    pair.write(GALERA_FILE, f"{GALERA}wsrep_sst_method = {sst}\n[sst]\nencrypt = 0\nssl-mode = DISABLED")
     occupy_loopback(first, 3306)
-    pair.succeed("galera", "start")
+    pair.succeed("galera", "start", transfer_wait=240)
     assert listen_addresses(second, 3306) == listen_addresses(second, 4567) == {addresses[1]}
     assert pair.agent(0, "galera", "stop").rc == SUCCESS
     second.sh("mariadb -e 'CREATE DATABASE missed'")
     first.sh("mkdir -p /var/lib/mysql/removed_by_sst; chown mysql: /var/lib/mysql/removed_by_sst")
-    pair.succeed("galera", "start")
+    pair.succeed("galera", "start", transfer_wait=240)
     assert {"missed", "removed_by_sst"} <= set(first.sh("mariadb -e 'SET wsrep_sync_wait=15; SHOW DATABASES'").split())
     pair.succeed("galera", "monitor", depth=10)
 

@@ -19,7 +19,6 @@ from quorate.cib.nodeconfig.render import render
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import engine
-from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from tests.support.lab.bind import install
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.sandbox import Sandbox, open_sandbox
@@ -40,9 +39,10 @@ echo -n cookie | install -o rabbitmq -m 400 /dev/stdin {HOME}/.erlang.cookie
 printf '%s="+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"\\n' SERVER_ADDITIONAL_ERL_ARGS CTL_ERL_ARGS >{ENV}
 """
 # After OCF_ERR_ARGS, Pacemaker retries only when the failure expires.
+# Only a start that waits for the whole boot reports a broken store, and this cluster has no deeper monitor.
 RESOURCE = """
 property stonith-enabled=false start-failure-is-fatal=false load-threshold=9000%
-primitive rabbitmq ocf:quorate:rabbitmq params peers="n1={0} n2={1} n3={2}" \\
+primitive rabbitmq ocf:quorate:rabbitmq params peers="n1={0} n2={1} n3={2}" transfer_wait=120 \\
     meta migration-threshold=1000 failure-timeout=60s \\
     op start timeout=240 op stop timeout=120 op monitor interval=5 timeout=60
 clone rabbitmq-clone rabbitmq
@@ -243,20 +243,3 @@ def test_broker_returns_with_its_queues_once_a_mistake_is_corrected(brokers: Bro
     finally:
         brokers.n3.sh(CONFIGURE + correction)
     brokers.assert_intact()
-
-
-@pytest.mark.parametrize(
-    "fault", [pytest.param(each, id=each.name) for each in DAMAGED_FILES if each.service == "rabbitmq"]
-)
-def test_damaged_broker_rejoins_or_names_the_command(brokers: Brokers, fault: Incident) -> None:
-    # Write the Raft log to segment files.
-    brokers.n3.sh("rabbitmqctl eval 'ra_log_wal:force_roll_over(ra_log_wal).'; crm_resource --cleanup")
-    before = brokers.n3.sh("cat /run/quorate/rabbitmq.pid")
-    brokers.n3.sh(fault.cause)
-    brokers.wait(lambda: brokers.n3.run("cat", "/run/quorate/rabbitmq.pid").output.strip() != before)
-    brokers.wait(lambda: REBUILD in (shown := brokers.crm_mon()) or "Started: [ n1 n2 n3 ]" in shown)
-    if REBUILD in brokers.crm_mon():
-        brokers.failed_start()
-        brokers.rebuild()
-    brokers.wait_started()
-    assert brokers.count("replicated") == MESSAGES

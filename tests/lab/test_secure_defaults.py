@@ -159,8 +159,8 @@ def test_install_script_replaces_no_secret_unless_told_to(sandbox: Sandbox) -> N
     others = Secrets({})
     render(TOPOLOGY, others)
     for name, value in others.generated.items():
-        if "tls/" in name:
-            # A certificate may be renewed at any time.
+        if "tls/" in name or value == secrets[name]:
+            # A certificate may be renewed at any time, and the node ids are the same in every render.
             continue
         copy_script(sandbox, Secrets(secrets | {name: value}))
         outcome = sandbox.run(*INSTALL.split(), "--dry-run")

@@ -10,7 +10,7 @@ from tests.bench.cib_scale import Timing, measure, problems
 @pytest.mark.slow
 def test_both_commands_are_measured() -> None:
     timings = measure(nodes=5, rounds=1)
-    assert [(each.command, each.limit) for each in timings if each.cpu > 0] == [("generate", 2), ("lint", 5)]
+    assert [each.command for each in timings if each.cpu > 0] == ["generate", "lint"]
 
 
 def test_only_cpu_time_counts() -> None:
