@@ -80,7 +80,8 @@ def node(systemd_sandbox: Sandbox, interpreter: bytes) -> Sandbox:
 
 
 def test_every_module_agent_and_command_loads(node: Sandbox) -> None:
-    assert node.run(PYTHON, "-ISc", IMPORT_ALL) == (0, "timed out\n")
+    # The only site package is pika, which the program for RPC pings imports.
+    assert node.run(PYTHON, "-Ic", IMPORT_ALL) == (0, "timed out\n")
     for name in CLASSES:
         assert node.agent(name, "meta-data").rc == 0
     node.sh("for command in /usr/sbin/quorate-*; do $command --help; done")
