@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 # The fraction of the action's time for these checks. On an overloaded node they use all that they get, and the agent
 # needs seconds to start and to exit. If Pacemaker's timeout expired, it would restart a broker that serves.
 TIME_SHARE = 0.85
+# Seconds after an unfinished depth-20 monitor from which one at depth 10 repeats it. Both first run during a start.
+RETRY_DELAY = 30.0
 
 
 class DeepMonitor:
@@ -70,6 +72,8 @@ class DeepMonitor:
             problems += self._check_tls()
         if self._depth >= 20:
             problems += self._tolerate_one_timeout(self._check_cluster(status))
+        elif self._broker.context.recurring and not problems:
+            self._retry_unfinished(status)
         if problems:
             raise OcfError(DEGRADED, "; ".join(problems))
 
@@ -193,13 +197,31 @@ class DeepMonitor:
             marker.remove()
         elif not marker.exists():
             try:
-                marker.write()
+                marker.write(f"{self._host.clock.time():.3f}")
             except OSError:
                 # Without the marker, every timeout would count as the first.
                 return problems
             self._broker.log.warning(f"monitor: left to the next monitor: {'; '.join(late)}")
             return [each for each in problems if each not in late]
         return problems
+
+    def _retry_unfinished(self, status: Status) -> None:
+        """Make the repairs for which depth 20 had no time, because its next run is minutes away.
+
+        This happens only once, so that it adds no lasting load to a slow broker. Reporting is left to depth 20.
+        """
+        marker = self._broker.state.unfinished
+        since = marker.read_time()
+        if not since or self._host.clock.time() - since < RETRY_DELAY:
+            return
+        try:
+            marker.write("retried")
+        except OSError:
+            return
+        if problems := self._check_cluster(status):
+            self._broker.log.warning(f"monitor: {'; '.join(problems)}")
+        else:
+            marker.remove()
 
     def _check_cluster(self, status: Status) -> list[str]:
         broker, cache = self._broker, self._cache

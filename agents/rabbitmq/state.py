@@ -149,9 +149,9 @@ UNRESPONSIVE = StateFile(
 )
 UNFINISHED = StateFile(
     "{run}/{id}.unfinished",
-    purpose="Exists if the last depth-20 monitor ran out of time.",
-    lifetime="Until one finishes, or the stop.",
-    if_lost="A lack of time is reported one monitor later.",
+    purpose="Exists if the last depth-20 monitor ran out of time. It holds that moment, until depth 10 has retried.",
+    lifetime="Until the checks finish, or the stop.",
+    if_lost="Repairs wait for the next depth-20 monitor, and a lack of time is reported one monitor later.",
 )
 CLOSED = StateFile(
     "{run}/{id}.closed",

@@ -311,8 +311,8 @@ def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns
     assert_one_broker_cluster(lab)
     # The queue was redeclared, and n1 lost power before that reached its disk, so RabbitMQ cannot start its member. The
     # depth-20 monitor replaces the member, which must then survive further restarts. While all services start, its
-    # first run may lack the time and leave that to the second.
-    deadline = time.monotonic() + 240
+    # first run may lack the time and leave that to a depth-10 monitor.
+    deadline = time.monotonic() + 150
     while members(lab, "n1", "quorum-queue") != list(lab.nodes):
         assert time.monotonic() < deadline, "a member of the quorum queue stays down"
         time.sleep(1)

@@ -735,6 +735,18 @@ def test_a_recurring_monitor_reports_only_a_repeated_lack_of_time(cluster: FakeC
     assert codes == [SUCCESS, DEGRADED, DEGRADED, SUCCESS, SUCCESS]
 
 
+def test_depth_10_retries_unfinished_repairs_once_after_a_delay(cluster: FakeCluster) -> None:
+    node = started(cluster)
+    node.queues = [mirrored("q", **{"too long": True})]
+    assert node.act("monitor", depth=20, timeout=3, recurring=True) == (SUCCESS, "")
+    attempts = []
+    for _ in range(3):
+        assert node.act("monitor", depth=10, recurring=True) == (SUCCESS, "")
+        attempts.append(len(node.calls_to("sync_queue")))
+        node.host.clock.sleep(60)
+    assert attempts == [0, 1, 1]
+
+
 def test_checks_are_skipped_when_time_runs_out(cluster: FakeCluster) -> None:
     node = started(cluster)
     rc, reason = node.act("monitor", depth=20, timeout=3)
