@@ -85,7 +85,7 @@ def prepare_join_as_new(broker: Broker, peer: str) -> None:
     me, control = broker.name(), broker.control()
     via_peer = ("--node", broker.name_of(peer))
     # A quorum queue member that returns without its Raft log could vote for a leader that lacks messages.
-    for row in control.rows("shrink", me, "--errors-only", *via_peer, tool="rabbitmq-queues"):
+    for row in _shrink(broker, peer):
         queue, error = row.get("name"), str(row.get("result"))
         if not (empty and "last node" in error):
             raise OcfError(ERR_GENERIC, f"Cannot remove this node's outdated replica of quorum queue {queue}: {error}")
@@ -97,6 +97,21 @@ def prepare_join_as_new(broker: Broker, peer: str) -> None:
         control.text("forget_cluster_node", me, *via_peer)
     set_data_aside(broker)
     broker.state.last_database.remove()
+
+
+def _shrink(broker: Broker, peer: str) -> list[dict[str, object]]:
+    """Have *peer* remove this node from all quorum queues, and return a row for each failure."""
+    import re
+
+    arguments = ("shrink", broker.name(), "--errors-only", "--node", broker.name_of(peer))
+    try:
+        return broker.control().rows(*arguments, tool="rabbitmq-queues")
+    except ControlError as error:
+        # RabbitMQ 3.10 prints this failure into the middle of its JSON, and logs the queue's name.
+        if match := re.search(r"queue '(.*?)' in vhost .*no_more_servers_to_try", error.reason):
+            problem = f"Cannot join while a quorum queue has no leader: start its members, or delete {match[1]}"
+            raise OcfError(ERR_GENERIC, problem) from None
+        raise
 
 
 def finish_join(broker: Broker) -> None:

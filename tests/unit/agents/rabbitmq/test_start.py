@@ -27,6 +27,7 @@ from quorate.agents.rabbitmq.state import (
     statuses_of,
 )
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
+from quorate.lib.system.host import Result
 from tests.support.fake_host import AMQP_START, FakeCluster
 from tests.support.rabbit_node import RabbitNode, publish_states
 
@@ -787,6 +788,19 @@ def test_only_replica_of_a_queue_is_not_set_aside(cluster: FakeCluster) -> None:
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
     assert "outdated replica of quorum queue orders" in reason
+    assert not [path for path in node.host.files.content if ".set-aside-" in path]
+
+
+def test_queue_without_a_leader_is_named(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = with_running_peers(cluster)
+    remove_manually(node)
+    out = 'error: {no_more_servers_to_try,[{error,noproc}]}[\n{"vhost":"/","name":"orders","size":3,"result":"ok"}\n]'
+    err = (
+        "11:47:52.753 [warning] queue 'orders' in vhost '/': failed to remove member (replica) on node :rabbit@n1, "
+        "error: {:no_more_servers_to_try, [error: :noproc]}"
+    )
+    monkeypatch.setattr(node, "ctl_shrink", lambda args, vhost: Result(0, out, err))
+    assert node.act("start")[1].endswith("has no leader: start its members, or delete orders")
     assert not [path for path in node.host.files.content if ".set-aside-" in path]
 
 
