@@ -281,7 +281,8 @@ def _misconfigured(name: str, mistake: str, service_name: str, path: str, text: 
     cause = f"printf '{text}\\n' | install -m 644 /dev/stdin {path}"
     # An instance that could start still runs with the mistake. The restart fails if there is none.
     restart = f'crm_resource --restart -r {service(service_name).clone} -N "$(crm_node --name)" || true'
-    correction = f"rm -f {path}; quorate-recover {service_name} --cleanup; {restart}"
+    # After a cleanup, the instance counts as stopped until it has been probed, and would not be restarted.
+    correction = f"rm -f {path}; {restart}; quorate-recover {service_name} --cleanup"
     return Incident(
         name, f"{mistake} on one node, and kill {service_name} there", service_name, 2, cause, correction, (2,)
     )
