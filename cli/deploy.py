@@ -115,6 +115,8 @@ def _deploy(
     if endpoints:
         echo("\n".join(["", "These endpoints have answered a request:", *(f"  {url}" for url in endpoints)]))
         echo(f"To use them: export OS_CLIENT_CONFIG_FILE={(site / CLOUDS).absolute()} OS_CLOUD=admin")
+    if dashboard := deployment.site.services.get("dashboard"):
+        echo(f"Horizon is at {deployment.site.external_endpoint(dashboard).url}/horizon/")
     if any(node.is_new for node in plan.nodes) or rotate:
         echo(f"Keep a backup of {site}, which has the cluster's passwords and keys.")
 

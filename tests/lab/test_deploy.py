@@ -101,6 +101,7 @@ class TestCloud:
         output = machines.run("deploy", "--yes")
         assert "\nOK: " in output
         assert f"http://{NETWORK}10:8774/v2.1" in output
+        assert f"Horizon is at http://{NETWORK}10:80/horizon/" in output
         assert_clean(machines)
 
     def test_a_second_run_changes_nothing_and_runs_cannot_overlap(self, machines: Machines) -> None:
