@@ -109,7 +109,7 @@ def _shrink(broker: Broker, peer: str) -> list[dict[str, object]]:
     except ControlError as error:
         # RabbitMQ 3.10 prints this failure into the middle of its JSON, and logs the queue's name.
         if match := re.search(r"queue '(.*?)' in vhost .*no_more_servers_to_try", error.reason):
-            problem = f"Cannot join while a quorum queue has no leader: start its members, or delete {match[1]}"
+            problem = f"Cannot join while quorum queue {match[1]} has no leader: see the RabbitMQ recovery guide"
             raise OcfError(ERR_GENERIC, problem) from None
         raise
 

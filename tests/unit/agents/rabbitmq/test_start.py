@@ -800,7 +800,7 @@ def test_queue_without_a_leader_is_named(cluster: FakeCluster, monkeypatch: pyte
         "error: {:no_more_servers_to_try, [error: :noproc]}"
     )
     monkeypatch.setattr(node, "ctl_shrink", lambda args, vhost: Result(0, out, err))
-    assert node.act("start")[1].endswith("has no leader: start its members, or delete orders")
+    assert node.act("start")[1].startswith("Cannot join while quorum queue orders has no leader")
     assert not [path for path in node.host.files.content if ".set-aside-" in path]
 
 
