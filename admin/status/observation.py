@@ -107,6 +107,7 @@ _OBSERVATION = {
     "readiness": READINESS_SHAPE,
     "reported": {str: str},
     "aliases": {str: {"name": str, "targets": [str], "listed": [str], "absent": [str], "error": str}},
+    "peers": {str: [str]},
 }
 
 
@@ -124,6 +125,7 @@ class Observation:
         readiness: Its sentinel's verdicts by node and resource id, for itself and for the peers that it hears.
         reported: The reason for its sentinel's last report to Pacemaker, by resource id.
         aliases: The records of each dns-alias resource.
+        peers: The configured nodes of each database and broker, by resource id.
     """
 
     node: str
@@ -134,6 +136,7 @@ class Observation:
     readiness: dict[str, dict[str, Readiness]] = field(default_factory=dict)
     reported: dict[str, str] = field(default_factory=dict)
     aliases: dict[str, Records] = field(default_factory=dict)
+    peers: dict[str, list[str]] = field(default_factory=dict)
 
     def encode(self) -> str:
         """Return one line of JSON."""
@@ -155,6 +158,7 @@ class Observation:
                 parse_readiness(fields.get("readiness", {})),
                 fields.get("reported", {}),
                 {name: Records(**each) for name, each in fields.get("aliases", {}).items()},
+                fields.get("peers", {}),
             )
         except (KeyError, TypeError, ValueError):
             return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")

@@ -77,6 +77,7 @@ def observe(host: Host, deadline: Deadline) -> Observation:
         host.call_with_timeout(lambda: nodes.append(Node(host, Request(), registry.BY_NAME)), deadline.length / 2)
         node, end = nodes[0], deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
         jobs = _jobs(node, end)
+        peers = {each.resource.id: list(each.peers) for each in node.services() if isinstance(each.agent, Clustered)}
         results = run_forked(overview | jobs, deadline.remaining() - REFRESH_TIME, end.remaining() - CHECK_TIME)
         # Pacemaker's view should not be older than the checks.
         results |= run_forked(overview, deadline.remaining())
@@ -103,6 +104,7 @@ def observe(host: Host, deadline: Deadline) -> Observation:
         parse_readiness(sentinel.get("readiness", {})),
         {each["instance"]: redact(each["reason"]) for each in reports},
         {name: each for (kind, name), each in results.items() if kind == "alias"},
+        peers,
     )
 
 

@@ -20,6 +20,7 @@ from quorate.admin.status.observation import PACEMAKER_DOWN, Check, Observation,
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
+from quorate.agents.common.recovery import recovery_advice
 from quorate.agents.sentinel.readiness import NOT_READY, READY
 from quorate.lib.cluster import crm_mon
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
@@ -60,7 +61,8 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
     rows = list(_cluster_rows(view))
     unavailable = []
     for resource in dict.fromkeys(each.resource for each in view.instances):
-        found = _with_divergence(list(_resource_rows(view, resource, by_node)), resource, by_node)
+        found = [_without_outdated_advice(view, row, observations) for row in _resource_rows(view, resource, by_node)]
+        found = _with_divergence(found, resource, by_node)
         rows += [*found, *_safeguard_rows(resource, observations), *_membership_rows(resource, found, by_node)]
         usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in found)
         if not usable and not any(each.agent.startswith("stonith:") for each in _instances(view, resource)):
@@ -125,6 +127,20 @@ def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Itera
             yield cluster_row("unprotected", Verdict.WARNING, cause, advice, each.node)
         if resource in each.checks and (cause := each.checks[resource].unreplicated):
             yield cluster_row("unreplicated", Verdict.WARNING, cause, queues.FIX)
+
+
+def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequence[Observation]) -> Row:
+    """Return *row* without an exit reason's advice to start without absent nodes, unless a peer is absent now.
+
+    Pacemaker keeps an exit reason after its cause has gone, and that start gives up what only those nodes have.
+    """
+    cause = row.cause.removesuffix(recovery_advice(row.resource))
+    peers = {name for each in observations for name in each.peers.get(row.resource, ())}
+    present = {each.name for each in view.nodes if (each.online or each.pending) and not each.standby}
+    if cause == row.cause or peers - present:
+        return row
+    step = "wait for Pacemaker's next attempt; if this lasts, compare the nodes: quorate-recover {resource} --dry-run"
+    return replace(row, cause=f"An earlier start failed: {cause}", advice=step if view.quorate else _RESTORE_QUORUM)
 
 
 def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, Observation]) -> list[Row]:

@@ -126,6 +126,11 @@ class Approval(NamedTuple):
         return cls(tuple(nodes.split(",")), DataState.decode(data), int(expires))
 
 
+def recovery_advice(resource: str) -> str:
+    """Return the end of an exit reason that sends the operator to ``quorate-recover``."""
+    return f". Run: {COMMAND} {resource}"
+
+
 def read_reports(host: Host, resource: str) -> dict[str, Report]:
     """Return the report of each node that has published a valid one. Raises OcfError if attrd does not answer."""
     reports = {}
@@ -239,7 +244,7 @@ class RecoveryState:
 
     def needs_operator(self, cause: str) -> OcfError:
         """Return the error for a start that only the operator can unblock. Keep *cause* short: crm_mon truncates."""
-        return OcfError(ERR_GENERIC, f"{cause}. Run: {COMMAND} {self._resource}")
+        return OcfError(ERR_GENERIC, cause + recovery_advice(self._resource))
 
     def timeout_error(self, decision: Decision, seconds: float, obstacle: str = "") -> OcfError:
         """Return the error for a start that gives up after *seconds*. *obstacle* replaces the decision's reason."""

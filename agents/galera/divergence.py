@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from quorate.agents.common.clustered import Diverged
 from quorate.agents.common.rebuild import advise_rebuild, is_majority
-from quorate.agents.common.recovery import COMMAND
+from quorate.agents.common.recovery import recovery_advice
 from quorate.agents.common.timeline import Fork, newest
 from quorate.agents.galera.state import RUN, NodeState
 from quorate.lib.probes.tcp import HealthCheckError
@@ -52,7 +52,7 @@ class Guard:
         except OcfError:
             replaceable = False
         if not replaceable:
-            return Diverged(ERR_GENERIC, f"{text}. Run: {COMMAND} {resource}")
+            return Diverged(ERR_GENERIC, text + recovery_advice(resource))
         return Diverged(ERR_GENERIC, advise_rebuild(text, resource, self._store.node(), certain=True).reason)
 
     def record(self, cause: str) -> NoReturn:

@@ -29,7 +29,7 @@ def forget_absent(broker: Broker, absent: tuple[str, ...]) -> None:
         if broker.name_of(node) not in members and node not in membership.absent_from(members):
             raise OcfError(
                 ERR_GENERIC,
-                f"RabbitMQ node name of absent peer {node} is unknown: run rabbitmqctl forget_cluster_node --offline",
+                f"RabbitMQ node name of absent peer {node} is unknown: bring it back, or see the troubleshooting guide",
             )
         broker.log.warning(f"start: removing absent member {node}; messages stored only there remain on its disk")
         try:

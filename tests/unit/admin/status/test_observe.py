@@ -153,3 +153,9 @@ def test_hung_jobs_do_not_take_the_turn_of_another() -> None:
         yield "woken"
 
     assert run_forked({"a": hang, "b": hang, "c": lambda: iter(["done"])}, 3, spread=0.3) == {"c": "done"}
+
+
+def test_a_node_reports_the_peers_of_its_database(host: FakeHost) -> None:
+    peers = '<instance_attributes><nvpair name="peers" value="n1=192.0.2.1 n2=192.0.2.2"/></instance_attributes>'
+    host.commands["cibadmin"] = Result(0, CIB.replace('"galera"/>', f'"galera">{peers}</primitive>'), "")
+    assert observed(host).peers == {"db": ["n1", "n2"]}

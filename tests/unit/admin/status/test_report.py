@@ -334,3 +334,25 @@ def test_a_simulated_failure_shows_the_sentinels_reason() -> None:
     observations = [Observation(node, view, {"db": SYNCED}) for node in ("n1", "n2")]
     observations.append(Observation("n3", view, {"db": DEAD}, reported={"db": "The disk hangs"}))
     assert problems(build_report(observations)) == [("n3", "The disk hangs")]
+
+
+def after_waiting_for_n2(n2: str, role: str = 'role="Stopped">') -> Report:
+    """Judge a database on n2 and n3, whose start on n3 has failed for lack of n2. The unrelated node n1 is offline."""
+    state = recovery.RecoveryState(FakeHost("n3"), "db", "n3", NODES[1:], "/data")
+    view = crm_mon((), offline="n1", failure=state.needs_operator("n2 may have newer data").reason)
+    view = view.replace('"n2" online="true"', f'"n2" {n2}').replace('role="Stopped">', role, 1)
+    return build_report([Observation("n3", view, {"db": DEAD}, peers={"db": ["n2", "n3"]})])
+
+
+@pytest.mark.parametrize("role", ['role="Stopped">', 'role="Stopped" pending="Starting"><node name="n3"/>'])
+@pytest.mark.parametrize("n2", ['online="true"', 'online="false" pending="true"'])
+def test_a_start_without_a_node_is_not_advised_once_it_is_back(n2: str, role: str) -> None:
+    found = after_waiting_for_n2(n2, role)
+    assert ("n3", "An earlier start failed: n2 may have newer data") in problems(found)
+    assert "quorate-recover db --dry-run" in found.as_text()
+    assert "quorate-recover" not in (found.as_text() + found.as_json()).replace("quorate-recover db --dry-run", "")
+
+
+@pytest.mark.parametrize("n2", ['online="false"', 'online="true" standby="true"'])
+def test_a_start_without_a_node_is_advised_while_it_is_absent(n2: str) -> None:
+    assert ("n3", "n2 may have newer data. Run: quorate-recover db") in problems(after_waiting_for_n2(n2))

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from unittest.mock import MagicMock
+
 import pytest
 
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, SUCCESS
+from quorate.agents.rabbitmq.removal import forget_absent
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, SUCCESS, OcfError
 from tests.support.fake_host import FakeCluster, FakeProcess
 from tests.support.rabbit_node import RabbitNode, publish_states
 from tests.unit.agents.rabbitmq.test_start import (
@@ -161,3 +164,10 @@ def test_peers_do_not_wait_for_a_node_that_was_rebuilt_during_an_outage() -> Non
     publish_states(cluster, n2=timed_out_state(1), n3="fresh")
     assert node.act("start") == (SUCCESS, "")
     assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
+
+
+def test_exit_reason_does_not_advise_removing_a_peer_that_may_have_returned_since() -> None:
+    broker = MagicMock()  # Its lists of members contain nothing.
+    with pytest.raises(OcfError, match="n3 is unknown: bring it back") as caught:
+        forget_absent(broker, ("n3",))
+    assert "forget_cluster_node" not in caught.value.reason
