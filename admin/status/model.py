@@ -24,6 +24,7 @@ class Verdict(IntEnum):
 
 
 _BY_SEVERITY = (Verdict.CRITICAL, Verdict.WARNING, Verdict.UNKNOWN, Verdict.OK)
+_MAX_STEPS = 5
 
 
 @dataclass(frozen=True)
@@ -59,7 +60,10 @@ class Row:
     @property
     def next_step(self) -> str:
         """What the operator should do, or "" if the row is OK."""
-        return f"correct {self.affected_by} first" if self.affected_by else _next_step([self])
+        if self.affected_by:
+            return f"correct {self.affected_by} first"
+        # Not str.format, because the advice can contain names that came from a node.
+        return self.advice.replace("{resource}", self.resource).replace("{node}", self.node)
 
 
 @dataclass(frozen=True)
@@ -141,7 +145,7 @@ class Report:
             labels = {row.label for row in group}
             affected = [row for row in self.rows if row.affected_by in labels]
             lines += ["", _describe(group), *([f"  Affected by it: {_name(affected)}"] if affected else [])]
-            lines.append(f"  Next step: {_next_step(group)}")
+            lines += _next_steps(group)
         cells: dict[str, dict[str, str]] = {}
         for row in self.rows:
             if row.resource != CLUSTER:
@@ -184,13 +188,10 @@ def _name(rows: Sequence[Row]) -> str:
     return "; ".join(labels) or "cluster"
 
 
-def _next_step(rows: Sequence[Row]) -> str:
-    """Return the common advice of *rows*, with RESOURCE and NODE where they differ."""
-    resources, nodes = {row.resource for row in rows}, {row.node for row in rows}
-    resource = resources.pop() if len(resources) == 1 else "RESOURCE"
-    node = nodes.pop() if len(nodes) == 1 else "NODE"
-    # Not str.format, because the advice can contain names that came from a node.
-    return rows[0].advice.replace("{resource}", resource).replace("{node}", node)
+def _next_steps(rows: Sequence[Row]) -> list[str]:
+    """Return a line for each different next step of *rows*, so that every command can be pasted."""
+    steps = [f"  Next step: {step}" for step in dict.fromkeys(row.next_step for row in rows)]
+    return steps[:_MAX_STEPS] + (["  Do the same for the others."] if steps[_MAX_STEPS:] else [])
 
 
 def _cell(row: Row) -> str:

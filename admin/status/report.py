@@ -195,9 +195,11 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
     if not view.instances:
         yield cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
     explained = {"", *(node.name for node in view.nodes if node.maintenance)}
-    if unmanaged := {each.resource for each in view.instances if not each.managed and each.node not in explained}:
-        cause = f"Pacemaker does not manage or recover {', '.join(sorted(unmanaged))}"
-        advice = "end the maintenance with 'crm maintenance off' or 'crm resource manage RESOURCE'"
+    if unmanaged := [each for each in view.instances if not each.managed and each.node not in explained]:
+        cause = f"Pacemaker does not manage or recover {', '.join(sorted({each.resource for each in unmanaged}))}"
+        commands = sorted({f"crm resource manage {each.clone or each.resource}" for each in unmanaged})
+        whole_cluster = view.options.get("maintenance-mode") == "true"
+        advice = f"end the maintenance with: {'crm maintenance off' if whole_cluster else '; '.join(commands)}"
         yield cluster_row("unmanaged", Verdict.WARNING, cause, advice)
 
 

@@ -356,3 +356,24 @@ def test_a_start_without_a_node_is_not_advised_once_it_is_back(n2: str, role: st
 @pytest.mark.parametrize("n2", ['online="false"', 'online="true" standby="true"'])
 def test_a_start_without_a_node_is_advised_while_it_is_absent(n2: str) -> None:
     assert ("n3", "n2 may have newer data. Run: quorate-recover db") in problems(after_waiting_for_n2(n2))
+
+
+def next_steps(found: Report) -> list[str]:
+    return [line.partition("Next step: ")[2] for line in found.as_text().splitlines() if "Next step: " in line]
+
+
+def test_a_cause_on_several_nodes_has_a_command_for_each() -> None:
+    found = report(crm_mon(("n1",)))
+    assert [step.partition("run: ")[2] for step in next_steps(found)] == [
+        f"quorate cib why db {node} --host root@n1" for node in ("n2", "n3")
+    ]
+    assert len(next_steps(report(crm_mon(), n2=DEAD, n3=DEAD))) == 1
+
+
+@pytest.mark.parametrize(
+    ("mode", "command"), [("true", "crm maintenance off"), ("false", "crm resource manage db-clone")]
+)
+def test_the_command_that_ends_a_maintenance_is_complete(mode: str, command: str) -> None:
+    view = crm_mon().replace('id="db"', 'id="db" managed="false"')
+    view = view.replace("</summary>", f'<cluster_options maintenance-mode="{mode}"/></summary>')
+    assert next_steps(report(view)) == [f"end the maintenance with: {command}"]
