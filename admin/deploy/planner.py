@@ -28,7 +28,7 @@ from quorate.cib.nodeconfig import corosync, output, rabbitmq
 from quorate.cib.nodeconfig.installer import install_script
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.openstack import KEY_REPOSITORIES
-from quorate.cib.nodeconfig.render import Rendered, render
+from quorate.cib.nodeconfig.render import Rendered, render, require_deployable
 from quorate.cib.nodeconfig.secrets import NODE_IDS, Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.plan import history_workarounds, push
@@ -75,7 +75,7 @@ class Planner:
         *allowed* names the lint rules whose errors the operator accepts.
         """
         push.require_tools()
-        preflight.require_supported(self.site)
+        require_deployable(self.site)
         with self._progress.step("examining the machines"):
             files = self._read_site()
             self._render({name: value for name, value in files.items() if not _is_reissued(name, files, rotate)})

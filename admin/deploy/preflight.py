@@ -10,7 +10,6 @@ from quorate.admin.doctor.command import examine
 from quorate.admin.doctor.model import ERROR
 from quorate.admin.doctor.node import Request
 from quorate.admin.doctor.resources import QUORATE, REMOTE, Resource
-from quorate.cib.nodeconfig.openstack import KEY_REPOSITORIES
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
@@ -18,30 +17,6 @@ from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
-
-
-def require_supported(site: Site) -> None:
-    """Raise Problem for a topology that needs more than the cluster nodes, or whose endpoints could not fail over."""
-    nodes = {node.name for node in site.topology.nodes}
-    for service in site.services.values():
-        if remotes := sorted(service.hosts.keys() - nodes):
-            raise Problem(
-                f"services.{service.name}: runs on the remote node {remotes[0]}, but only cluster nodes are deployed. "
-                "Use `quorate config render` and `quorate cib generate` for this topology"
-            )
-    for section, name in KEY_REPOSITORIES.items():
-        path = site.config.options("openstack", "keystone", section).get("key_repository", name)
-        if path.rstrip("/").rpartition("/")[2] != name:
-            raise Problem(f"config.openstack.keystone.{section}.key_repository: the directory must be named {name}")
-    if "keystone" in site.services and site.proxy_hosts and not site.frontend.addresses:
-        apis = (each for each in site.services.values() if each.project)
-        if lacking := sorted({node for each in apis for node in each.hosts} - site.proxy_hosts.keys()):
-            raise Problem(f"frontend: {lacking[0]} has no HAProxy, so it needs a front end address to reach the others")
-    if "keystone" in site.services and len(nodes) > 1 and not site.proxy_hosts:
-        raise Problem(
-            "frontend: without HAProxy, the services would depend on one database server. "
-            "Add a front end, such as 'frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10/24}}'"
-        )
 
 
 def advice(site: Site) -> tuple[str, ...]:

@@ -12,6 +12,7 @@ from lxml import etree
 from quorate.cib.agent_metadata import Catalogue
 from quorate.cib.lint.relations import Relations
 from quorate.cib.query.cluster import CibView
+from quorate.cib.topology.model import Topology
 
 
 class Severity(Enum):
@@ -29,10 +30,11 @@ class Severity(Enum):
 
 @dataclass(frozen=True)
 class Context:
-    """The input of a rule: the CIB and a source of agent metadata."""
+    """The input of a rule: the CIB, a source of agent metadata, and the topology if the CIB came from one."""
 
     cib: CibView
     agents: Catalogue
+    topology: Topology | None = None
 
     @cached_property
     def relations(self) -> Relations:

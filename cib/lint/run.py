@@ -56,7 +56,7 @@ def lint(
 
     By default, *agents* covers only ``ocf:quorate``.
     """
-    context = Context(read_cib(document.root), agents or BuiltinCatalogue())
+    context = Context(read_cib(document.root), agents or BuiltinCatalogue(), document.topology)
     redactor = Redactor([document.root])
     findings = []
     for rule in rules:

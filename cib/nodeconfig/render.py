@@ -62,6 +62,30 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
     return Rendered(files, tuple(sorted(site.warnings)))
 
 
+def require_deployable(site: Site) -> None:
+    """Raise Problem for a topology that needs more than the cluster nodes, or whose endpoints could not fail over."""
+    nodes = {node.name for node in site.topology.nodes}
+    for service in site.services.values():
+        if remotes := sorted(service.hosts.keys() - nodes):
+            raise Problem(
+                f"services.{service.name}: runs on the remote node {remotes[0]}, but only cluster nodes are deployed. "
+                "Use `quorate config render` and `quorate cib generate` for this topology"
+            )
+    for section, name in openstack.KEY_REPOSITORIES.items():
+        path = site.config.options("openstack", "keystone", section).get("key_repository", name)
+        if path.rstrip("/").rpartition("/")[2] != name:
+            raise Problem(f"config.openstack.keystone.{section}.key_repository: the directory must be named {name}")
+    if "keystone" in site.services and site.proxy_hosts and not site.frontend.addresses:
+        apis = (each for each in site.services.values() if each.project)
+        if lacking := sorted({node for each in apis for node in each.hosts} - site.proxy_hosts.keys()):
+            raise Problem(f"frontend: {lacking[0]} has no HAProxy, so it needs a front end address to reach the others")
+    if "keystone" in site.services and len(nodes) > 1 and not site.proxy_hosts:
+        raise Problem(
+            "frontend: without HAProxy, the services would depend on one database server. "
+            "Add a front end, such as 'frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10/24}}'"
+        )
+
+
 def _check_paths(host: str, paths: list[str]) -> None:
     """Raise Problem for a path from the topology that would leave the output directory or replace another file."""
     for path in paths:

@@ -15,6 +15,7 @@ from quorate.cib.lint.rules import (
     resources,
     schema,
     secrets,
+    topology,
     values,
 )
 
@@ -30,6 +31,7 @@ THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
     ("Ids and references", ids.RULES),
     ("Names and values", values.RULES),
     ("Schema and deprecated syntax", schema.RULES),
+    ("Topology files", topology.RULES),
 )
 RULES: tuple[Rule, ...] = tuple(rule for _, rules in THEMES for rule in rules)
 BY_ID = {rule.id: rule for rule in RULES}

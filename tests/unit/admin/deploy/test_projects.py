@@ -8,7 +8,8 @@ from urllib.parse import urlsplit
 import pytest
 from cryptography import x509
 
-from quorate.admin.deploy import preflight, projects
+from quorate.admin.deploy import projects
+from quorate.cib.nodeconfig.render import require_deployable
 from quorate.cib.nodeconfig.site import PROXY_CERTIFICATE, Site
 from quorate.lib.errors import Problem
 from tests.unit.admin.deploy.sites import build, topology
@@ -70,4 +71,4 @@ def test_alias_without_floating_addresses_leads_to_the_instances_that_it_publish
 @pytest.mark.parametrize("frontend", ["", f"{{{ONE}, haproxy: false, serves: [keystone]}}"])
 def test_topology_whose_endpoints_would_name_one_node_is_refused(frontend: str) -> None:
     with pytest.raises(Problem, match="without HAProxy"):
-        preflight.require_supported(Site(topology(frontend=frontend)))
+        require_deployable(Site(topology(frontend=frontend)))

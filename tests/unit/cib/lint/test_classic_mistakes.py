@@ -169,4 +169,5 @@ GENERATED = {
 @pytest.mark.parametrize("name", GENERATED)
 def test_generated_cib_has_no_finding(name: str) -> None:
     findings = lint(document_of_text(GENERATED[name], name), agents=agent_metadata.InstalledCatalogue())
-    assert [each.message for each in findings] == []
+    # Some of these have no HAProxy, which only `quorate deploy` requires.
+    assert [each.message for each in findings if each.rule.id != "topology-not-deployable"] == []
