@@ -311,7 +311,7 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "all": ("every scenario above", SCENARIOS),
     "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
     "drill": (
-        "ten minutes, one node at a time; the default for your own cluster",
+        "about 15 minutes, one node at a time; the default for your own cluster",
         tuple(each for name in _DRILL for each in SCENARIOS if each.name == name),
     ),
     "comparison": ("six faults for any set of agents, judged by what the clients see", COMPARISON),

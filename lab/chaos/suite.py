@@ -14,12 +14,16 @@ from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.faults.daemons import KillDaemon
+from quorate.lab.faults.network import Partition
+from quorate.lab.faults.power import PowerFault
 from quorate.lib.errors import Problem
 
-OVERHEAD, UNAUDITED_OVERHEAD = 35.0, 5.0
-"""Seconds per scenario for preparation, steady load, final reads and log collection, with and without audits."""
-SERVICE_RECOVERY, NODE_RECOVERY = 20.0, 80.0
-"""Typical seconds to recover from the failure of a service and of a node."""
+OVERHEAD, AUDIT = 35.0, 15.0
+"""Seconds on two cores. Every scenario has the first: health checks, preparation, warm-up, final reads, log collection,
+checkers and the report."""
+SERVICE_RECOVERY, NODE_RECOVERY = 20.0, 120.0
+"""Typical seconds to recover from the failure of a service and of a node, on two cores."""
 
 
 class Restorer(Protocol):
@@ -39,10 +43,16 @@ def estimate(scenarios: Sequence[Scenario]) -> float:
     """Return the approximate duration of *scenarios* in seconds."""
     total = 0.0
     for scenario in scenarios:
-        # Only scenarios that affect entire nodes run all workloads.
-        recovery = NODE_RECOVERY if scenario.workloads == ALL_WORKLOADS else SERVICE_RECOVERY
-        total += (OVERHEAD if scenario.audit else UNAUDITED_OVERHEAD) + scenario.hold + recovery
+        total += OVERHEAD + AUDIT * scenario.audit + 2 * scenario.steady_load + scenario.hold
+        total += NODE_RECOVERY if _affects_whole_node(scenario) else SERVICE_RECOVERY
     return total
+
+
+def _affects_whole_node(scenario: Scenario) -> bool:
+    """The workloads alone do not tell, because the smoke group and the drill choose their own."""
+    if isinstance(scenario.fault, Partition):
+        return not scenario.fault.spares_corosync
+    return isinstance(scenario.fault, PowerFault | KillDaemon) or scenario.workloads == ALL_WORKLOADS
 
 
 def run_all(

@@ -43,8 +43,8 @@ def permissions(fault: Fault) -> frozenset[str] | None:
     if isinstance(fault, PowerFault | KillDaemon):
         return frozenset((POWER,))
     if isinstance(fault, Partition):
-        spares_corosync = fault.port is not None and fault.port.protocol == "tcp"
-        return frozenset((*(() if spares_corosync else (POWER,)), *(() if fault.shape in _ONE_NODE else (OUTAGE,))))
+        power = () if fault.spares_corosync else (POWER,)
+        return frozenset((*power, *(() if fault.shape in _ONE_NODE else (OUTAGE,))))
     known = {Loss: (POWER, OUTAGE), Restart: (OUTAGE,), RollingRestart: (), Move: (), Maintenance: ()}
     return next((frozenset(options) for kind, options in known.items() if isinstance(fault, kind)), None)
 

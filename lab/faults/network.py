@@ -39,6 +39,11 @@ class Partition:
         dc = ", with the DC on the smaller side" if self.dc_first else ""
         return f"{self.shape.description}{dc}{port}"
 
+    @property
+    def spares_corosync(self) -> bool:
+        """Whether the membership stays intact, so that no node is fenced."""
+        return self.port is not None and self.port.protocol == "tcp"
+
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         if not self.shape.cut(cluster.nodes):
             return f"{len(cluster.nodes)} nodes are too few for the shape {self.shape.name}"

@@ -147,3 +147,16 @@ def test_estimate_includes_the_hold_time() -> None:
 def test_estimate_includes_node_boot_time() -> None:
     service, node = scenarios.find("kill-keystone"), scenarios.find("reset")
     assert suite.estimate([node]) - suite.estimate([service]) == suite.NODE_RECOVERY - suite.SERVICE_RECOVERY
+
+
+@pytest.mark.parametrize("name", ["smoke-power-off", "power-off", "partition-isolate"])
+def test_estimate_includes_node_boot_time_whatever_the_workloads(name: str) -> None:
+    (node,) = (replace(each, workloads=("sql-set",)) for each in scenarios.select([name]))
+    service = replace(node, fault=scenarios.find("kill-keystone").fault)
+    assert suite.estimate([node]) - suite.estimate([service]) == suite.NODE_RECOVERY - suite.SERVICE_RECOVERY
+
+
+@pytest.mark.parametrize(("group", "measured_minutes"), [("smoke", 8), ("drill", 14)])
+def test_estimate_matches_a_run_on_two_cores(group: str, measured_minutes: int) -> None:
+    runs = [each for each in scenarios.select([group]) if "ndb" not in each.name]
+    assert suite.estimate(runs) / 60 == pytest.approx(measured_minutes, rel=0.15)
