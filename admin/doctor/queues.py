@@ -10,7 +10,7 @@ from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.queue_check import unreplicated_queues
 from quorate.lib.rc import OcfError
 
-FIX = "replicate them, or a broker's failure loses their messages: see 'Replicate queues' in the RabbitMQ guide"
+FIX = "replicate them, or they fail with a single broker: see 'Replicate queues' in the RabbitMQ guide"
 
 
 def _inspect(node: Node) -> Iterator[Finding]:

@@ -44,7 +44,7 @@ class Check:
         late: Whether the problem is only that the time for the status was over before the check's own timeout.
         cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
         missing_safeguard: A protection that it should have and lacks, although clients can use it.
-        unreplicated: Describes the queues of a broker's cluster that have only one replica.
+        unreplicated: Describes the queues of a broker's cluster that have too few replicas.
         backends: The servers of an HAProxy, in the order of its configuration.
     """
 

@@ -268,7 +268,7 @@ class RabbitMQ(Clustered):
         return ""
 
     def unreplicated_queues(self) -> str:
-        """Describe OpenStack's queues that have one replica. To save CPU time, only the first running broker does."""
+        """Describe the queues that have too few replicas. To save CPU time, only the first running broker does."""
         from quorate.agents.rabbitmq.cluster_status import string_list
         from quorate.agents.rabbitmq.queue_check import unreplicated_queues
 

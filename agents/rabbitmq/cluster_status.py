@@ -139,6 +139,11 @@ def has_one_replica(row: Row) -> bool:
     return len(string_list(row.get("members"))) == 1
 
 
+def has_two_members(row: Row) -> bool:
+    """Return whether a ``list_queues`` row is a quorum queue that stops if either of its two members fails."""
+    return row.get("type") == "quorum" and len(string_list(row.get("members"))) == 2
+
+
 def is_stream_without(row: Row, broker: str) -> bool:
     """Return whether a ``list_queues`` row is a fanout stream of oslo.messaging that has no replica on *broker*.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from quorate.agents.rabbitmq import cluster_status, policies, queue_repair, stores
-from quorate.agents.rabbitmq.cluster_status import MIRRORING_REMOVED_IN, version_of
+from quorate.agents.rabbitmq.cluster_status import MIRRORING_REMOVED_IN, has_one_replica, version_of
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, TOOL_TIMED_OUT, Control, ControlError
 from quorate.agents.rabbitmq.state import RUN
 from quorate.lib.rc import OcfError
@@ -41,20 +41,23 @@ def run_check(deadline: Deadline, subject: str, check: Callable[[], list[str]]) 
 
 
 def unreplicated_queues(broker: Broker, status: Status, deadline: Deadline) -> str:
-    """Describe OpenStack's queues that have one replica, if several brokers exist and all run. Raises ControlError."""
+    """Describe the queues that have too few replicas, if several brokers exist and all run. Raises ControlError."""
     members, running = cluster_status.members_of(status), cluster_status.string_list(status.get("running_nodes"))
     if len(members) < 2 or set(members) - set(running):
         return ""
     columns = ["name", "type", "state", "members"]
     if version_of(status, broker.name()) < MIRRORING_REMOVED_IN:
         columns.append("slave_pids")
-    names = sorted(
-        str(row.get("name"))
+    queues = [
+        (str(row.get("name")), row)
         for vhost in policies.managed_vhosts(broker.params)
         for row in broker.control(deadline).rows("list_queues", "--vhost", vhost, *columns)
-        if cluster_status.is_service_queue(str(row.get("name"))) and cluster_status.has_one_replica(row)
-    )
-    return f"OpenStack queues have only one replica: {cluster_status.abbreviate(names)}" if names else ""
+    ]
+    if names := [name for name, row in queues if cluster_status.is_service_queue(name) and has_one_replica(row)]:
+        return f"OpenStack queues have only one replica: {cluster_status.abbreviate(sorted(names))}"
+    if len(members) > 2 and (names := [name for name, row in queues if cluster_status.has_two_members(row)]):
+        return f"Quorum queues have only two members: {cluster_status.abbreviate(sorted(names))}"
+    return ""
 
 
 def repair_mirrors_after_pause(broker: Broker, may_change: MayChange) -> None:
@@ -85,6 +88,7 @@ class Scan:
         # Mirrored queues that use our policy.
         self.vhosts_missing_mirrors: set[str] = set()
         self.unsynchronised: list[QueueId] = []
+        self.quorum_queues: set[QueueId] = set()
         # Quorum queues to check with quorum_status: down, without an online leader, or with too few members.
         self.suspect: list[QueueId] = []
         # Quorum queues whose member on this broker is down while the leader and a majority are online.
@@ -115,7 +119,6 @@ class QueueCheck:
         # RabbitMQ lists a broker as running before it can host queues, so its start must have finished too.
         started = {broker.name_of(node) for node, value in broker.state.published_states().items() if value == RUN}
         self._serving = [name for name in cluster_status.string_list(status.get("running_nodes")) if name in started]
-        self._has_quorum_queues = False
         self._stale_leaders: list[QueueId] = []
 
     def check_and_repair(self) -> list[str]:
@@ -124,7 +127,7 @@ class QueueCheck:
         added, synchronised = self.add_missing_mirrors(scan), self._synchronise_mirrors(scan)
         if added or synchronised:
             scan = self.scan()
-        if self._has_quorum_queues and scan.problems and stores.are_quorum_queues_down(self._broker):
+        if scan.quorum_queues and scan.problems and stores.are_quorum_queues_down(self._broker):
             # A member that was deleted now could not be added again.
             return [
                 self._broker.needs_rebuild("Quorum queues are down on this broker: restart it", certain=False).reason
@@ -132,8 +135,10 @@ class QueueCheck:
         problems: list[str] = []
         if scan.absent_streams and self._may_change("add stream replicas"):
             problems += queue_repair.add_stream_replicas(self._broker, self._deadline.share(0.5), scan.absent_streams)
-        if self._has_quorum_queues and self._broker.params.flag("inject_code"):
+        if scan.quorum_queues and self._broker.params.flag("inject_code"):
             problems += run_check(self._deadline, "quorum queue logs", self._check_local_members)
+        if self._finish_replacements(scan):
+            scan = self.scan()
         if down_before := scan.local_member_down:
             # Scan again, because a member also appears to be down while its queue is being declared.
             scan = self.scan()
@@ -165,7 +170,8 @@ class QueueCheck:
             not_syncing = row.get("state") in cluster_status.NOT_SYNCING_STATES
             if uses_our_policy and problem == cluster_status.UNSYNCHRONISED and not_syncing:
                 scan.unsynchronised.append((vhost, name))
-            self._has_quorum_queues |= row.get("type") == "quorum"
+            if row.get("type") == "quorum":
+                scan.quorum_queues.add((vhost, name))
             if cluster_status.has_replaceable_member(row, self._broker.name()):
                 scan.local_member_down.append((vhost, name))
             if cluster_status.is_stream_without(row, self._broker.name()):
@@ -241,7 +247,16 @@ class QueueCheck:
         self._stale_leaders = queue_repair.check_local_members(self._log, self._control, repair=repair)
         return []
 
-    def _replace_members(self, queues: list[QueueId]) -> bool:
+    def _finish_replacements(self, scan: Scan) -> bool:
+        """Add the members that an earlier monitor has deleted but not added. Return whether any was added."""
+        unfinished = queue_repair.unfinished_replacements(self._broker)
+        # Only a complete list proves that a queue was deleted. It can lack the queues that a stopped broker led.
+        if not (scan.errors or scan.problems) and len(self._serving) >= self._cluster_size:
+            for queue in unfinished - scan.quorum_queues:
+                queue_repair.forget_replacement(self._broker, queue)
+        return self._replace_members(sorted(unfinished & scan.quorum_queues), delete=False)
+
+    def _replace_members(self, queues: list[QueueId], *, delete: bool = True) -> bool:
         """Replace the local member of each of *queues*. Return whether any was replaced."""
         changed = False
         for queue in queues:
@@ -249,7 +264,7 @@ class QueueCheck:
                 "replace quorum queue members"
             ):
                 break
-            changed |= queue_repair.replace_member(self._log, self._control, self._broker.name(), queue)
+            changed |= queue_repair.replace_member(self._broker, self._control, queue, delete=delete)
         return changed
 
     def _check_raft(self, vhost: str, name: str) -> list[str]:

@@ -100,21 +100,56 @@ def check_local_members(log: Log, control: Control, *, repair: bool) -> list[Que
     return [(str(row.get("vhost")), str(row.get("name"))) for row in rows] if isinstance(rows, list) else []
 
 
-def replace_member(log: Log, control: Control, broker: str, queue: QueueId) -> bool:
+def replace_member(broker: Broker, control: Control, queue: QueueId, *, delete: bool = True) -> bool:
     """Delete and re-add the member of a quorum queue on *broker*. Return whether that succeeded.
 
     A majority of the members must be online, which guarantees that they have every confirmed message. A power
     loss needs this: see :func:`check_local_members`.
+
+    The queue is listed in :func:`unfinished_replacements` until both steps have succeeded. A later monitor finishes
+    the job without *delete*, which is harmless if the member still exists: ``add_member`` then does nothing.
     """
     vhost, name = queue
     try:
-        for command in ("delete_member", "add_member"):
-            control.text(command, "--vhost", vhost, name, broker, tool="rabbitmq-queues")
-    except ControlError as error:
-        log.warning(f"monitor: cannot replace the failed local member of quorum queue {name}: {error.reason}")
+        if delete:
+            _record_replacements(broker, unfinished_replacements(broker) | {queue})
+            control.text("delete_member", "--vhost", vhost, name, broker.name(), tool="rabbitmq-queues")
+        control.text("add_member", "--vhost", vhost, name, broker.name(), tool="rabbitmq-queues")
+    except (ControlError, OSError) as error:
+        cause = error.reason if isinstance(error, ControlError) else error
+        broker.log.warning(f"monitor: cannot replace the failed local member of quorum queue {name}: {cause}")
         return False
-    log.warning(f"monitor: replaced the failed local member of quorum queue {name}")
+    outcome = "replaced the failed local member" if delete else "ended an interrupted replacement of the local member"
+    broker.log.warning(f"monitor: {outcome} of quorum queue {name}")
+    forget_replacement(broker, queue)
     return True
+
+
+def unfinished_replacements(broker: Broker) -> set[QueueId]:
+    """Return the queues from which the agent, and not an operator, may have deleted the member on *broker*."""
+    import json
+
+    try:
+        return {(str(vhost), str(name)) for vhost, name in json.loads(broker.state.replacing.read())}
+    except (OSError, ValueError, TypeError, RecursionError):
+        return set()
+
+
+def forget_replacement(broker: Broker, queue: QueueId) -> None:
+    """Remove *queue* from :func:`unfinished_replacements`. Errors are only logged."""
+    try:
+        _record_replacements(broker, unfinished_replacements(broker) - {queue})
+    except OSError as error:
+        broker.log.warning(f"monitor: cannot write {broker.state.replacing.path}: {error}")
+
+
+def _record_replacements(broker: Broker, queues: set[QueueId]) -> None:
+    import json
+
+    if queues:
+        broker.state.replacing.write(json.dumps(sorted(queues)))
+    else:
+        broker.state.replacing.remove()
 
 
 def add_stream_replicas(broker: Broker, deadline: Deadline, streams: list[QueueId]) -> list[str]:

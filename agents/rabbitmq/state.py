@@ -116,6 +116,12 @@ ABORTED_FOR = StateFile(
     lifetime="From the first start after an outage until the broker serves.",
     if_lost="One more start is aborted.",
 )
+REPLACING = StateFile(
+    "{home}/quorate-{id}.replacing",
+    purpose="The quorum queues whose member on this broker a monitor has begun to replace.",
+    lifetime="Until the members have been added again, or the queues are deleted.",
+    if_lost="After an interrupted replacement, the queue lacks this member until you run `rabbitmq-queues add_member`.",
+)
 # These markers describe the running broker.
 NODE_ENV = StateFile(
     "{run}/{id}.node-env",
@@ -283,6 +289,7 @@ class NodeState:
         self.candidates = marker(CANDIDATES)
         self.conflicts = marker(CONFLICTS)
         self.aborted_for = marker(ABORTED_FOR)
+        self.replacing = marker(REPLACING)
         self.node_env = marker(NODE_ENV)
         self.background_boot = marker(BACKGROUND_BOOT)
         self.failed = marker(FAILURE_PUBLISHED)

@@ -223,6 +223,25 @@ def test_status_reports_a_missing_minority_guard(brokers: Brokers) -> None:
     brokers.restart_after(CONFIGURE)
 
 
+def test_interrupted_replacement_of_a_member_is_finished(brokers: Brokers) -> None:
+    def monitor() -> int:
+        """Run a depth-20 monitor on n3, and return the number of the queue's online members."""
+        print(brokers.n3.run("crm_resource", "--resource", "rabbitmq", "--force-check=20", "--timeout=60s").output)
+        rows = json.loads(brokers.n1.sh("rabbitmqctl -q list_queues name online --formatter json"))
+        return next(len(row["online"]) for row in rows if row["name"] == "replicated")
+
+    brokers.n1.sh("rabbitmq-queues delete_member replicated rabbit@n3")
+    brokers.wait(lambda: brokers.n1.run("python3", "-c", COUNT, "replicated").rc == 0)
+    assert monitor() == 2, "the monitor has undone an operator's change"
+    assert "only two members: replicated" in brokers.n3.run("quorate-doctor", "--check", "queues").output
+    # What a monitor leaves if it is killed between delete_member and add_member.
+    marker = f"{HOME}/quorate-rabbitmq.replacing"
+    brokers.n3.sh(f"""echo '[["/", "replicated"]]' | install -o rabbitmq -m 600 /dev/stdin {marker}""")
+    brokers.wait(lambda: monitor() == len(NODES))
+    brokers.n3.sh(f"test ! -e {marker}")
+    brokers.assert_intact()
+
+
 def test_forged_log_text_changes_nothing(brokers: Brokers) -> None:
     install(brokers.n1, [ConfigFile("/tmp/forge.py", FORGE.encode())])
     brokers.n1.sh("for _ in 1 2 3 4; do setsid -f python3 /tmp/forge.py >/dev/null 2>&1; done")

@@ -1,4 +1,4 @@
-"""Which queues the doctor and the status report as having one replica."""
+"""Which queues the doctor and the status report as having too few replicas."""
 
 from __future__ import annotations
 
@@ -45,14 +45,22 @@ def is_reported(broker: RabbitNode) -> bool:
         ("4.0.5", CLASSIC | {"name": "quorate-probe-n1-0f"}, False),
         ("4.0.5", CLASSIC | {"state": "down"}, False),
         ("4.0.5", QUORUM | {"members": ["rabbit@n1"]}, True),
+        ("3.10.8", QUORUM | {"name": "any", "members": ["rabbit@n2", "rabbit@n3"]}, True),
         ("4.0.5", QUORUM | {"members": ["rabbit@n1", "rabbit@n2", "rabbit@n3"]}, False),
     ],
 )
-def test_queue_with_one_replica(release: str, row: dict[str, object], expected: bool) -> None:
+def test_queue_with_too_few_replicas(release: str, row: dict[str, object], expected: bool) -> None:
     broker = started(FakeCluster(["n1", "n2", "n3"]), release)
     broker.running, broker.queues = broker.members, [row]
     assert is_reported(broker) == expected
     broker.running = broker.members = ["rabbit@n1"]
+    assert not is_reported(broker)
+
+
+def test_two_brokers_need_no_third_member() -> None:
+    broker = started(FakeCluster(["n1", "n2", "n3"]))
+    broker.running = broker.members = ["rabbit@n1", "rabbit@n2"]
+    broker.queues = [QUORUM | {"members": broker.members}]
     assert not is_reported(broker)
 
 

@@ -7,6 +7,7 @@ import json
 import socket
 import ssl
 import sys
+from unittest.mock import patch
 
 import pytest
 
@@ -544,6 +545,51 @@ def test_failed_local_member_is_replaced(cluster: FakeCluster) -> None:
     assert (rc, reason) == (DEGRADED, "queues that lose quorum if one more node fails: r and 1 more")
     member = ["--vhost", "/", "q", "rabbit@n1"]
     assert (node.calls_to("delete_member"), node.calls_to("add_member")) == ([member], [member])
+
+
+def interrupted_replacement(cluster: FakeCluster, release: str = "3.10.8") -> RabbitNode:
+    """Return a node whose monitor was killed after it had deleted the local member of queue q."""
+    node = started(cluster, release)
+    node.running = BROKERS
+    publish_states(cluster, n2=RUN, n3=RUN)
+    node.queues = [queue("q", online=BROKERS[1:], leader=BROKERS[1])]
+    with patch.object(node, "ctl_add_member", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+        node.act("monitor", depth=20)
+    assert node.queues[0]["members"] == BROKERS[1:]
+    node.host.ran.clear()
+    return node
+
+
+@pytest.mark.parametrize("release", ["3.10.8", "4.0.5"])
+def test_interrupted_replacement_is_finished(cluster: FakeCluster, release: str) -> None:
+    node = interrupted_replacement(cluster, release)
+    with patch.object(node, "ctl_list_queues", return_value=Result(69, "", "Error: busy")):
+        assert node.act("monitor", depth=20)[0] == DEGRADED
+    with patch.object(node, "ctl_add_member", return_value=Result(69, "", "Error: timeout")):
+        assert node.act("monitor", depth=20) == (DEGRADED, "queues with too few members: q")
+    assert node.act("monitor", depth=20, inject_code="false") == (SUCCESS, "")
+    assert (node.queues[0]["members"], node.calls_to("delete_member")) == (BROKERS, [])
+    # From now on, a missing member is the operator's decision.
+    node.queues = [queue("q", members=BROKERS[1:], online=BROKERS[1:], leader=BROKERS[1])]
+    assert node.act("monitor", depth=20) == (DEGRADED, "queues with too few members: q")
+
+
+@pytest.mark.parametrize("all_run", [True, False])
+def test_unlisted_queue_counts_as_deleted_only_while_all_brokers_run(cluster: FakeCluster, all_run: bool) -> None:
+    node = interrupted_replacement(cluster)
+    queues, node.queues, node.running = node.queues, [], BROKERS if all_run else BROKERS[:2]
+    node.act("monitor", depth=20)
+    node.queues = queues
+    node.act("monitor", depth=20)
+    assert bool(node.calls_to("add_member")) != all_run
+
+
+def test_member_is_not_deleted_unless_that_can_be_recorded(cluster: FakeCluster) -> None:
+    node = started(cluster)
+    node.queues = [queue("q", online=BROKERS[1:], leader=BROKERS[1])]
+    with patch.object(node.host.files, "write", side_effect=OSError(errno.ENOSPC, "No space left on device")):
+        assert node.act("monitor", depth=20)[0] == DEGRADED
+    assert not node.calls_to("delete_member")
 
 
 def test_queue_being_declared_keeps_its_members(cluster: FakeCluster) -> None:
