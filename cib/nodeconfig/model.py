@@ -13,7 +13,7 @@ class ConfigFile:
     *key_store* is set for keys, which are replaced only on request. It is either *path*, or the directory that holds
     nothing but these keys and is replaced as a whole. *log_directory* is the (path, owner) of a directory that the
     file refers to, which is created if it is missing. *precondition* is shell code that ``install.sh`` runs before it
-    changes anything. It calls ``fail MESSAGE`` if the file would separate the node from its cluster.
+    changes anything. It calls ``fail MESSAGE`` if the file would separate the node from its cluster or its data.
 
     *overrides* is the path of a file over whose settings these take precedence. A file with a password must not be
     readable by others, because ``install.sh`` looks for passwords in use only in such files.

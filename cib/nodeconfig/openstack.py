@@ -24,9 +24,9 @@ Locate = Callable[[Deployed], Location]
 FRAGMENT = "60-quorate.conf"
 KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
 TRUSTEES = ("heat",)
+"""The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
 # heat-engine starts only with these (heat.common.config.startup_sanity_check).
 _HEAT_KEY_LENGTHS = (16, 24, 32)
-"""The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
 _WITHOUT_BROKER = ("keystone", "placement")
 # oslo.messaging ignores the options that it does not know. Debian 12's has only the first and the last.
 _QUORUM_QUEUES = {
@@ -62,7 +62,11 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         sections = _sections(site, host, services, secrets)
         content, names = render_template("oslo.conf", sections=sections), tuple(each.name for each in services)
         for config, user in {each.parameters["config"]: each.parameters["user"] for each in services}.items():
-            yield ConfigFile(f"{config}.d/{FRAGMENT}", content, "root", user, 0o640, overrides=config, read_by=names)
+            path = f"{config}.d/{FRAGMENT}"
+            check = render_template("heat-key.sh", config=config, path=path, user=user) if project == "heat" else b""
+            yield ConfigFile(
+                path, content, "root", user, 0o640, precondition=check.decode(), overrides=config, read_by=names
+            )
         if site.tls_everywhere:
             yield from read_by(names, _tls_files(site, host, services, secrets))
         if project == "keystone":
@@ -190,7 +194,8 @@ def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secret
         return {"neutron": {"service_metadata_proxy": "true", **_metadata_secret(secrets)}}
     # The agent's ping works without this option, but the daemon would log an error for each.
     options = {"rpc_ping_enabled": "true"} if getattr(agent, "topic", "") else {}
-    if service.name == "heat-engine":
+    if service.project == "heat":
+        # Also without an engine, or install.sh would take this node for one that uses the default key.
         options["auth_encryption_key"] = _heat_key(secrets)
     return {"DEFAULT": options}
 

@@ -1,4 +1,4 @@
-"""install.sh never replaces Keystone's keys by older ones. tests/lab/test_rendered_config.py tests the rest of it."""
+"""install.sh never replaces keys that data depends on. tests/lab/test_rendered_config.py tests the rest of it."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.cib.nodeconfig.installer import install_script
+from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.render import render
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
@@ -31,10 +32,14 @@ def install(root: Path, primary: int, *options: str) -> subprocess.CompletedProc
     keys |= {f"credential-keys/{index}": b"%043d=" % index for index in (0, 1)}
     files = render(TOPOLOGY, Secrets(keys)).files["a"]
     own = [replace(file, owner="root", group="root") for file in files if file.path.startswith("/etc/keystone/")]
+    return run_script(root, own, *options)
+
+
+def run_script(root: Path, files: list[ConfigFile], *options: str) -> subprocess.CompletedProcess[bytes]:
     for name in ("etc", "work"):
         (root / name).mkdir(exist_ok=True)
     argv = ["unshare", "--mount", "sh", "-ec", SANDBOX, "sh", *options]
-    return subprocess.run(argv, input=install_script("a", own), cwd=root, capture_output=True, check=False)
+    return subprocess.run(argv, input=install_script("a", files), cwd=root, capture_output=True, check=False)
 
 
 def indexes(root: Path) -> set[str]:
@@ -58,3 +63,48 @@ def test_newer_keys_are_installed_and_can_be_kept(tmp_path: Path) -> None:
     assert install(tmp_path, 10, "--replace-keys").returncode == 0
     assert b"kept /etc/keystone/fernet-keys" in install(tmp_path, 9, "--keep-keys").stdout
     assert indexes(tmp_path) == {"0", "10"}
+
+
+OURS, OTHER, DEFAULT = "a" * 32, "b" * 32, "notgood but just long enough i t"
+# What heat-common writes on Debian 12 and 13.
+STOCK = f"[DEFAULT]\n#auth_encryption_key = {DEFAULT}\n[database]\nconnection=sqlite:////var/lib/heat/heatdb\n"
+IN_USE = "[database]\nconnection = mysql+pymysql://db/heat"
+
+
+def install_heat(root: Path, key: str, *options: str, service: str = "heat-engine") -> tuple[int, bytes]:
+    """Install Heat's fragment, and return the exit status and the error message."""
+    services = f"{{galera: {{}}, {service}: {{parameters: {{user: root}}}}}}"
+    topology = parse_topology(f"nodes: [{{name: a, address: 192.0.2.1}}]\nfencing: none\nservices: {services}\n")
+    files = render(topology, Secrets({"heat-encryption-key": key.encode(), "heat-db-password": b"x"})).files["a"]
+    done = run_script(root, [file for file in files if file.path.startswith("/etc/heat/")], *options)
+    return done.returncode, done.stderr
+
+
+@pytest.mark.parametrize(
+    ("path", "text", "key"),
+    [
+        ("heat.conf", IN_USE, DEFAULT),
+        ("heat.conf", f'[DEFAULT]\nauth_encryption_key: "{OTHER}" \r\n{IN_USE}', OTHER),
+        ("heat.conf.d/50-own.conf", f"[DEFAULT]\nauth_encryption_key={OTHER}", OTHER),
+        ("heat.conf.d/60-quorate.conf", IN_USE, DEFAULT),
+    ],
+)
+def test_heat_keeps_the_key_of_its_stacks(tmp_path: Path, path: str, text: str, key: str) -> None:
+    directory = tmp_path / "etc/heat"
+    (directory / "heat.conf.d").mkdir(parents=True)
+    (directory / "heat.conf").write_text(STOCK)
+    (directory / path).write_text(text)
+    # `quorate deploy` passes these by itself, for example to rotate other secrets.
+    status, message = install_heat(tmp_path, OURS, "--replace-keys", "--replace-passwords")
+    assert (status, b"another auth_encryption_key" in message, key.encode() in message) == (2, True, False)
+    assert not any(OURS in each.read_text() for each in directory.rglob("*.conf"))
+    assert install_heat(tmp_path, key) == (0, b"")
+
+
+@pytest.mark.parametrize("first", ["heat-api", "heat-engine"])
+def test_unused_heat_gets_a_key_once(tmp_path: Path, first: str) -> None:
+    (tmp_path / "etc/heat").mkdir(parents=True)
+    (tmp_path / "etc/heat/heat.conf").write_text(STOCK)
+    assert install_heat(tmp_path, OURS, service=first) == (0, b"")
+    assert install_heat(tmp_path, OURS) == (0, b"")
+    assert install_heat(tmp_path, OTHER, "--dry-run")[0] == 2
