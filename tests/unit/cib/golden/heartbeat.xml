@@ -112,7 +112,7 @@
             <nvpair id="keystone-instance_attributes-pidfile" name="pidfile" value="/run/keystone/keystone.pid"/>
             <nvpair id="keystone-instance_attributes-logfile" name="logfile" value="/var/log/keystone/uwsgi.log"/>
             <nvpair id="keystone-instance_attributes-errlogfile" name="errlogfile" value="/var/log/keystone/uwsgi.log"/>
-            <nvpair id="keystone-instance_attributes-monitor_hook" name="monitor_hook" value="curl -sf -o /dev/null -m 5 $([ $__OCF_ACTION = start ] &amp;&amp; echo --retry 80 --retry-delay 1 --retry-connrefused) http://127.0.0.1:5000/v3"/>
+            <nvpair id="keystone-instance_attributes-monitor_hook" name="monitor_hook" value="curl -sf -o /dev/null -m 5 $([ $__OCF_ACTION = start ] &amp;&amp; echo --retry 80 --retry-delay 1 --retry-connrefused) http://$(uname -n):5000/v3"/>
           </instance_attributes>
           <operations>
             <op id="keystone-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
@@ -133,7 +133,7 @@
             <nvpair id="nova-api-instance_attributes-pidfile" name="pidfile" value="/run/nova/nova-api.pid"/>
             <nvpair id="nova-api-instance_attributes-logfile" name="logfile" value="/var/log/nova/uwsgi.log"/>
             <nvpair id="nova-api-instance_attributes-errlogfile" name="errlogfile" value="/var/log/nova/uwsgi.log"/>
-            <nvpair id="nova-api-instance_attributes-monitor_hook" name="monitor_hook" value="curl -sf -o /dev/null -m 5 $([ $__OCF_ACTION = start ] &amp;&amp; echo --retry 100 --retry-delay 1 --retry-connrefused) http://127.0.0.1:8774/"/>
+            <nvpair id="nova-api-instance_attributes-monitor_hook" name="monitor_hook" value="curl -sf -o /dev/null -m 5 $([ $__OCF_ACTION = start ] &amp;&amp; echo --retry 100 --retry-delay 1 --retry-connrefused) http://$(uname -n):8774/"/>
           </instance_attributes>
           <operations>
             <op id="nova-api-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
