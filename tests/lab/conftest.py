@@ -25,7 +25,11 @@ SUBNET = os.environ.get("QUORATE_SUBNET") or None
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Add the ``lab`` marker to every test in this directory."""
+    """Add the ``lab`` marker to every test in this directory, and run those that use ``heartbeat_lab`` last.
+
+    That lab runs until pytest exits, and would compete for the CPUs with the lab of a later test.
+    """
+    items.sort(key=lambda item: "heartbeat_lab" in getattr(item, "fixturenames", ()))
     for item in items:
         if "tests/lab/" in str(item.path):
             item.add_marker(pytest.mark.lab)
