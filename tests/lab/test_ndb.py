@@ -82,7 +82,8 @@ def test_a_partly_loaded_database_is_not_taken_for_complete(cluster: Lab) -> Non
     schema = convert(read_schema(read_source("CREATE TABLE t (i INT PRIMARY KEY);", "t.sql")))
     query(cluster, "n1", "CREATE DATABASE partial")
     try:
-        with pytest.raises(Failed, match="Duplicate entry"):
+        # NDB does not know the offending key of a batched insert, so the server may report 1022 instead of 1062.
+        with pytest.raises(Failed, match=r"ERROR (1022|1062) "):
             load(cluster, "n1", {"partial": Tables(schema, "INSERT INTO t VALUES (1), (1);")})
         with pytest.raises(Failed, match="DROP DATABASE partial"):
             has_tables(cluster, "n1", "partial")
@@ -180,9 +181,11 @@ def test_the_services_commit_durably(cluster: Lab, name: str) -> None:
 @pytest.mark.parametrize("name", AGENTS)
 def test_ocf_tester_passes(cluster: Lab, name: str) -> None:
     """This is slow: a data node takes more than a minute to start, and is started several times."""
+    # By default, a start returns during the node restart. ocf-tester does not accept the degraded monitor that follows.
+    params = {"transfer_wait": "240s"} if name == "ndb-data" else {}
     with maintenance_mode(cluster):
         assert_monitor_detects_sigstop(cluster, name)
-        assert_ocf_tester_passes(cluster, name, 1200)
+        assert_ocf_tester_passes(cluster, name, 1200, params)
 
 
 @pytest.mark.timeout(900)

@@ -171,8 +171,15 @@ def running(ndb_image: str) -> Iterator[Cluster]:
 
 @pytest.fixture
 def cluster(running: Cluster) -> Iterator[Cluster]:
-    with running.checked():
-        yield running
+    try:
+        with running.checked():
+            yield running
+    except AssertionError:
+        # Otherwise every later test would wait in vain for n3.
+        print(running.n3.run("sh", "-c", f"{REBUILD} --no-copy --yes --timeout 200").output)
+        raise
+    finally:
+        running.n3.sh(f"rm -rf {FILES}.set-aside-*")
 
 
 def option_file(line: str) -> tuple[str, str]:

@@ -154,4 +154,5 @@ def test_ndb_admits_only_nodes_with_a_certificate(ndb_image: str) -> None:
         show = "/opt/mysql-cluster/bin/ndb_mgm --connect-retries=1 --ndb-tls-search-path=/etc/mysql/ndb-tls -e show"
         assert "Nodegroup" in node.sh(show)
         assert "Nodegroup" not in node.run("sh", "-c", show, user="nobody").output
-        assert "present CA" in install(node, topology, Secrets({}), "--keep-keys").output
+        # New secrets also have another password for the readiness check, which install.sh would refuse first.
+        assert "present CA" in install(node, topology, Secrets({}), "--keep-keys --replace-passwords").output

@@ -103,8 +103,11 @@ def ocf_tester_command(name: str, parameters: Mapping[str, str]) -> list[str]:
     return ["ocf-tester", "-n", name, *params, f"/usr/lib/ocf/resource.d/quorate/{name}"]
 
 
-def assert_ocf_tester_passes(lab: Lab, name: str, timeout: float = 400) -> None:
-    result = lab.exec(NODE, ocf_tester_command(name, parameters(lab, name)), timeout=timeout, check=False)
+def assert_ocf_tester_passes(
+    lab: Lab, name: str, timeout: float = 400, params: Mapping[str, str] | None = None
+) -> None:
+    command = ocf_tester_command(name, {**parameters(lab, name), **(params or {})})
+    result = lab.exec(NODE, command, timeout=timeout, check=False)
     assert result.rc == 0, result.out + result.err
     assert "passed all tests" in result.out
 
