@@ -17,11 +17,9 @@ from quorate.admin.cluster_health import (
 )
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SETTLE_POLL_INTERVAL
-from quorate.cib.plan.crmsh_update import render_update
 from quorate.cib.plan.history_workarounds import DELETE_PROBE_RECORDS, probe_records_recur
 from quorate.cib.plan.pending_operations import only_stale_operations_pending
 from quorate.cib.plan.predict import current_time
-from quorate.cib.plan.update import update
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.model import Topology
 from quorate.lib.cluster import crm_mon
@@ -244,16 +242,6 @@ class Cluster:
         command = f"grep -aE '{pattern}' /var/log/pacemaker/pacemaker.log | tail -n {lines}"
         output = self.exec(node, ["sh", "-c", command], timeout=10, check=False).out
         return [printable(line) for line in output.splitlines()]
-
-    def load_cib(self, xml: str) -> None:
-        """Load what the CIB *xml* states and keep everything else, as the README's command does.
-
-        The input for crmsh is generated on the host, because the nodes do not have the ``quorate`` command.
-        """
-        current = parse(self.cib())
-        text = render_update(current, update(current, parse(xml), self.topology.implied).cib)
-        if text:
-            self.exec(self.any_node(), ["crm", "configure", "load", "update", "-"], stdin=text, timeout=120)
 
     def reset_cib(self, xml: str) -> None:
         """Replace the whole configuration with *xml*, which also ends standby and removes other resources."""
