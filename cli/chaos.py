@@ -186,7 +186,8 @@ def run_(
     for scenario, reason in skipped.items():
         console.print(f"Skipping {scenario}: {reason}", highlight=False)
     runs = [with_limits(scenario, **limits) for scenario in selected if scenario.name not in skipped]
-    console.print(f"Running {len(runs)} scenario(s), about {suite.estimate(runs) / 60:.0f} min; output in {folder}/")
+    minutes = suite.estimate(runs, len(lab.nodes)) / 60
+    console.print(f"Running {len(runs)} scenario(s), about {minutes:.0f} min; output in {folder}/")
     return _run(lab, _lab_restorer(lab, release, progress), runs, skipped, folder, seed, console, progress)
 
 

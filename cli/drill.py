@@ -91,7 +91,8 @@ def show_plan(
         raise Failed(f"nothing was changed, because {failure}") from None
     runs, skipped = plan.select(wanted, cluster, [plan.POWER] * allow_power + [plan.OUTAGE] * allow_outage)
     weaknesses = cluster.weaknesses
-    echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}), about {suite.estimate(runs) / 60:.0f} min:")
+    minutes = suite.estimate(runs, len(cluster.nodes)) / 60
+    echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}), about {minutes:.0f} min:")
     for number, scenario in enumerate(runs, 1):
         echo(f"{number:3}. {scenario.name}: {scenario.description}")
     for name in dict.fromkeys(workloads.make(name).service for each in runs for name in each.workloads):

@@ -16,6 +16,7 @@ from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.network import Partition
+from quorate.lab.faults.operations import RollingRestart
 from quorate.lab.faults.power import PowerFault
 from quorate.lib.errors import Problem
 
@@ -24,6 +25,8 @@ OVERHEAD, AUDIT = 35.0, 15.0
 checkers and the report."""
 SERVICE_RECOVERY, NODE_RECOVERY = 20.0, 120.0
 """Typical seconds to recover from the failure of a service and of a node, on two cores."""
+CLOUD_SLOWDOWN = 2.2
+"""How many times longer a scenario takes in a lab that can boot servers, whose services saturate two cores."""
 
 
 class Restorer(Protocol):
@@ -39,12 +42,17 @@ class Restorer(Protocol):
         """Make the cluster serve, but leave audit findings in place for inspection. Raises like :meth:`restore`."""
 
 
-def estimate(scenarios: Sequence[Scenario]) -> float:
-    """Return the approximate duration of *scenarios* in seconds."""
+def estimate(scenarios: Sequence[Scenario], nodes: int = 3) -> float:
+    """Return the approximate duration of *scenarios* in seconds, on a cluster of so many *nodes*."""
     total = 0.0
     for scenario in scenarios:
-        total += OVERHEAD + AUDIT * scenario.audit + 2 * scenario.steady_load + scenario.hold
-        total += NODE_RECOVERY if _affects_whole_node(scenario) else SERVICE_RECOVERY
+        seconds = OVERHEAD + AUDIT * scenario.audit + 2 * scenario.steady_load + scenario.hold
+        if isinstance(scenario.fault, RollingRestart):
+            seconds += nodes * NODE_RECOVERY
+        else:
+            seconds += NODE_RECOVERY if _affects_whole_node(scenario) else SERVICE_RECOVERY
+        boots_servers = any(name.startswith("servers") for name in scenario.workloads)
+        total += seconds * CLOUD_SLOWDOWN if boots_servers else seconds
     return total
 
 

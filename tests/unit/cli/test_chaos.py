@@ -156,7 +156,12 @@ def test_estimate_includes_node_boot_time_whatever_the_workloads(name: str) -> N
     assert suite.estimate([node]) - suite.estimate([service]) == suite.NODE_RECOVERY - suite.SERVICE_RECOVERY
 
 
-@pytest.mark.parametrize(("group", "measured_minutes"), [("smoke", 8), ("drill", 14)])
+def test_estimate_of_a_rolling_restart_counts_every_node() -> None:
+    runs = [scenarios.find("rolling-restart")]
+    assert suite.estimate(runs, nodes=5) - suite.estimate(runs, nodes=3) == 2 * suite.NODE_RECOVERY
+
+
+@pytest.mark.parametrize(("group", "measured_minutes"), [("smoke", 8), ("drill", 14), ("cloud", 33)])
 def test_estimate_matches_a_run_on_two_cores(group: str, measured_minutes: int) -> None:
     runs = [each for each in scenarios.select([group]) if "ndb" not in each.name]
     assert suite.estimate(runs) / 60 == pytest.approx(measured_minutes, rel=0.15)
