@@ -80,6 +80,8 @@ test-lab: engine $(VENV)/.installed ## Run all tests on the default lab
 .PHONY: test-ndb
 test-ndb: engine lab-down ## Remove the default lab and run the tests on MySQL Cluster (built on first use)
 	$(ON_LAB) -m ndb
+	QUORATE_DB=ndb QUORATE_PROFILE=cloud $(ON_LAB) -m cloud -k test_servers_boot_during_a_fault
+	$(QUORATE) lab down --name $(LAB)
 
 .PHONY: test-heartbeat
 test-heartbeat: engine lab-down ## Remove the default lab and run the tests on the ocf:heartbeat agents

@@ -47,6 +47,16 @@ MYSQL_OPTIONS = Parameter(
     longdesc="Command-line options for the server, separated by spaces. Do not put secrets here: every local user "
     "can read a command line.",
 )
+MYSQL_BLOCK_PORT = Parameter(
+    "block_port",
+    "boolean",
+    "true",
+    shortdesc="Move clients away before a stop",
+    longdesc="Before a planned stop, reject new connections to the client port with iptables, and close each open one "
+    "between two transactions. Otherwise the stopping server fails its clients' statements with error 1047 or 1053. "
+    "Without iptables they can reconnect to this server, and still get those errors.",
+    reloadable=True,
+)
 BLOCK_PORT = Parameter(
     "block_port",
     "boolean",

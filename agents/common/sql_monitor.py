@@ -25,8 +25,11 @@ class SqlMonitor:
         self._user = params.text("monitor_user")
         self._path = params.text("credentials_file")
 
-    def query(self, statement: str, deadline: Deadline) -> list[list[str]]:
-        """Return the rows of *statement*. Raises HealthCheckError. A ``mysql.LoginRefused`` names the fix."""
+    def query(self, statement: str, deadline: Deadline, before: tuple[str, ...] = ()) -> list[list[str]]:
+        """Return the rows of *statement*, after running those in *before* in the same session.
+
+        Raises HealthCheckError. A ``mysql.LoginRefused`` names the fix.
+        """
         fix = f"correct {self._path} (parameter credentials_file)" if self._path else "set parameter credentials_file"
         try:
             user, password = self._credentials()
@@ -34,7 +37,7 @@ class SqlMonitor:
             # Connect anyway: an unusable file must not hide a server that is dead or hung.
             user, password, fix = self._user, "", error.reason
         try:
-            return mysql.query(self._host, self._socket, user, statement, deadline, password=password)
+            return mysql.query(self._host, self._socket, user, statement, deadline, password=password, before=before)
         except mysql.LoginRefused as error:
             if error.code == mysql.UNSUPPORTED_PLUGIN:
                 fix = "use an account with socket, mysql_native_password or caching_sha2_password authentication"

@@ -11,6 +11,7 @@ from quorate.agents.common.clustered import (
     disconnection_timeout_parameter,
 )
 from quorate.agents.common.parameters import (
+    MYSQL_BLOCK_PORT,
     MYSQL_CREDENTIALS,
     MYSQL_OPTIONS,
     MYSQL_READINESS,
@@ -103,16 +104,7 @@ class Galera(Clustered):
         MYSQL_READINESS,
         READINESS_TIMEOUT,
         MYSQL_OPTIONS,
-        Parameter(
-            "block_port",
-            "boolean",
-            "true",
-            shortdesc="Move clients away before a stop",
-            longdesc="Before a planned stop, reject new connections to the client port with iptables, and close each "
-            "open one between two transactions. Otherwise clients get error 1047 for about two seconds. Without "
-            "iptables they can reconnect to this server, and still get that error.",
-            reloadable=True,
-        ),
+        MYSQL_BLOCK_PORT,
         check_timeout_parameter(),
         disconnection_timeout_parameter(
             "non_primary_timeout",
@@ -336,16 +328,14 @@ class Galera(Clustered):
         super().terminate(deadline)
 
     def port_block(self) -> PortBlock:
-        from quorate.lib.system.port_block import PortBlock
+        from quorate.agents.common.sql_drain import client_port_block
 
-        # The load balancer on this node connects through the loopback interface.
-        context, port = self.context, self.params.number("port")
-        return PortBlock(self.host, self.log, context.instance, port, "", lifetime=context.timeout, loopback=True)
+        return client_port_block(self)
 
     def close_idle_connections(self, deadline: Deadline) -> None:
-        from quorate.agents.galera.stop import close_idle_connections
+        from quorate.agents.common.sql_drain import close_idle_connections
 
-        close_idle_connections(self.client(), self.host.clock, deadline)
+        close_idle_connections(self.client().close_idle_clients, self.host.clock, deadline)
 
     def after_stop(self, *, was_running: bool) -> None:
         # If no server was running, any gvwstate.dat is left over from an earlier crash.

@@ -1,4 +1,4 @@
-"""Move the clients away before a stop, and evict a crashed server without waiting for ``evs.suspect_timeout``.
+"""Evict a crashed server without waiting for ``evs.suspect_timeout``.
 
 While a dead member is in the view, no commit succeeds, and if its node rejoins, the peers return errors to clients.
 Galera cannot tell a dead server from a slow one, but Pacemaker can:
@@ -25,29 +25,11 @@ if TYPE_CHECKING:
     from quorate.agents.galera.state import GaleraStore
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.log import Log
-    from quorate.lib.system.host import Clock
 
 # All in seconds. VIEW_CHANGE_TIMEOUT is the time that the survivors need to agree on a new view.
 GALERA_DEFAULT_SUSPECT_TIMEOUT = 5.0
 VIEW_CHANGE_TIMEOUT = 1.5
 POLL_INTERVAL = 0.05
-# InnoDB refreshes information_schema.innodb_trx only if it has not been read for 0.1 s.
-TRANSACTION_CACHE_TIME = 0.1
-LONGEST_IDLE_TIME = 1.0
-
-
-def close_idle_connections(client: GaleraClient, clock: Clock, deadline: Deadline) -> None:
-    """Close the client connections that are between transactions. Never raises.
-
-    A stopping server answers error 1047 on open connections for about two seconds, and still passes a pool's ping.
-    A closed connection fails that ping, so the pool reconnects, and the load balancer picks another server.
-
-    A short pause may be the one between that ping and the request. So the required idle time starts at
-    LONGEST_IDLE_TIME, and shrinks towards the *deadline*, after which busy clients would get errors anyway.
-    """
-    with suppress(HealthCheckError):
-        client.close_idle_clients(LONGEST_IDLE_TIME * deadline.remaining() / deadline.length, deadline)
-    clock.sleep(TRANSACTION_CACHE_TIME)
 
 
 def report_crash(store: GaleraStore, datadir: Datadir, log: Log) -> None:

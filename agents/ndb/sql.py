@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import disconnection_timeout_parameter
 from quorate.agents.common.parameters import (
+    MYSQL_BLOCK_PORT,
     MYSQL_CREDENTIALS,
     MYSQL_OPTIONS,
     MYSQL_READINESS,
@@ -27,10 +28,26 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.addresses import connectable, numeric
 from quorate.lib.system.deadline import Deadline
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.port_block import PortBlock
+
 STATUS_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
 # NDB assigns an epoch only to a transaction that all replicas have committed.
 COMMIT_EPOCH_QUERY = "SHOW SESSION STATUS LIKE 'Ndb_last_commit_epoch_session'"
 NODE_ID_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_cluster_node_id'"
+IDLE = "FROM information_schema.processlist WHERE command = 'Sleep' AND host LIKE '%:%' AND time >= {seconds}"
+# A connection stays in server_transactions after its commit (MySQL 9.7), so only one with operations counts.
+IDLE_CLIENTS_QUERY = (
+    f"SELECT id {IDLE} AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx)"
+    " AND id NOT IN (SELECT mysql_connection_id FROM ndbinfo.server_transactions WHERE count_operations > 0)"
+)
+# The server repeats the test just before the KILL, because the client may have begun a request since the query.
+KILL_IF_IDLE = (
+    f"SET @statement = IFNULL((SELECT CONCAT('KILL CONNECTION ', id) {IDLE} AND id = {{connection}}), 'DO 0')",
+    "PREPARE close_client FROM @statement",
+    "EXECUTE close_client",
+)
 # Seconds that a starting server waits for the data nodes, and for schema synchronisation, before accepting clients.
 WAIT_CONNECTED, WAIT_SETUP = 10, 20
 
@@ -84,6 +101,7 @@ class NdbSql(NdbNode):
         READINESS_TIMEOUT,
         CERTIFICATES,
         MYSQL_OPTIONS,
+        MYSQL_BLOCK_PORT,
         disconnection_timeout_parameter(
             "disconnected_timeout",
             "Time allowed without data nodes",
@@ -109,6 +127,8 @@ class NdbSql(NdbNode):
     lock_files = ("ibdata1",)
     wrappers = ("mysqld_safe",)
     probes_tcp_port = False
+    blocks_port_during_start = False
+    drain_timeout = 6.0
 
     def validate(self) -> None:
         super().validate()
@@ -160,6 +180,28 @@ class NdbSql(NdbNode):
 
     def _bind_addresses(self) -> list[str]:
         return [numeric(each) or each for each in (self.params.text("bind") or self.address()).split(",")]
+
+    def port_block(self) -> PortBlock:
+        from quorate.agents.common.sql_drain import client_port_block
+
+        return client_port_block(self)
+
+    def close_idle_connections(self, deadline: Deadline) -> None:
+        from quorate.agents.common.sql_drain import close_idle_connections
+
+        close_idle_connections(self._close_idle_clients, self.host.clock, deadline)
+
+    def _close_idle_clients(self, idle_seconds: float, deadline: Deadline) -> None:
+        # MySQL subtracts whole seconds, so a time of 2 is the first that proves a pause of one second.
+        seconds = 2 if idle_seconds > 0.5 else 1
+        monitor = SqlMonitor(self.host, self.params)
+        statements = [
+            each.format(seconds=seconds, connection=int(connection))
+            for (connection,) in monitor.query(IDLE_CLIENTS_QUERY.format(seconds=seconds), deadline)
+            for each in KILL_IF_IDLE
+        ]
+        if statements:
+            monitor.query(statements[-1], deadline, before=tuple(statements[:-1]))
 
     def check_health(self, deadline: Deadline) -> None:
         rows = SqlMonitor(self.host, self.params).query(STATUS_QUERY, deadline)
