@@ -1,7 +1,7 @@
 """Move the clients of a database server to another one before a planned stop.
 
 A stopping server fails the statements in progress: MariaDB Galera with error 1047 for about two seconds, and MySQL with
-error 1053. OpenStack does not retry most of them, so a server that is building stays in BUILD. The stop therefore
+error 1053. OpenStack does not retry most of them, so a Nova server can stay in BUILD. The stop therefore
 blocks the port, and closes each connection between two transactions. A closed connection fails a pool's ping, so the
 pool reconnects, and the load balancer picks another server.
 """

@@ -193,6 +193,7 @@ class NdbSql(NdbNode):
 
     def _close_idle_clients(self, idle_seconds: float, deadline: Deadline) -> None:
         # MySQL subtracts whole seconds, so a time of 2 is the first that proves a pause of one second.
+        # A time of 1 proves no pause, so it is accepted only when the drain is about to run out of time.
         seconds = 2 if idle_seconds > 0.5 else 1
         monitor = SqlMonitor(self.host, self.params)
         statements = [
