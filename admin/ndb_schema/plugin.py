@@ -1,8 +1,13 @@
-"""SQLAlchemy plugins for MySQL Cluster: savepoint emulation and durable commits.
+"""SQLAlchemy plugins for MySQL Cluster: savepoint emulation, retries after temporary errors, and durable commits.
 
 With ``?plugin=quorate_ndb`` in the connection URL, SAVEPOINT does nothing, and ROLLBACK TO SAVEPOINT rolls back the
 whole transaction, as NDB does after a duplicate key error. This is transparent if the transaction had only read before
 the savepoint. Otherwise, everything except a rollback fails, so that a partial transaction is never committed.
+
+NDB aborts transactions with a temporary error whenever a data node stops or rejoins, and expects the client to repeat
+them (https://dev.mysql.com/doc/refman/8.4/en/mysql-cluster-limitations-error-handling.html). NDB only has READ
+COMMITTED, so a transaction that has not written or locked anything loses nothing, and the plugin repeats the statement.
+Otherwise it raises the error as a deadlock, which is the only error for which oslo.db repeats a transaction.
 
 ``?plugin=quorate_ndb_durable`` also commits write transactions with the procedure from ``quorate ndb durable``.
 
@@ -11,6 +16,9 @@ The installer ships this file as a standalone module, so it must not import anyt
 
 from __future__ import annotations
 
+import time
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from sqlalchemy import event
@@ -18,7 +26,16 @@ from sqlalchemy.engine import URL, Connection, CreateEnginePlugin, Engine
 from sqlalchemy.exc import InvalidRequestError
 
 _KEY = "quorate_ndb"
+_CAN_REPEAT = "quorate_ndb_can_repeat"
 _READ_ONLY_STATEMENTS = ("SELECT", "SHOW", "SET", "BEGIN", "START")
+# Others, such as CALL and ALTER, may have committed a part of their work before they failed.
+_ATOMIC_STATEMENTS = ("SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE")
+# ER_GET_TEMPORARY_ERRMSG. An error that leaves the outcome of a commit unknown has another code, 1296.
+_TEMPORARY_ERROR = 1297
+# NDB calls this error temporary too, but the transaction would be too large again.
+_TOO_LARGE = "temporary error 233 "
+_DEADLOCK = 1213
+_RETRY_DELAYS = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2)
 _ABORTED_MESSAGE = (
     "MySQL Cluster does not support savepoints: rolling back to one also discarded the earlier writes of this "
     "transaction. Roll back the transaction and retry it."
@@ -35,7 +52,9 @@ class _Transaction:
 
 
 class NdbPlugin(CreateEnginePlugin):
-    """Emulate savepoints."""
+    """Emulate savepoints, and handle temporary errors."""
+
+    durable = False
 
     def update_url(self, url: URL) -> URL:
         return url
@@ -45,28 +64,54 @@ class NdbPlugin(CreateEnginePlugin):
         dialect.do_savepoint = _savepoint
         dialect.do_release_savepoint = _release
         dialect.do_rollback_to_savepoint = _rollback_to_savepoint
+        dialect.do_execute = partial(_run_statement, dialect.do_execute)
+        dialect.do_executemany = partial(_run_statement, dialect.do_executemany)
+        dialect.do_commit = partial(self._commit, dialect, dialect.do_commit)
         event.listen(engine, "begin", _begin)
         event.listen(engine, "before_cursor_execute", _execute)
         event.listen(engine, "commit", _raise_if_aborted)
 
+    def _commit(self, dialect: Any, commit: Callable[[Any], None], pooled: Any) -> None:
+        has_written = pooled.info.pop(_KEY, _Transaction()).has_written
+        # Services run their schema migrations on MariaDB before conversion. The procedure does not exist there.
+        if self.durable and has_written and not dialect.is_mariadb:
+            commit = _commit_durably
+        _handle_temporary_errors(partial(commit, pooled), pooled, can_repeat=not has_written)
+
 
 class DurableNdbPlugin(NdbPlugin):
-    """Emulate savepoints, and make each commit of a write transaction wait until it is on disk."""
+    """Also make each commit of a write transaction wait until it is on disk."""
 
-    def engine_created(self, engine: Engine) -> None:
-        super().engine_created(engine)
-        dialect: Any = engine.dialect
-        plain_commit = dialect.do_commit
+    durable = True
 
-        def commit(pooled: Any) -> None:
-            # Services run their schema migrations on MariaDB before conversion. The procedure does not exist there.
-            if pooled.info.pop(_KEY, _Transaction()).has_written and not dialect.is_mariadb:
-                with pooled.cursor() as cursor:
-                    cursor.execute("CALL quorate.durable_commit()")
-            else:
-                plain_commit(pooled)
 
-        dialect.do_commit = commit
+def _commit_durably(pooled: Any) -> None:
+    with pooled.cursor() as cursor:
+        cursor.execute("CALL quorate.durable_commit()")
+
+
+def _run_statement(execute: Callable[..., None], cursor: Any, sql: str, values: Any, context: Any = None) -> None:
+    action = partial(execute, cursor, sql, values, context)
+    _handle_temporary_errors(action, cursor.connection, can_repeat=getattr(context, _CAN_REPEAT, False))
+
+
+def _handle_temporary_errors(action: Callable[[], None], driver: Any, *, can_repeat: bool) -> None:
+    """Run *action* on the DBAPI connection *driver*. After a temporary error, repeat it or raise a deadlock."""
+    delays = iter(_RETRY_DELAYS if can_repeat else ())
+    while True:
+        try:
+            return action()
+        except Exception as error:
+            # With autocommit, the earlier statements stay committed, so the client must not repeat them.
+            if error.args[:1] != (_TEMPORARY_ERROR,) or _TOO_LARGE in str(error) or driver.get_autocommit():
+                raise
+            delay = next(delays, None)
+            if delay is None:
+                # oslo.db recognizes a deadlock by the code and the words "Deadlock found".
+                message = f"NDB rolled the transaction back. Retry it as after 'Deadlock found'. {error.args[1]}"
+                raise type(error)(_DEADLOCK, message) from error
+        driver.rollback()
+        time.sleep(delay)
 
 
 def _transaction(connection: Connection) -> _Transaction:
@@ -78,12 +123,15 @@ def _begin(connection: Connection) -> None:
     connection.info[_KEY] = _Transaction()
 
 
-def _execute(connection: Connection, _cursor: Any, statement: str, *_: Any) -> None:
+def _execute(connection: Connection, _cursor: Any, statement: str, _values: Any, context: Any, *_: Any) -> None:
     _raise_if_aborted(connection)
-    tokens = statement.upper().split()
+    transaction = _transaction(connection)
+    verb, *tokens = statement.upper().split() or [""]
+    if context is not None:
+        setattr(context, _CAN_REPEAT, verb in _ATOMIC_STATEMENTS and not transaction.has_written)
     # Locking reads count as writes, because a rollback would release their locks.
-    if not tokens or tokens[0] not in _READ_ONLY_STATEMENTS or "FOR" in tokens or "LOCK" in tokens:
-        _transaction(connection).has_written = True
+    if verb not in _READ_ONLY_STATEMENTS or "FOR" in tokens or "LOCK" in tokens:
+        transaction.has_written = True
 
 
 def _raise_if_aborted(connection: Connection) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 import statistics
 import time
@@ -30,6 +31,7 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.services import service
+from quorate.lab.workloads.sql import make_database
 from quorate.lib.errors import Failed
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
@@ -165,6 +167,33 @@ def test_a_commit_whose_receipt_is_gone_is_not_acknowledged(cluster: Lab) -> Non
         for _ in range(20):
             query(cluster, cluster.nodes[0], "DELETE FROM quorate.receipts", check=False)
     assert {item.error for item in writers} == {durable.UNKNOWN}
+
+
+@pytest.mark.timeout(1200)
+def test_transactions_that_a_data_node_restart_aborts_are_applied_exactly_once(cluster: Lab) -> None:
+    """The clients without a plugin prove that the restarts abort transactions."""
+    password = make_database(cluster, commits.DATABASE, commits.COUNTERS)
+    url = f"mysql+pymysql://{commits.DATABASE}:{password}@{cluster.address('n1')}/{commits.DATABASE}"
+    script = f"URL, STOP_FILE = {url!r}, {commits.STOP_FILE!r}\n{commits.COUNT_WITH_OSLO_DB}"
+    cluster.exec("n1", ["rm", "-f", commits.STOP_FILE])
+    with ThreadPoolExecutor() as pool:
+        clients = pool.submit(cluster.exec, "n1", ["python3", "-"], stdin=script, timeout=1000)
+        try:
+            # The first of these data nodes coordinates most transactions of the SQL node on n1.
+            for node in ("n1", "n2"):
+                time.sleep(5)
+                cluster.exec(node, ["pkill", "-KILL", "ndbmtd"])
+                wait_until("the data node is missed", lambda: bool(ndb.health_problems(cluster)), 30)
+                health.wait_serving(cluster, 400)
+        finally:
+            cluster.exec("n1", ["touch", commits.STOP_FILE])
+    results = json.loads(clients.result().out)
+    print(results)
+    assert any("1297" in outcome for outcome in (*results.pop("read none"), *results.pop("count none")))
+    assert {name: list(outcomes) for name, outcomes in results.items()} == {name: ["done"] for name in results}
+    stored = query(cluster, "n1", f"SELECT SUM(n) FROM {commits.DATABASE}.counters WHERE id >= 15")
+    assert int(stored) == 3 * (results["count durable"]["done"] + results["count plain"]["done"])
+    cluster.cleanup()
 
 
 @pytest.mark.timeout(900)

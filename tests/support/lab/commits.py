@@ -34,6 +34,52 @@ for verb in ("SELECT *", "DELETE", "SELECT *"):
 """
 """Script for a node: print the number of procedure calls after a read, after a write and after another read."""
 
+COUNTERS = "CREATE TABLE counters (id INT PRIMARY KEY, n INT NOT NULL);\nINSERT INTO counters VALUES {};\n".format(
+    ", ".join(f"({row}, 0)" for row in range(100))
+)
+STOP_FILE = "/run/stop-counting"
+COUNT_WITH_OSLO_DB = """\
+import collections, json, os, threading, time
+from oslo_db import api
+from oslo_db.sqlalchemy import engines
+results = collections.defaultdict(collections.Counter)
+
+def read(engine, _rows):
+    with engine.begin() as link:
+        for _ in range(3):
+            assert len(link.exec_driver_sql("SELECT * FROM counters").all()) == 100
+            time.sleep(0.01)
+
+@api.wrap_db_retry(max_retries=5, retry_on_deadlock=True)
+def count(engine, rows):
+    with engine.begin() as link:
+        for row in rows:
+            link.exec_driver_sql("UPDATE counters SET n = n + 1 WHERE id = %s", (row,))
+            time.sleep(0.01)
+
+def work(name, action, engine, rows):
+    while not os.path.exists(STOP_FILE):
+        try:
+            action(engine, rows)
+            results[name]["done"] += 1
+        except Exception as error:
+            results[name][str(error).splitlines()[0]] += 1
+
+threads = []
+for plugin, options in (("none", ""), ("durable", "?plugin=quorate_ndb_durable"), ("plain", "?plugin=quorate_ndb")):
+    engine = engines.create_engine(URL + options, max_pool_size=10)
+    for action in (read, read, count, count, count):
+        rows = range(len(threads) * 3, len(threads) * 3 + 3)
+        threads.append(threading.Thread(target=work, args=(f"{action.__name__} {plugin}", action, engine, rows)))
+        threads[-1].start()
+for thread in threads:
+    thread.join()
+print(json.dumps(results))
+"""
+"""Script for a node, which needs ``URL`` and ``STOP_FILE``. With each plugin and with none, it reads without retries,
+and increments three counters per transaction with Nova's retries. Rows 15 to 44 belong to the plugins. It prints how
+often each outcome occurred: ``{"read none": {"done": 10, "MESSAGE": 1}, …}``."""
+
 
 @dataclass
 class Writer:
