@@ -542,7 +542,7 @@ class Daemon(Agent):
         self.best_effort("preparing the shutdown", self.before_stop, HANDOVER_SHARE)
         block = self.port_block()
         if block is not None:
-            self.best_effort("draining connections", lambda: self._drain_connections(block, record))
+            self.best_effort("draining connections", lambda: self._drain_connections(block, record, failed=any(faults)))
         try:
             self.terminate(self.deadline)
         finally:
@@ -593,15 +593,20 @@ class Daemon(Agent):
                 f"port {port} on {address} is held by another program (uid {min(owners)})", refused=True
             )
 
-    def _drain_connections(self, block: PortBlock, record: PidRecord | None) -> None:
-        """Block new connections and wait for the open ones to finish, unless the service is unresponsive."""
+    def _drain_connections(self, block: PortBlock, record: PidRecord | None, *, failed: bool) -> None:
+        """Block new connections and wait for the open ones to finish, unless the service is unresponsive.
+
+        *failed* says that the sentinel has already found a fault, so that a slow answer needs no explanation.
+        """
         process = processes.read_recorded_process(self.host, record) if record else None
         if process is None or process.stopped or not self.params.flag("block_port"):
             return
         try:
             self.check_health(self.deadline.within(DRAIN_CHECK_TIMEOUT))
-        except HealthCheckError:
-            return
+        except HealthCheckError as error:
+            # A service whose workers are all busy is slow too, and has the most requests to lose.
+            if failed or not error.timed_out or not self.explain_timeout(self.host.clock.time())[1]:
+                return
         block.apply(self.deadline.share(0.1), process.pid)
         deadline = self.deadline.within(self.drain_timeout)
         remaining = block.drain(deadline, self.close_idle_connections)

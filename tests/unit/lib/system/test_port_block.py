@@ -155,6 +155,19 @@ def test_draining_has_a_timeout(host: FakeHost, iptables: FakeIptables) -> None:
     assert iptables.rules == []
 
 
+def test_service_that_is_too_busy_for_its_health_check_is_drained(host: FakeHost, iptables: FakeIptables) -> None:
+    run_action(Keystone, host, "start")
+    iptables.events.clear()
+    connected(host, CLIENT)
+    host.serve(("127.0.0.1", 5000))
+    host.files.put("/proc/pressure/cpu", "some avg10=99.00 avg60=0.00")
+    begun = host.clock.now
+    host.clock.at(5, lambda: connected(host, TIME_WAIT))
+    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
+    assert iptables.events[0] == "block"
+    assert 5 <= host.clock.now - begun < 6
+
+
 @pytest.mark.parametrize("state", ["hung", "suspended", "dead", "disabled"])
 def test_unresponsive_service_is_not_drained(host: FakeHost, iptables: FakeIptables, state: str) -> None:
     run_action(Keystone, host, "start")
