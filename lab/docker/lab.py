@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import docker
 
-from quorate.admin.cluster import File
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster.secrets import CA_FILE, load_or_generate
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.docker import archive, containers, state
+from quorate.lab.docker import containers, state
 from quorate.lab.docker.machines import DockerMachines
 from quorate.lab.docker.remote import DockerRemote
 from quorate.lab.layout import layout_of, read_topology, state_dir
@@ -76,11 +75,6 @@ class Lab(ClusterUnderTest):
         """Yield the nodes that are powered on and not paused. Asking Docker is faster than running a command."""
         found = self._docker.containers()
         return (node for node in self.nodes if node in found and found[node].status == "running")
-
-    def put(self, node: str, files: Iterable[File]) -> None:
-        """Write *files* on *node*, even if it is powered off."""
-        container = self.container(node)
-        archive.put_files(container, files, archive.read_accounts(container))
 
     def log_tail(self, node: str, lines: int = 4) -> list[str]:
         """Return the last Pacemaker warnings and errors of *node*, or its console output if it is powered off."""
