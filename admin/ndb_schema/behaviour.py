@@ -61,7 +61,7 @@ DIFFERENCES = (
         "1297/286, 1297/4010",
         _MEASURED,
         "when a data node fails, each active transaction is aborted with a temporary error",
-        "retry the transaction in the client; oslo.db does not retry these errors",
+        "oslo.db does not retry these errors: use `?plugin=quorate_ndb_durable`; a failed COMMIT may have been applied",
     ),
     Difference(
         "transaction-size",

@@ -9,7 +9,8 @@ them (https://dev.mysql.com/doc/refman/8.4/en/mysql-cluster-limitations-error-ha
 COMMITTED, so a transaction that has not written or locked anything loses nothing, and the plugin repeats the statement.
 Otherwise it raises the error as a deadlock, which is the only error for which oslo.db repeats a transaction.
 
-``?plugin=quorate_ndb_durable`` also commits write transactions with the procedure from ``quorate ndb durable``.
+``?plugin=quorate_ndb_durable`` also commits write transactions with the procedures from ``quorate ndb durable``.
+Only they can find out whether a commit that ended with a temporary error was applied.
 
 The installer ships this file as a standalone module, so it must not import anything from Quorate.
 """
@@ -26,11 +27,13 @@ from sqlalchemy.engine import URL, Connection, CreateEnginePlugin, Engine
 from sqlalchemy.exc import InvalidRequestError
 
 _KEY = "quorate_ndb"
-_CAN_REPEAT = "quorate_ndb_can_repeat"
+# The attribute of an execution context that says how to handle a temporary error.
+_ON_ERROR = "quorate_ndb_on_error"
+_REPEAT, _REPORT_DEADLOCK = "repeat", "report a deadlock"
 _READ_ONLY_STATEMENTS = ("SELECT", "SHOW", "SET", "BEGIN", "START")
 # Others, such as CALL and ALTER, may have committed a part of their work before they failed.
 _ATOMIC_STATEMENTS = ("SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE")
-# ER_GET_TEMPORARY_ERRMSG. An error that leaves the outcome of a commit unknown has another code, 1296.
+# ER_GET_TEMPORARY_ERRMSG.
 _TEMPORARY_ERROR = 1297
 # NDB calls this error temporary too, but the transaction would be too large again.
 _TOO_LARGE = "temporary error 233 "
@@ -72,11 +75,14 @@ class NdbPlugin(CreateEnginePlugin):
         event.listen(engine, "commit", _raise_if_aborted)
 
     def _commit(self, dialect: Any, commit: Callable[[Any], None], pooled: Any) -> None:
-        has_written = pooled.info.pop(_KEY, _Transaction()).has_written
+        if not pooled.info.pop(_KEY, _Transaction()).has_written:
+            _retry(partial(commit, pooled), partial(commit, pooled), pooled)
         # Services run their schema migrations on MariaDB before conversion. The procedure does not exist there.
-        if self.durable and has_written and not dialect.is_mariadb:
-            commit = _commit_durably
-        _handle_temporary_errors(partial(commit, pooled), pooled, can_repeat=not has_written)
+        elif self.durable and not dialect.is_mariadb:
+            _retry(partial(_call, pooled, "durable_commit"), partial(_call, pooled, "resume_commit"), pooled)
+        else:
+            # After a temporary error, this commit may have been applied. Without a receipt, nothing shows whether.
+            commit(pooled)
 
 
 class DurableNdbPlugin(NdbPlugin):
@@ -85,33 +91,44 @@ class DurableNdbPlugin(NdbPlugin):
     durable = True
 
 
-def _commit_durably(pooled: Any) -> None:
+def _call(pooled: Any, procedure: str) -> None:
     with pooled.cursor() as cursor:
-        cursor.execute("CALL quorate.durable_commit()")
+        cursor.execute(f"CALL quorate.{procedure}()")
 
 
 def _run_statement(execute: Callable[..., None], cursor: Any, sql: str, values: Any, context: Any = None) -> None:
     action = partial(execute, cursor, sql, values, context)
-    _handle_temporary_errors(action, cursor.connection, can_repeat=getattr(context, _CAN_REPEAT, False))
+    on_error = getattr(context, _ON_ERROR, None)
+    if on_error == _REPEAT:
+        _retry(action, action, cursor.connection)
+        return
+    try:
+        action()
+    except Exception as error:
+        if on_error != _REPORT_DEADLOCK or not _is_temporary(error, cursor.connection):
+            raise
+        # oslo.db recognizes a deadlock by the code and the words "Deadlock found".
+        message = f'NDB rolled the transaction back. Retry it as after "Deadlock found". {error.args[1]}'
+        raise type(error)(_DEADLOCK, message) from error
 
 
-def _handle_temporary_errors(action: Callable[[], None], driver: Any, *, can_repeat: bool) -> None:
-    """Run *action* on the DBAPI connection *driver*. After a temporary error, repeat it or raise a deadlock."""
-    delays = iter(_RETRY_DELAYS if can_repeat else ())
-    while True:
+def _retry(action: Callable[[], None], again: Callable[[], None], driver: Any) -> None:
+    """Run *action* on the DBAPI connection *driver*. After each temporary error, roll back and run *again*."""
+    for delay in _RETRY_DELAYS:
         try:
             return action()
         except Exception as error:
-            # With autocommit, the earlier statements stay committed, so the client must not repeat them.
-            if error.args[:1] != (_TEMPORARY_ERROR,) or _TOO_LARGE in str(error) or driver.get_autocommit():
+            if not _is_temporary(error, driver):
                 raise
-            delay = next(delays, None)
-            if delay is None:
-                # oslo.db recognizes a deadlock by the code and the words "Deadlock found".
-                message = f"NDB rolled the transaction back. Retry it as after 'Deadlock found'. {error.args[1]}"
-                raise type(error)(_DEADLOCK, message) from error
         driver.rollback()
         time.sleep(delay)
+        action = again
+    return action()
+
+
+def _is_temporary(error: Exception, driver: Any) -> bool:
+    # With autocommit, each statement includes a commit, whose outcome is unknown.
+    return error.args[:1] == (_TEMPORARY_ERROR,) and _TOO_LARGE not in str(error) and not driver.get_autocommit()
 
 
 def _transaction(connection: Connection) -> _Transaction:
@@ -128,7 +145,8 @@ def _execute(connection: Connection, _cursor: Any, statement: str, _values: Any,
     transaction = _transaction(connection)
     verb, *tokens = statement.upper().split() or [""]
     if context is not None:
-        setattr(context, _CAN_REPEAT, verb in _ATOMIC_STATEMENTS and not transaction.has_written)
+        on_error = _REPORT_DEADLOCK if transaction.has_written else _REPEAT
+        setattr(context, _ON_ERROR, on_error if verb in _ATOMIC_STATEMENTS else None)
     # Locking reads count as writes, because a rollback would release their locks.
     if verb not in _READ_ONLY_STATEMENTS or "FOR" in tokens or "LOCK" in tokens:
         transaction.has_written = True

@@ -171,7 +171,7 @@ def test_a_commit_whose_receipt_is_gone_is_not_acknowledged(cluster: Lab) -> Non
 
 @pytest.mark.timeout(1200)
 def test_transactions_that_a_data_node_restart_aborts_are_applied_exactly_once(cluster: Lab) -> None:
-    """The clients without a plugin prove that the restarts abort transactions."""
+    """The clients without the plugin prove that the restarts abort transactions."""
     password = make_database(cluster, commits.DATABASE, commits.COUNTERS)
     url = f"mysql+pymysql://{commits.DATABASE}:{password}@{cluster.address('n1')}/{commits.DATABASE}"
     script = f"URL, STOP_FILE = {url!r}, {commits.STOP_FILE!r}\n{commits.COUNT_WITH_OSLO_DB}"
@@ -192,7 +192,7 @@ def test_transactions_that_a_data_node_restart_aborts_are_applied_exactly_once(c
     assert any("1297" in outcome for outcome in (*results.pop("read none"), *results.pop("count none")))
     assert {name: list(outcomes) for name, outcomes in results.items()} == {name: ["done"] for name in results}
     stored = query(cluster, "n1", f"SELECT SUM(n) FROM {commits.DATABASE}.counters WHERE id >= 15")
-    assert int(stored) == 3 * (results["count durable"]["done"] + results["count plain"]["done"])
+    assert int(stored) == 3 * results["count durable"]["done"]
     cluster.cleanup()
 
 

@@ -66,9 +66,9 @@ def work(name, action, engine, rows):
             results[name][str(error).splitlines()[0]] += 1
 
 threads = []
-for plugin, options in (("none", ""), ("durable", "?plugin=quorate_ndb_durable"), ("plain", "?plugin=quorate_ndb")):
-    engine = engines.create_engine(URL + options, max_pool_size=10)
-    for action in (read, read, count, count, count):
+for plugin, options, writers in (("none", "", 3), ("durable", "?plugin=quorate_ndb_durable", 25)):
+    engine = engines.create_engine(URL + options, max_pool_size=30)
+    for action in (read, read, *[count] * writers):
         rows = range(len(threads) * 3, len(threads) * 3 + 3)
         threads.append(threading.Thread(target=work, args=(f"{action.__name__} {plugin}", action, engine, rows)))
         threads[-1].start()
@@ -76,8 +76,8 @@ for thread in threads:
     thread.join()
 print(json.dumps(results))
 """
-"""Script for a node, which needs ``URL`` and ``STOP_FILE``. With each plugin and with none, it reads without retries,
-and increments three counters per transaction with Nova's retries. Rows 15 to 44 belong to the plugins. It prints how
+"""Script for a node, which needs ``URL`` and ``STOP_FILE``. With the plugin and without, it reads without retries,
+and increments three counters per transaction with Nova's retries. The rows from 15 belong to the plugin. It prints how
 often each outcome occurred: ``{"read none": {"done": 10, "MESSAGE": 1}, …}``."""
 
 
