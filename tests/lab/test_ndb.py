@@ -203,7 +203,8 @@ def test_the_services_commit_durably(cluster: Lab, name: str) -> None:
     output = cluster.exec(
         cluster.nodes[0], ["python3", "-", name], stdin=commits.COUNT_PROCEDURE_CALLS, user=name, timeout=60
     )
-    assert output.out.split() == ["0", "1", "1"]
+    # durable_commit calls wait_for_disk.
+    assert output.out.split() == ["0", "2", "2"]
 
 
 @pytest.mark.timeout(1800)
