@@ -105,6 +105,8 @@ BEGIN
   END IF;
   BEGIN
     DECLARE EXIT HANDLER FOR SQLEXCEPTION ROLLBACK;
+    -- With autocommit, the DELETE could be applied and still end the call with error 1297.
+    START TRANSACTION;
     DELETE FROM quorate.receipts WHERE id = receipt;
     COMMIT;
   END;

@@ -169,6 +169,21 @@ def test_a_commit_whose_receipt_is_gone_is_not_acknowledged(cluster: Lab) -> Non
     assert {item.error for item in writers} == {durable.UNKNOWN}
 
 
+def test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client(cluster: Lab) -> None:
+    """oslo.db would repeat the committed transaction after error 1205. NDB gives up on a lock after 1.2 s."""
+    receipt = "'a locked receipt'"
+    query(cluster, "n1", f"INSERT INTO quorate.receipts VALUES ({receipt}, 0)")
+    lock = f"BEGIN; SELECT * FROM quorate.receipts WHERE id = {receipt} FOR UPDATE; DO SLEEP(8)"
+    waiting = "SELECT 1 FROM information_schema.processlist WHERE info = 'DO SLEEP(8)'"
+    with ThreadPoolExecutor() as pool:
+        pool.submit(query, cluster, "n2", lock)
+        wait_until("the receipt is locked", lambda: bool(query(cluster, "n2", waiting)), 10)
+        resume = f"SET @quorate_receipt = {receipt}; CALL quorate.resume_commit()"
+        assert query(cluster, "n1", f"{resume}; SELECT COUNT(*) FROM quorate.receipts WHERE id = {receipt}") == "0\n"
+    with pytest.raises(Failed, match="ERROR 1213"):
+        query(cluster, "n1", resume)
+
+
 @pytest.mark.timeout(1200)
 def test_transactions_that_a_data_node_restart_aborts_are_applied_exactly_once(cluster: Lab) -> None:
     """The clients without the plugin prove that the restarts abort transactions."""
