@@ -170,5 +170,9 @@ class ServerSession:
 
 
 def _list(connection: Connection) -> list[Server]:
-    found = (each for each in connection.compute.servers() if each.name.startswith(PREFIX))
+    listed = list(connection.compute.servers())
+    # Nova leaves out the name if it cannot read the server from its cell. Such a list must not count as complete.
+    if nameless := [each for each in listed if each.name is None]:
+        raise Failed(f"Nova listed the server {nameless[0].id} without a name, with the status {nameless[0].status}")
+    found = (each for each in listed if each.name.startswith(PREFIX))
     return [Server(each.id, each.name, each.status, each.task_state or "") for each in found]
