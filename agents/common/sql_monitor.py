@@ -25,8 +25,10 @@ class SqlMonitor:
         self._user = params.text("monitor_user")
         self._path = params.text("credentials_file")
 
-    def query(self, statement: str, deadline: Deadline, before: tuple[str, ...] = ()) -> list[list[str]]:
-        """Return the rows of *statement*, after running those in *before* in the same session.
+    def query(
+        self, statement: str, deadline: Deadline, before: tuple[str, ...] = (), *, pipelined: bool = False
+    ) -> list[list[str]]:
+        """Return the rows of *statement*. For *before* and *pipelined*, see :func:`mysql.query`.
 
         Raises HealthCheckError. A ``mysql.LoginRefused`` names the fix.
         """
@@ -37,7 +39,16 @@ class SqlMonitor:
             # Connect anyway: an unusable file must not hide a server that is dead or hung.
             user, password, fix = self._user, "", error.reason
         try:
-            return mysql.query(self._host, self._socket, user, statement, deadline, password=password, before=before)
+            return mysql.query(
+                self._host,
+                self._socket,
+                user,
+                statement,
+                deadline,
+                password=password,
+                before=before,
+                pipelined=pipelined,
+            )
         except mysql.LoginRefused as error:
             if error.code == mysql.UNSUPPORTED_PLUGIN:
                 fix = "use an account with socket, mysql_native_password or caching_sha2_password authentication"

@@ -43,6 +43,7 @@ IDLE_CLIENTS_QUERY = (
     " AND id NOT IN (SELECT mysql_connection_id FROM ndbinfo.server_transactions WHERE count_operations > 0)"
 )
 # The server repeats the test just before the KILL, because the client may have begun a request since the query.
+# The statements must be pipelined. On a busy host, a round trip between them is long enough for a client to begin one.
 KILL_IF_IDLE = (
     f"SET @statement = IFNULL((SELECT CONCAT('KILL CONNECTION ', id) {IDLE} AND id = {{connection}}), 'DO 0')",
     "PREPARE close_client FROM @statement",
@@ -196,13 +197,9 @@ class NdbSql(NdbNode):
         # A time of 1 proves no pause, so it is accepted only when the drain is about to run out of time.
         seconds = 2 if idle_seconds > 0.5 else 1
         monitor = SqlMonitor(self.host, self.params)
-        statements = [
-            each.format(seconds=seconds, connection=int(connection))
-            for (connection,) in monitor.query(IDLE_CLIENTS_QUERY.format(seconds=seconds), deadline)
-            for each in KILL_IF_IDLE
-        ]
-        if statements:
-            monitor.query(statements[-1], deadline, before=tuple(statements[:-1]))
+        for (connection,) in monitor.query(IDLE_CLIENTS_QUERY.format(seconds=seconds), deadline):
+            *before, kill = (each.format(seconds=seconds, connection=int(connection)) for each in KILL_IF_IDLE)
+            monitor.query(kill, deadline, tuple(before), pipelined=True)
 
     def check_health(self, deadline: Deadline) -> None:
         rows = SqlMonitor(self.host, self.params).query(STATUS_QUERY, deadline)

@@ -51,10 +51,12 @@ def query(
     *,
     password: str = "",
     before: tuple[str, ...] = (),
+    pipelined: bool = False,
 ) -> list[list[str]]:
     """Run *statement* as *user* over the UNIX socket *path* and return its rows, with NULL as "".
 
-    The statements in *before* run first, in the same session.
+    The statements in *before* run first, in the same session. If *pipelined*, all are sent at once. The server then
+    does not wait for the client between them, but it also runs those that follow an error.
 
     Raises HealthCheckError, or its subclasses SqlError and LoginRefused for an error from the server.
     """
@@ -65,8 +67,12 @@ def query(
         if greeting[:1] != b"\x0a":
             raise HealthCheckError(f"{path} sent an invalid MySQL handshake")
         _login(connection, greeting, user, password.encode("utf-8", "surrogateescape"))
-        for each in (*before, statement):
-            _send(connection, 0, COM_QUERY + each.encode("utf-8"))
+        requests = [_framed(0, COM_QUERY + each.encode("utf-8")) for each in (*before, statement)]
+        if pipelined:
+            connection.send(b"".join(requests))
+        for request in requests:
+            if not pipelined:
+                connection.send(request)
             rows = _result(connection)
         _send(connection, 0, COM_QUIT)
         return rows
@@ -163,7 +169,11 @@ def _error(packet: bytes) -> SqlError:
 
 
 def _send(connection: Connection, sequence: int, payload: bytes) -> None:
-    connection.send(len(payload).to_bytes(3, "little") + bytes([sequence & 0xFF]) + payload)
+    connection.send(_framed(sequence, payload))
+
+
+def _framed(sequence: int, payload: bytes) -> bytes:
+    return len(payload).to_bytes(3, "little") + bytes([sequence & 0xFF]) + payload
 
 
 def _packet_with_sequence(connection: Connection) -> tuple[bytes, int]:
