@@ -22,9 +22,9 @@ class Haproxy(Daemon):
     longdesc = (
         "Runs HAProxy on every node. The monitor asks the worker process a question through the admin socket, so a "
         "hung HAProxy is restarted. The sentinel uses that socket to take out a server that alone is not ready: it "
-        "sets the weight to 0 and closes the sessions. It changes only backends that are named after an ocf:quorate "
-        "agent, and leaves the states drain and maint to you. If no sentinel is running, the monitor restores the "
-        "weights."
+        "sets the weight to 0, and closes the sessions unless they are HTTP requests. It changes only backends that "
+        "are named after an ocf:quorate agent, and leaves the states drain and maint to you. If no sentinel is "
+        "running, the monitor restores the weights."
     )
     parameters = (
         *supervision_parameters("haproxy.service"),

@@ -33,4 +33,7 @@ def commands(
         for server in sorted(members, key=avoided.__contains__):
             if (server in avoided) == bool(server.weight):
                 yield f"set server {backend}/{server.name} weight {'0' if server in avoided else '100%'}"
-        yield from (f"shutdown sessions server {backend}/{each.name}" for each in avoided if each.sessions)
+        # A connection pool would stay for ever. An HTTP request may still succeed, and a POST cannot be repeated.
+        for server in avoided:
+            if server.sessions and not server.is_http:
+                yield f"shutdown sessions server {backend}/{server.name}"

@@ -24,9 +24,10 @@ class Server:
         status: HAProxy's, such as ``UP``, ``DOWN 1/2`` or ``MAINT``.
         check: The result of HAProxy's own last check, such as ``L7OK``.
         is_up: Whether it passes that check, and the operator has not taken it out.
+        is_http: Whether HAProxy chooses a server for each request, instead of once for each connection.
     """
 
-    __slots__ = ("backend", "check", "is_up", "name", "service", "sessions", "status", "weight")
+    __slots__ = ("backend", "check", "is_http", "is_up", "name", "service", "sessions", "status", "weight")
 
     def __init__(self, row: dict[str, str]) -> None:
         self.backend, self.name, self.status = row["# pxname"], row["svname"], row["status"]
@@ -34,6 +35,7 @@ class Server:
         # The effective weight does not follow 'set server' during maintenance. Old versions lack uweight.
         self.weight = int(row.get("uweight") or row["weight"])
         self.sessions, self.check = int(row["scur"]), row["check_status"]
+        self.is_http = row.get("mode") == "http"
         # A server with a weight of 0 stays UP. DRAIN is always the operator's doing.
         self.is_up = self.status.startswith("UP")
 

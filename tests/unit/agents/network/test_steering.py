@@ -28,6 +28,12 @@ def test_withdrawn_server_loses_its_weight_and_sessions_in_both_backends_of_its_
     ]
 
 
+def test_http_requests_in_progress_may_finish() -> None:
+    row = {"# pxname": "neutron-api", "status": "UP", "weight": "1", "scur": "1", "check_status": "", "mode": "http"}
+    servers = [Server({**row, "svname": name}) for name in NODES]
+    assert list(commands(servers, {("neutron-api", "n1")}, {"neutron-api"})) == ["set server neutron-api/n1 weight 0"]
+
+
 def test_server_that_the_operator_drains_is_no_substitute() -> None:
     servers = [server("galera", "n1", "UP", weight=0), server("galera", "n2", "DRAIN")]
     assert list(commands(servers, {("galera", "n1")}, {"galera"})) == ["set server galera/n1 weight 100%"]
