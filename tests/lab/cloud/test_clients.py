@@ -159,7 +159,8 @@ def test_tempest_has_the_same_results_with_a_controller_off(lab: Lab, workstatio
         assert run() == with_all
 
 
-@pytest.mark.timeout(1800)
+# On NDB, the rolling restart takes over 20 minutes. The first test also creates the lab.
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("scenario", scenarios.CLOUD, ids=lambda each: each.name)
 def test_servers_boot_during_a_fault(lab: Lab, tmp_path: Path, scenario: runner.Scenario) -> None:
     if reason := scenario.unavailable_reason(lab):
