@@ -31,7 +31,7 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.services import service
-from quorate.lab.workloads.sql import make_database
+from quorate.lab.workloads.sql import ROLLED_BACK, make_database
 from quorate.lib.errors import Failed
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
@@ -156,8 +156,11 @@ def test_total_outage_loses_plain_commits_but_no_durable_commits(cluster: Lab) -
         assert len(latencies) > 20
     assert lost["quorate_ndb"] > 0
     assert lost["quorate_ndb_durable"] == 0
-    # Clients with a commit in progress get an "outcome unknown" error, which does not trigger a retry.
-    assert durable.UNKNOWN in {item.error for item in writers}
+    # The error is 1180, 1296 or 1297, depending on which statement of the procedure the outage interrupts.
+    interrupted = [item for item in writers if item.plugin == "quorate_ndb_durable" and item.error]
+    assert interrupted
+    # oslo.db repeats a transaction after these errors, so they must never be reported for a row that is stored.
+    assert [item.error for item in interrupted if item.error in ROLLED_BACK and item.last_row in stored] == []
 
 
 @pytest.mark.timeout(900)

@@ -89,12 +89,14 @@ class Writer:
     address: str
     acknowledged: dict[str, float] = field(default_factory=dict)
     error: int = 0
+    last_row: str = ""
 
     def write(self, password: str, stop: Event) -> None:
         engine = create_engine(f"mysql+pymysql://{DATABASE}:{password}@{self.address}/{DATABASE}?plugin={self.plugin}")
         try:
             while not stop.wait(0.005):
                 row, started_at = uuid.uuid4().hex, time.monotonic()
+                self.last_row = row
                 with engine.begin() as connection:
                     connection.exec_driver_sql("INSERT INTO written VALUES (%s)", (row,))
                 self.acknowledged[row] = time.monotonic() - started_at
