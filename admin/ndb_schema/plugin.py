@@ -108,7 +108,7 @@ def _run_statement(execute: Callable[..., None], cursor: Any, sql: str, values: 
         if on_error != _REPORT_DEADLOCK or not _is_temporary(error, cursor.connection):
             raise
         # oslo.db recognizes a deadlock by the code and the words "Deadlock found".
-        message = f'NDB rolled the transaction back. Retry it as after "Deadlock found". {error.args[1]}'
+        message = f'NDB rolled the transaction back. It is safe to repeat, as with "Deadlock found". {error.args[1]}'
         raise type(error)(_DEADLOCK, message) from error
 
 

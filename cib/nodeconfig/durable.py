@@ -29,7 +29,7 @@ UNKNOWN = 1180
 """The error code for a commit whose durability is unknown. It must not be a deadlock code, which clients retry."""
 _DEADLOCK = 1213
 # oslo.db recognizes a deadlock by the code and the words "Deadlock found".
-_ROLLED_BACK = 'NDB rolled the transaction back. Retry it as after "Deadlock found".'
+_ROLLED_BACK = 'NDB rolled the transaction back. It is safe to repeat, as with "Deadlock found".'
 
 # One more than the N + 2 above. A data node that takes over from a failed master may find that the epoch has advanced
 # but the save has not started. It then defers the save to the next GCP.
@@ -46,34 +46,13 @@ def installation(accounts: Iterable[str] = ()) -> str:
     Run it as root with the ``mysql`` client on each SQL node. It is idempotent and safe to run while clients commit.
     Raises Problem for an invalid account.
     """
+    # durable_commit comes last. Without the others, it would commit and then fail.
     return f"""\
 CREATE DATABASE IF NOT EXISTS quorate;
 CREATE TABLE IF NOT EXISTS quorate.receipts (
   id BINARY(16) NOT NULL, looks INT UNSIGNED NOT NULL, PRIMARY KEY (id) USING HASH
 ) ENGINE=NDB;
 DELIMITER //
-CREATE PROCEDURE IF NOT EXISTS {PROCEDURE}() MODIFIES SQL DATA SQL SECURITY DEFINER
-COMMENT 'COMMIT, and return when the transaction is on the disks of the data nodes'
-BEGIN
-  DECLARE previous_epoch BIGINT UNSIGNED;
-  SET @quorate_receipt = RANDOM_BYTES(16);
-  BEGIN
-    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
-    SET previous_epoch = {_EPOCH};
-    INSERT INTO quorate.receipts VALUES (@quorate_receipt, 0);
-    COMMIT;
-  END;
-  CALL quorate.wait_for_disk(@quorate_receipt, previous_epoch, TRUE);
-END//
-CREATE PROCEDURE IF NOT EXISTS quorate.resume_commit() MODIFIES SQL DATA SQL SECURITY DEFINER
-COMMENT 'After error 1297 from durable_commit: wait for the disks, or report that nothing was committed'
-BEGIN
-  ROLLBACK;
-  IF @quorate_receipt IS NULL THEN
-    SIGNAL SQLSTATE '08007' SET MYSQL_ERRNO = {UNKNOWN}, MESSAGE_TEXT = 'This session has no commit to resume.';
-  END IF;
-  CALL quorate.wait_for_disk(@quorate_receipt, {_EPOCH}, FALSE);
-END//
 CREATE PROCEDURE IF NOT EXISTS quorate.wait_for_disk(
   receipt BINARY(16), previous_epoch BIGINT UNSIGNED, was_committed BOOLEAN
 ) MODIFIES SQL DATA SQL SECURITY DEFINER
@@ -117,12 +96,34 @@ BEGIN
       MESSAGE_TEXT = 'The transaction was not confirmed on disk. It may be committed or lost.';
   END IF;
 END//
+CREATE PROCEDURE IF NOT EXISTS quorate.resume_commit() MODIFIES SQL DATA SQL SECURITY DEFINER
+COMMENT 'After error 1297 from durable_commit: wait for the disks, or report that nothing was committed'
+BEGIN
+  ROLLBACK;
+  IF @quorate_receipt IS NULL THEN
+    SIGNAL SQLSTATE '08007' SET MYSQL_ERRNO = {UNKNOWN}, MESSAGE_TEXT = 'This session has no commit to resume.';
+  END IF;
+  CALL quorate.wait_for_disk(@quorate_receipt, {_EPOCH}, FALSE);
+END//
+CREATE PROCEDURE IF NOT EXISTS {PROCEDURE}() MODIFIES SQL DATA SQL SECURITY DEFINER
+COMMENT 'COMMIT, and return when the transaction is on the disks of the data nodes'
+BEGIN
+  DECLARE previous_epoch BIGINT UNSIGNED;
+  SET @quorate_receipt = RANDOM_BYTES(16);
+  BEGIN
+    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
+    SET previous_epoch = {_EPOCH};
+    INSERT INTO quorate.receipts VALUES (@quorate_receipt, 0);
+    COMMIT;
+  END;
+  CALL quorate.wait_for_disk(@quorate_receipt, previous_epoch, TRUE);
+END//
 DELIMITER ;
 {"".join(grant(account) for account in accounts)}"""
 
 
 def grant(account: str) -> str:
-    """Return the GRANT statement that lets *account* call the procedure.
+    """Return the GRANT statement that lets *account* call the procedures.
 
     *account* is ``USER`` (any host) or ``USER@HOST``. Raises Problem for anything else.
     """
