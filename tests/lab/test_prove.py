@@ -15,6 +15,7 @@ from quorate.cib.prove.proof import Placement, Result
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lib.errors import Failed
+from tests.support.lab.recovery import wait_until
 from tests.support.lab.tables import kill_service
 
 pytestmark = pytest.mark.usefixtures("polling")
@@ -170,13 +171,20 @@ def test_node_loss(lab: Lab) -> None:
 
 @pytest.mark.timeout(500)
 def test_quorum_loss(lab: Lab) -> None:
+    """Services with an alias may stop only once the lost nodes count as fenced. See "Quorum is lost" in the guide."""
     result = proven(lab, NodeLoss(("n2", "n3")))
     assert result.verdict == "no quorum"
     try:
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lab.power.off, ("n2", "n3")))
-        await_placement(lab, result.active, 150)
+        wait_until("the aliases stop", lambda: "dns-identity" not in (placement(lab) or ["dns-identity"]), 60)
+        assert lab.exec("n1", ["mariadb", "-e", "CREATE DATABASE without_quorum"], check=False, timeout=60).rc
         assert lab.running() == ("n1",), "a node was fenced without quorum"
+        print(lab.exec("n1", ["quorate-status"], check=False, timeout=60).out)
+        for node in ("n2", "n3"):
+            lab.exec("n1", ["stonith_admin", "--confirm", node])
+        await_placement(lab, result.active, 150)
+        assert all(lab.exec("n1", ["pidof", name], check=False).rc for name in ("mariadbd", "beam.smp"))
     finally:
         for node in ("n2", "n3"):
             lab.power.on(node)
@@ -242,7 +250,8 @@ def test_monitor_with_on_fail_fence(lab: Lab, load: Callable[[etree._Element], N
         operation.set("on-fail", "fence")
     result = predict_event(root, [Failure("keystone", "n1", MONITOR_INTERVAL_MS)])
     assert result.fenced == ("n1",)
-    assert [violation.invariant for violation in result.violations if violation.invariant == "fencing"]
+    # The operator has asked for this fencing.
+    assert "fencing" not in {violation.invariant for violation in result.violations}
     load(root)
     kill_service(lab, "keystone", "n1")
     await_offline(lab, "n1")
