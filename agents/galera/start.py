@@ -290,11 +290,17 @@ class Start:
 
     def _explain_exit(self, error: OcfError) -> OcfError:
         """Return the error for a server that has exited: its own words, and the command that rebuilds the node."""
-        if error.reason == DISABLED:
+        if error.reason == DISABLED or not self._startup.spawned:
             return error
         if failure := transfer.find_failure(self._startup.boot_log(LOG_LINES)):
             return OcfError(ERR_GENERIC, f"SST{f' from {failure[0]}' if failure[0] else ''} failed: {failure[1]}")
         return advise_rebuild(self._startup.logged_error() or error.reason, self._instance, self._me)
+
+    def _checked_settings(self) -> dict[str, str]:
+        """Return MariaDB's settings. Raises OcfError if the server would keep its position where we do not look."""
+        settings = layout.server_options(self._host, self._params, self._deadline)
+        layout.require_state_in_datadir(settings, self._datadir.path)
+        return settings
 
     def _spawn(self, *extra: str) -> None:
         command = self._command
@@ -346,6 +352,7 @@ class Start:
 
     def bootstrap(self, own: NodeState) -> None:
         """Start a new primary component from position *own*. The caller must have won the election."""
+        self._checked_settings()
         self._recovery.publish()
         self._datadir.prepare_bootstrap(own.uuid, own.seqno)
         extra = ("--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster", *_start_position_option(own))
@@ -394,8 +401,7 @@ class Start:
     def join(self, own: NodeState, cluster: str) -> bool:
         """Join the cluster with this UUID. Return False, with the server stopped, if the election must be repeated."""
         startup, clock, check_timeout = self._startup, self._host.clock, self._params.seconds("check_timeout")
-        settings = layout.server_options(self._host, self._params, self._deadline)
-        layout.require_state_in_datadir(settings, self._datadir.path)
+        settings = self._checked_settings()
         # The data is about to change, so the published position must no longer count in an election.
         self._publish(NodeState(JOIN, own.uuid))
         self._recovery.publish()

@@ -36,6 +36,7 @@ class Startup:
     Attributes:
         problem: Returns why the service is not ready, or "". Raises OcfError if it will not become ready.
         log_offset: The size of the service's own log file at the last spawn, in bytes.
+        spawned: Whether this action has tried to spawn the service. Until then, the logs are those of earlier runs.
     """
 
     def __init__(
@@ -54,6 +55,7 @@ class Startup:
         self.terminate = terminate
         self.boot_log = boot_log
         self.log_offset = 0
+        self.spawned = False
         self._host = processes.host
         self._log = processes.log
         self._unit = unit
@@ -69,6 +71,7 @@ class Startup:
         """Start the daemon and write its pid file, without waiting for it to be ready. Raises OcfError."""
         self.require_datadir_unused()
         self.log_offset = self._host.files.size(command.log) if command.log else 0
+        self.spawned = True
         pid = self.processes.supervisor.spawn(command, self.processes.deadline)
         if not pid:
             raise self.exit_error(pid)

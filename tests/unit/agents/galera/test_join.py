@@ -207,6 +207,20 @@ def test_a_server_that_cannot_read_its_data_keeps_it_and_names_the_command(cause
     assert reason[:127].endswith("quorate-recover galera --rebuild n1")
 
 
+@pytest.mark.parametrize("peers", [NodeState(RUN, U), NodeState(WAIT, U, 5)], ids=["join", "bootstrap"])
+def test_a_refusal_to_start_is_not_explained_by_the_log_of_an_earlier_run(peers: NodeState) -> None:
+    node = joining("Primary")
+    for name, address in (("n2", "10.0.0.2"), ("n3", "10.0.0.3")):
+        node.host.cluster.write(name, "quorate-galera", peers.encode())
+        if peers.phase == WAIT:
+            del node.host.sockets[address, 4567]
+    node.host.files.put("/var/log/mysql/error.log", CORRUPT)
+    node.host.commands["/usr/sbin/mariadbd"] = Result(0, "mariadbd --wsrep_data_home_dir=/tmp", "")
+    rc, reason = node.act("start")
+    assert (rc, is_untouched(node)) == (ERR_GENERIC, True)
+    assert reason == "Remove the option wsrep_data_home_dir: the agent needs grastate.dat in /var/lib/mysql"
+
+
 def test_unreadable_data_without_grastate_is_not_overwritten() -> None:
     node = damaged()
     node.host.files.remove("/var/lib/mysql/grastate.dat")
