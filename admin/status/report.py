@@ -190,7 +190,7 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         advice = "start or reconnect a majority of the nodes; see corosync-quorumtool"
         yield cluster_row("no quorum", Verdict.CRITICAL, cause, advice)
     for node in view.nodes:
-        if problem := _node_problem(node):
+        if problem := _node_problem(node, quorate=view.quorate):
             yield cluster_row(problem[0], Verdict.WARNING, f"The node is {problem[0]}", problem[1], node.name)
     if not view.instances:
         yield cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
@@ -203,8 +203,11 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         yield cluster_row("unmanaged", Verdict.WARNING, cause, advice)
 
 
-def _node_problem(node: NodeState) -> tuple[str, str] | None:
+def _node_problem(node: NodeState, *, quorate: bool) -> tuple[str, str] | None:
     """Return the state and the advice for a node that cannot run resources normally."""
+    if node.unclean and not quorate:
+        # A partition without quorum fences nobody, so waiting does not help.
+        return "unclean", "bring it back. Only if you have seen that it is off, run: stonith_admin --confirm {node}"
     if node.unclean:
         return "unclean", "wait for fencing, which blocks recovery; see stonith_admin --history {node}"
     if not node.online or node.pending:

@@ -171,21 +171,32 @@ def test_node_loss(lab: Lab) -> None:
 
 @pytest.mark.timeout(500)
 def test_quorum_loss(lab: Lab) -> None:
-    """Services with an alias may stop only once the lost nodes count as fenced. See "Quorum is lost" in the guide."""
+    """Once its alias has stopped, a service waits for the fencing. See "Quorum is lost" in troubleshooting.md."""
+
+    def runs(program: str) -> bool:
+        return not lab.exec("n1", ["pidof", program], check=False).rc
+
     result = proven(lab, NodeLoss(("n2", "n3")))
     assert result.verdict == "no quorum"
+    # Without the ban, it depends on timing whether Keystone's stop is in the same transition as that of its alias.
+    alias = ["--resource", "dns-identity-clone", "--node", "n1"]
+    lab.exec("n1", ["crm_resource", "--ban", *alias])
     try:
+        lab.settle()
         with ThreadPoolExecutor(2) as pool:
             list(pool.map(lab.power.off, ("n2", "n3")))
-        wait_until("the aliases stop", lambda: "dns-identity" not in (placement(lab) or ["dns-identity"]), 60)
+        wait_until("memcached stops", lambda: not runs("memcached"), 60)
         assert lab.exec("n1", ["mariadb", "-e", "CREATE DATABASE without_quorum"], check=False, timeout=60).rc
         assert lab.running() == ("n1",), "a node was fenced without quorum"
-        print(lab.exec("n1", ["quorate-status"], check=False, timeout=60).out)
+        print(report := lab.exec("n1", ["quorate-status"], check=False, timeout=60).out)
+        assert "keystone" in (placement(lab) or {}), "Pacemaker has been fixed: update the known limits"
         for node in ("n2", "n3"):
+            assert f"stonith_admin --confirm {node}" in report
             lab.exec("n1", ["stonith_admin", "--confirm", node])
-        await_placement(lab, result.active, 150)
-        assert all(lab.exec("n1", ["pidof", name], check=False).rc for name in ("mariadbd", "beam.smp"))
+        wait_until("the back ends stop", lambda: not runs("mariadbd") and not runs("beam.smp"), 150)
+        await_placement(lab, result.active)
     finally:
+        lab.exec("n1", ["crm_resource", "--clear", *alias])
         for node in ("n2", "n3"):
             lab.power.on(node)
         lab.wait_healthy(240)
