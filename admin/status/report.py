@@ -220,7 +220,9 @@ def _node_problem(node: NodeState, *, quorate: bool) -> tuple[str, str] | None:
 def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str, Observation]) -> Iterator[Row]:
     instances = _instances(view, resource)
     active = {each.node: each for each in instances if each.node}
-    lost = {each.name: _node_problem(each) for each in view.nodes if each.unclean or not each.online}
+    lost = {
+        each.name: _node_problem(each, quorate=view.quorate) for each in view.nodes if each.unclean or not each.online
+    }
     for node, instance in sorted(active.items()):
         observation = observations.get(node)
         readiness, check = _readiness(observations, resource, node), _check_of(observations, resource, node)
@@ -360,7 +362,7 @@ def _step_after_check(instance: Instance, check: Check | None) -> str:
 
 def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
     resource = instance.resource
-    node_problem = next((_node_problem(each) for each in view.nodes if each.name == node), None)
+    node_problem = next((_node_problem(each, quorate=view.quorate) for each in view.nodes if each.name == node), None)
     if node_problem:
         cause, step = f"The node is {node_problem[0]}", node_problem[1]
     elif instance.disabled:
