@@ -190,7 +190,7 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         advice = "start or reconnect a majority of the nodes; see corosync-quorumtool"
         yield cluster_row("no quorum", Verdict.CRITICAL, cause, advice)
     for node in view.nodes:
-        if problem := _node_problem(node, quorate=view.quorate):
+        if problem := _node_problem(view, node):
             yield cluster_row(problem[0], Verdict.WARNING, f"The node is {problem[0]}", problem[1], node.name)
     if not view.instances:
         yield cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
@@ -203,10 +203,11 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         yield cluster_row("unmanaged", Verdict.WARNING, cause, advice)
 
 
-def _node_problem(node: NodeState, *, quorate: bool) -> tuple[str, str] | None:
+def _node_problem(view: ClusterStatus, node: NodeState) -> tuple[str, str] | None:
     """Return the state and the advice for a node that cannot run resources normally."""
-    if node.unclean and not quorate:
-        # A partition without quorum fences nobody, so waiting does not help.
+    fences_others = view.quorate or view.options.get("no-quorum-policy") == "ignore"
+    # Without a DC, the quorum is not known yet. A partition fences its own members even without quorum.
+    if node.unclean and not node.online and view.dc and not fences_others:
         return "unclean", "bring it back. Only if you have seen that it is off, run: stonith_admin --confirm {node}"
     if node.unclean:
         return "unclean", "wait for fencing, which blocks recovery; see stonith_admin --history {node}"
@@ -220,9 +221,7 @@ def _node_problem(node: NodeState, *, quorate: bool) -> tuple[str, str] | None:
 def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str, Observation]) -> Iterator[Row]:
     instances = _instances(view, resource)
     active = {each.node: each for each in instances if each.node}
-    lost = {
-        each.name: _node_problem(each, quorate=view.quorate) for each in view.nodes if each.unclean or not each.online
-    }
+    lost = {each.name: _node_problem(view, each) for each in view.nodes if each.unclean or not each.online}
     for node, instance in sorted(active.items()):
         observation = observations.get(node)
         readiness, check = _readiness(observations, resource, node), _check_of(observations, resource, node)
@@ -362,7 +361,7 @@ def _step_after_check(instance: Instance, check: Check | None) -> str:
 
 def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
     resource = instance.resource
-    node_problem = next((_node_problem(each, quorate=view.quorate) for each in view.nodes if each.name == node), None)
+    node_problem = next((_node_problem(view, each) for each in view.nodes if each.name == node), None)
     if node_problem:
         cause, step = f"The node is {node_problem[0]}", node_problem[1]
     elif instance.disabled:

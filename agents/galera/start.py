@@ -263,6 +263,12 @@ class Start:
 
     def try_bootstrap(self, own: NodeState, elected_by: dict[str, NodeState]) -> str:
         """Publish BOOT, confirm the election and bootstrap. Return what prevented that, or "" on success."""
+        try:
+            # This comes first, because the peers drop their saved views when they see BOOT.
+            self._checked_settings()
+        except OcfError:
+            self._store.record_failed_start()
+            raise
         self._publish(NodeState(BOOT, own.uuid, own.seqno, own.condition, own.view, own.failures))
         states = self._wait_for_acknowledgement(elected_by)
         # Repeat the election: a node that had not published before may have newer data.
@@ -352,7 +358,6 @@ class Start:
 
     def bootstrap(self, own: NodeState) -> None:
         """Start a new primary component from position *own*. The caller must have won the election."""
-        self._checked_settings()
         self._recovery.publish()
         self._datadir.prepare_bootstrap(own.uuid, own.seqno)
         extra = ("--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster", *_start_position_option(own))

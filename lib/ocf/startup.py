@@ -36,7 +36,7 @@ class Startup:
     Attributes:
         problem: Returns why the service is not ready, or "". Raises OcfError if it will not become ready.
         log_offset: The size of the service's own log file at the last spawn, in bytes.
-        spawned: Whether this action has tried to spawn the service. Until then, the logs are those of earlier runs.
+        spawned: Whether this action has spawned the service and not aborted it. If not, the logs are older.
     """
 
     def __init__(
@@ -71,8 +71,8 @@ class Startup:
         """Start the daemon and write its pid file, without waiting for it to be ready. Raises OcfError."""
         self.require_datadir_unused()
         self.log_offset = self._host.files.size(command.log) if command.log else 0
-        self.spawned = True
         pid = self.processes.supervisor.spawn(command, self.processes.deadline)
+        self.spawned = True
         if not pid:
             raise self.exit_error(pid)
         process = read_process(self._host, pid)
@@ -111,6 +111,7 @@ class Startup:
     def abort(self) -> None:
         """Terminate the processes of a start that cannot complete."""
         self.terminate(self.processes.deadline.within(ABORT_TIMEOUT))
+        self.spawned = False
 
     def logged_error(self) -> str:
         """Return the first error that the service has logged since it was spawned, without secrets, or ""."""

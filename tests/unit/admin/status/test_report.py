@@ -239,6 +239,13 @@ def test_lost_node_is_one_cause_and_has_no_usable_instance() -> None:
     assert causes == [f"db on n1, n2: {DEAD.problem}", "n3: The node is unclean"]
 
 
+@pytest.mark.parametrize("quorum", [True, False])
+def test_waiting_for_fencing_is_advised_only_with_quorum(quorum: bool) -> None:
+    view = crm_mon(offline="n3", quorum=quorum).replace('online="false"', 'online="false" unclean="true"')
+    text = build_report([Observation("n1", view, {"db": DEAD})]).as_text()
+    assert ("wait for fencing" in text, "stonith_admin --confirm n3" in text) == (quorum, not quorum)
+
+
 def test_minority_reports_its_quorum_instead_of_an_outage() -> None:
     found = build_report([Observation("n1", crm_mon(("n1",), quorum=False), {"db": DEAD})])
     assert found.summary.startswith("CRITICAL: cluster: No quorum")
