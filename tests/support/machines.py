@@ -127,7 +127,7 @@ class Machines:
             File("/etc/ssh/ssh_host_ed25519_key", key.read_bytes(), mode=0o600),
             File("/root/.ssh/authorized_keys", key.with_suffix(".pub").read_bytes(), mode=0o600),
         ]
-        lab.put(node, files)
+        archive.put_files(container, files, archive.read_accounts(container))
         container.start()
         systemd.wait_booted(lab.client, container)
         lab.exec(node, ["sh", "-c", "systemctl is-system-running --wait; systemctl is-active ssh"], timeout=600)
