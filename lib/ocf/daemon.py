@@ -504,6 +504,7 @@ class Daemon(Agent):
         if server is None:
             return False
         self._take_over()
+        self.startup.skip_earlier_logs(self.command())
         if recorded or not self.servers_on_data():
             self.log.info("start: the service is running already")
             self.wait_until_ready(self.deadline)

@@ -35,8 +35,8 @@ class Startup:
 
     Attributes:
         problem: Returns why the service is not ready, or "". Raises OcfError if it will not become ready.
-        log_offset: The size of the service's own log file at the last spawn, in bytes.
-        spawned: Whether this action has spawned the service and not aborted it. If not, the logs are older.
+        log_offset: The size of the service's own log file at the last :meth:`skip_earlier_logs`, in bytes.
+        spawned: Whether this action has spawned the service and not aborted it.
     """
 
     def __init__(
@@ -67,10 +67,15 @@ class Startup:
         if users := self._data_users():
             raise OcfError(ERR_GENERIC, f"Data directory is in use by {describe(users)}: stop it first")
 
+    def skip_earlier_logs(self, command: Command) -> None:
+        """Quote only what the service logs from now on. An earlier error would be mistaken for the cause."""
+        self.log_offset = self._host.files.size(command.log) if command.log else 0
+        self.processes.supervisor.skip_output()
+
     def spawn(self, command: Command) -> None:
         """Start the daemon and write its pid file, without waiting for it to be ready. Raises OcfError."""
         self.require_datadir_unused()
-        self.log_offset = self._host.files.size(command.log) if command.log else 0
+        self.skip_earlier_logs(command)
         pid = self.processes.supervisor.spawn(command, self.processes.deadline)
         self.spawned = True
         if not pid:

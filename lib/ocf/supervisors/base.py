@@ -31,6 +31,9 @@ class Supervisor:
         """Return the last *lines* of the service's stdout and stderr since :meth:`spawn`."""
         raise NotImplementedError
 
+    def skip_output(self) -> None:
+        """Make :meth:`output` omit what was written before this action, although nothing is spawned."""
+
     def find_main(self, deadline: Deadline) -> Process | None:
         """Return the main process if the supervisor is running the service, whoever asked it to."""
         return None

@@ -23,7 +23,7 @@ class DirectSupervisor(Supervisor):
         self._output_offset = 0
 
     def spawn(self, command: Command, deadline: Deadline) -> int:
-        self._output_offset = self._host.files.size(self._output_path)
+        self.skip_output()
         env = {"PATH": BASE_PATH, "LANG": "C.UTF-8", TAG: self._instance, **command.env}
         try:
             return self._host.spawn(command.argv, user=command.user, env=env, log=self._output_path, cwd=command.cwd)
@@ -34,6 +34,9 @@ class DirectSupervisor(Supervisor):
 
     def exit_status(self, pid: int, deadline: Deadline) -> int | None:
         return self._host.exit_status(pid)
+
+    def skip_output(self) -> None:
+        self._output_offset = self._host.files.size(self._output_path)
 
     def output(self, lines: int) -> list[str]:
         return self._host.files.tail(self._output_path, lines, self._output_offset)

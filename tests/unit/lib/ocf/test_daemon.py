@@ -52,6 +52,19 @@ def test_start_of_a_running_service_starts_nothing(host: FakeHost) -> None:
     assert len(host.spawned) == 1
 
 
+@pytest.mark.parametrize("path", [f"{LOG_DIR}/r1.out", "/var/log/served.log"])
+def test_start_of_a_running_service_quotes_only_new_errors(host: FakeHost, path: str) -> None:
+    process = started(host)
+    host.files.put(path, "[ERROR] last week\n")
+    del host.sockets[PORT]
+    host.clock.at(1, lambda: host.files.put(path, "[ERROR] last week\n[ERROR] just now\n"))
+    host.clock.at(2, lambda: process.end(1))
+    rc, reason = run_action(Service, host, "start")
+    assert rc == ERR_GENERIC
+    assert "just now" in reason
+    assert "last week" not in reason
+
+
 def test_start_terminates_leftover_processes(host: FakeHost) -> None:
     orphan = host.add("served", {TAG: "r1"})
     log = RecordingLog()
