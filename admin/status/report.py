@@ -232,7 +232,7 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
             state, advice = problem
             yield Row(resource, node, state, verdict=Verdict.WARNING, cause=f"The node is {state}", advice=advice)
         elif row.verdict in (Verdict.OK, Verdict.UNKNOWN) and readiness and _is_out_of_service(readiness, check):
-            yield _not_ready(row, readiness)
+            yield _not_ready(row, readiness, _symptoms(observations, resource).get(node))
         elif not check and not row.verdict and (symptom := _indirect_symptom(observations, resource, node)):
             step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
             yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)
@@ -263,9 +263,12 @@ def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
     return readiness.withdrawn or (readiness.state == NOT_READY and check is None)
 
 
-def _not_ready(row: Row, readiness: Readiness) -> Row:
+def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
     if readiness.state == NOT_READY:
         cause, step = readiness.reason, "correct the cause; see the troubleshooting guide"
+        # The sentinel sees that a client fails. Only the monitor takes the time to find a cause such as overload.
+        if symptom and cause not in symptom.problem:
+            cause += f". {symptom.problem}"
     else:
         cause, step = "It is ready again, but still withdrawn", "wait: it gets its clients back within seconds"
     return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)

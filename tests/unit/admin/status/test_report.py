@@ -312,6 +312,18 @@ LATE = Check(True, None, "The check did not finish in time", late=True)
 
 
 @pytest.mark.parametrize(
+    ("monitor", "cause"),
+    [("Overloaded", "No answer. Overloaded"), ("Not ready: No answer", "No answer")],
+    ids=["adds", "repeats"],
+)
+def test_monitor_explains_why_the_sentinel_finds_an_instance_not_ready(monitor: str, cause: str) -> None:
+    """An overloaded API needs longer to time out than the status waits by default."""
+    readiness = {**READY, "n1": {"db": Readiness("not ready", "No answer")}}
+    observed = Observation("n1", crm_mon(), {"db": LATE}, symptoms=[Symptom("db", "n1", monitor)], readiness=readiness)
+    assert problems(build_report([observed])) == [("n1", cause)]
+
+
+@pytest.mark.parametrize(
     ("check", "readiness", "verdict", "cause"),
     [
         (LATE, Readiness("ready"), Verdict.OK, ""),
