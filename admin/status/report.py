@@ -266,7 +266,7 @@ def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
 def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
     if readiness.state == NOT_READY:
         cause, step = readiness.reason, "correct the cause; see the troubleshooting guide"
-        # The sentinel sees that a client fails. Only the monitor takes the time to find a cause such as overload.
+        # The sentinel sees that a client fails. Unlike the monitor, it does not look for a cause such as overload.
         if symptom and cause not in symptom.problem:
             cause += f". {symptom.problem}"
     else:

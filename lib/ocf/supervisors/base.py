@@ -32,7 +32,7 @@ class Supervisor:
         raise NotImplementedError
 
     def skip_output(self) -> None:
-        """Make :meth:`output` omit what was written before this action, although nothing is spawned."""
+        """Make :meth:`output` omit what was written so far. Not needed if it only covers the current action."""
 
     def find_main(self, deadline: Deadline) -> Process | None:
         """Return the main process if the supervisor is running the service, whoever asked it to."""
