@@ -25,13 +25,17 @@ _LONGEST_INTERVAL = 60_000
 
 @dataclass(frozen=True)
 class Symptom:
-    """A known *problem* of *resource* on *node*. *joining* and *diverged* are as in ``Check``."""
+    """A known *problem* of *resource* on *node*. *joining* and *diverged* are as in ``Check``.
+
+    *degraded* marks the result of a monitor. That need not affect clients: the monitor may only have lacked CPU time.
+    """
 
     resource: str = ""
     node: str = ""
     problem: str = ""
     joining: bool = False
     diverged: bool = False
+    degraded: bool = False
 
 
 def published_symptoms(agent: Agent) -> Iterator[Symptom]:
@@ -57,7 +61,8 @@ def degraded_monitors(cib: Element) -> Iterator[Symptom]:
             for entry in history:
                 if _is_degraded(entry) and not any(_supersedes(other, entry) for other in history):
                     problem = f"Its last monitor was degraded: {redact(entry.get('exit-reason', 'no reason given'))}"
-                    yield Symptom(history.get("id", "").partition(":")[0], state.get("uname", ""), problem)
+                    resource = history.get("id", "").partition(":")[0]
+                    yield Symptom(resource, state.get("uname", ""), problem, degraded=True)
 
 
 def _number(entry: Element, name: str) -> int:

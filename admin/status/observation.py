@@ -103,7 +103,7 @@ _CHECK = {
 _OBSERVATION = {
     **dict.fromkeys(("node", "crm_mon", "error"), str),
     "checks": {str: _CHECK},
-    "symptoms": [{"resource": str, "node": str, "problem": str, "joining": bool, "diverged": bool}],
+    "symptoms": [{"resource": str, "node": str, "problem": str, "joining": bool, "diverged": bool, "degraded": bool}],
     "readiness": READINESS_SHAPE,
     "reported": {str: str},
     "aliases": {str: {"name": str, "targets": [str], "listed": [str], "absent": [str], "error": str}},

@@ -31,6 +31,7 @@ from quorate.lib.redact import redact
 _CHECKED_AGENTS = {QUORATE + name: agent for name, agent in registry.BY_NAME.items() if issubclass(agent, Daemon)}
 # Pacemaker's exit reason for crm_resource --fail, although the failure is real.
 _REPORTED = "Simulated failure"
+_READY_BY_SENTINEL = "ready (sentinel)"
 _RESTORE_QUORUM = "restore quorum first"
 _END_MAINTENANCE = "end the maintenance, because no test write is made until then"
 _WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
@@ -110,9 +111,10 @@ def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[s
 
 
 def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[str, Symptom]:
-    """Return the first known problem of *resource* on each node that has not checked it."""
+    """Return one known problem of *resource* on each node that has not checked it. A monitor's result comes last."""
     found: dict[str, Symptom] = {}
-    for symptom in (each for observation in observations.values() for each in observation.symptoms):
+    known = [each for observation in observations.values() for each in observation.symptoms]
+    for symptom in sorted(known, key=lambda each: each.degraded):
         own = observations.get(symptom.node)
         if symptom.resource == resource and not (own and resource in own.checks and not own.checks[resource].late):
             found.setdefault(symptom.node, symptom)
@@ -234,14 +236,13 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
         elif row.verdict in (Verdict.OK, Verdict.UNKNOWN) and readiness and _is_out_of_service(readiness, check):
             yield _not_ready(row, readiness, _symptoms(observations, resource).get(node))
         elif not check and not row.verdict and (symptom := _indirect_symptom(observations, resource, node)):
-            step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
-            yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)
+            yield from _with_symptom(row, symptom, readiness)
         elif check or row.verdict or instance.agent not in _CHECKED_AGENTS:
             yield row
         elif observation and not late:
             yield _not_checked(resource, node, row.pacemaker, observation)
         elif readiness and readiness.state == READY:
-            yield replace(row, replication="ready (sentinel)")
+            yield replace(row, replication=_READY_BY_SENTINEL)
         elif late:
             step = "try again with --timeout 60; if the check still does not finish, read the service's log on {node}"
             yield replace(row, verdict=Verdict.UNKNOWN, cause=late.problem, advice=step)
@@ -274,6 +275,17 @@ def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
     return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)
 
 
+def _with_symptom(row: Row, symptom: Symptom, readiness: Readiness | None) -> Iterator[Row]:
+    """Yield the instance's *row* with the problem, or with a warning beside it if clients can still use it."""
+    if symptom.degraded and readiness and readiness.state == READY:
+        yield replace(row, replication=_READY_BY_SENTINEL)
+        cause = f"{row.resource} is ready for clients. {symptom.problem}"
+        yield cluster_row("degraded", Verdict.WARNING, cause, "run quorate-status --timeout 60 on {node}", row.node)
+    else:
+        step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
+        yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)
+
+
 def _check_of(observations: Mapping[str, Observation], resource: str, node: str) -> Check | None:
     """Return the instance's own check, which counts as failed if no other node can connect to it."""
     own = observations[node].checks.get(resource) if node in observations else None
@@ -285,10 +297,10 @@ def _check_of(observations: Mapping[str, Observation], resource: str, node: str)
 
 def _indirect_symptom(observations: Mapping[str, Observation], resource: str, node: str) -> Symptom | None:
     """Return what the other nodes know to be wrong with an instance that has no check of its own."""
-    if symptom := _symptoms(observations, resource).get(node):
-        return symptom
-    peers = _cannot_connect(observations, resource, node)
-    return Symptom(resource, node, f"Its port accepts no connection from {peers}") if peers else None
+    symptom, peers = _symptoms(observations, resource).get(node), _cannot_connect(observations, resource, node)
+    if peers and (symptom is None or symptom.degraded):
+        return Symptom(resource, node, f"Its port accepts no connection from {peers}")
+    return symptom
 
 
 def _cannot_connect(observations: Mapping[str, Observation], resource: str, node: str) -> str:

@@ -139,7 +139,7 @@ def test_a_degraded_result_counts_until_a_later_one_replaces_it(other: str, degr
     cib = ElementTree.fromstring(f"""<cib><status><node_state uname="n2"><lrm_resource id="db"><lrm_rsc_op {other}/>
         <lrm_rsc_op interval="60000" rc-code="190" last-rc-change="200" exit-reason="Disk alarm"/>
         </lrm_resource></node_state></status></cib>""")
-    expected = [Symptom("db", "n2", "Its last monitor was degraded: Disk alarm")]
+    expected = [Symptom("db", "n2", "Its last monitor was degraded: Disk alarm", degraded=True)]
     assert list(degraded_monitors(cib)) == (expected if degraded else [])
 
 
@@ -321,6 +321,28 @@ def test_monitor_explains_why_the_sentinel_finds_an_instance_not_ready(monitor: 
     readiness = {**READY, "n1": {"db": Readiness("not ready", "No answer")}}
     observed = Observation("n1", crm_mon(), {"db": LATE}, symptoms=[Symptom("db", "n1", monitor)], readiness=readiness)
     assert problems(build_report([observed])) == [("n1", cause)]
+
+
+def slow_monitors(readiness: Readiness) -> Report:
+    """Judge an overloaded cluster, in which no live check has finished and every monitor is degraded."""
+    symptoms = [Symptom("db", node, "The tool timed out", degraded=True) for node in NODES]
+    verdicts = {node: {"db": readiness} for node in NODES}
+    return build_report([Observation("n1", crm_mon(), {"db": LATE}, symptoms=symptoms, readiness=verdicts)])
+
+
+def test_a_degraded_monitor_is_no_outage_while_the_sentinel_finds_the_instance_ready() -> None:
+    found = slow_monitors(Readiness("ready"))
+    assert (found.verdict, found.unavailable) == (Verdict.WARNING, ())
+    assert found.summary == "WARNING: n1, n2, n3: db is ready for clients. The tool timed out"
+    assert "UNUSABLE" not in found.as_text()
+    assert slow_monitors(Readiness("unknown", "No account")).unavailable == ("db",)
+
+
+def test_a_degraded_monitor_hides_no_evidence_that_clients_fail() -> None:
+    monitor = Symptom("db", "n3", "The tool timed out", degraded=True)
+    assert problems(seen_from_n1(SYNCED, monitor, Symptom("db", "n3", "failed"))) == [("n3", "failed")]
+    blocked = seen_from_n1(replace(SYNCED, peers={"n2": True, "n3": False}), monitor)
+    assert problems(blocked) == [("n3", "Its port accepts no connection from n1")]
 
 
 @pytest.mark.parametrize(
