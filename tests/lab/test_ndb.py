@@ -384,10 +384,22 @@ def test_backup_taken_with_a_data_node_down_restores_all_rows(cluster: Lab) -> N
     query(lab, first, "DROP DATABASE saved")
 
 
+def wait_for_peers(lab: Lab, node: str) -> None:
+    """Wait until the other data nodes have started. Before that, the rebuild of *node* is refused."""
+    query_states = ["attrd_updater", "--query", "--all", "--name", "quorate-ndb-data"]
+    running = [f'host="{each}" value="run:' for each in lab.nodes if each != node]
+    wait_until(
+        "the other data nodes have started",
+        lambda: all(each in lab.exec(node, query_states, check=False).out for each in running),
+        400,
+    )
+
+
 def rebuild_if_advised(lab: Lab, node: str) -> None:
     """Wait until the lab serves, or until an exit reason names the rebuild command for *node*, and then run that."""
     lab.wait_for(lambda: () if advised_rebuild(lab, "ndb-data", node) else health.health_problems(lab), 600)
     if command := advised_rebuild(lab, "ndb-data", node):
+        wait_for_peers(lab, node)
         lab.exec(node, [*command, "--no-copy", "--yes"], timeout=630)
 
 
@@ -415,6 +427,8 @@ def test_total_outage_with_an_absent_node_needs_confirmation(cluster: Lab) -> No
         wait_until("the others accept writes", lambda: query(lab, others[0], insert, check=False))
         lab.power.on(absent)
         wait_for_exit_reason(lab, "Data diverged from the cluster")
+        # Clients can write as soon as one data node has started. The other may still be copying from it.
+        wait_for_peers(lab, absent)
         lab.exec(absent, ["quorate-recover", "ndb-data", "--rebuild", absent, "--yes"], timeout=630)
         rebuilt = True
         lab.exec(absent, ["sh", "-c", f"rm -r {config.DATA_DIR}/*.set-aside-*"])
