@@ -197,7 +197,7 @@ class Deployment:
                 call_each(lambda node: self.cluster.put(node.name, [File(conf.path, conf.content)]), running)
                 self._pacemaker.run("corosync-cfgtool", "-R")
         for name in found.leaving:
-            self._pacemaker.run("crm_node", "--force", "--remove", name)
+            self._pacemaker.forget(name)
         self._unmark(self.cluster.nodes, [plan.RELOAD_COROSYNC, plan.RESTART_COROSYNC])
 
     def _remove_nodes(self, found: Plan) -> None:

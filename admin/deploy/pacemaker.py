@@ -80,6 +80,18 @@ class Pacemaker:
         """Return the live CIB."""
         return parse(self.run("cibadmin", "--query"))
 
+    def forget(self, node: str) -> None:
+        """Remove *node*, which has left Corosync, from the CIB and from the caches of Pacemaker's daemons."""
+
+        # In Pacemaker 2.0.5 to 2.1.6, crm_node does not wait for the controller, and a busy one misses the request.
+        # It then puts the node back into the CIB when another joins. https://github.com/ClusterLabs/pacemaker/pull/3171
+        def problems() -> list[str]:
+            self.run("crm_node", "--force", "--remove", node)
+            cached = [line.split()[1:2] for line in self.run("crm_node", "--list").splitlines()]
+            return [f"crm_node --list still shows {node}"] if [node] in cached else []
+
+        self.wait(f"Pacemaker to forget {node}", problems)
+
     def hosts_of(self, service: str) -> list[str]:
         """Return the nodes on which *service*, the name of an agent, has started. Waits until there is one."""
         resource = configuration.primitive_of(self.cib(), service)

@@ -242,6 +242,10 @@ class TestMembership:
         assert sql(machines, "n1", "SELECT COUNT(*) FROM mysql.user WHERE user LIKE '%haproxy%'") == str(len(names))
         assert re.findall(r"Expected votes: +(\d+)", run("corosync-quorumtool", "-s")) == [str(len(names))]
         assert sorted(each.name for each in machines.lab.health().nodes) == list(names)
+        # A node that a controller still knows would return to the CIB when the next one joins.
+        for node in names:
+            cached = machines.lab.exec(node, ["crm_node", "--list"]).out.splitlines()
+            assert sorted(line.split()[1] for line in cached) == list(names)
         servers = run("sh", "-c", "echo 'show stat' | socat - UNIX-CONNECT:/run/haproxy/admin.sock")
         assert re.findall(r"^galera,(n\d),", servers, re.MULTILINE) == list(names)
         queues = json.loads(run("rabbitmqctl", "-q", "list_queues", "name", "members", "--formatter", "json"))
