@@ -312,7 +312,7 @@ def _sources(agent: Clustered, *, without_majority: bool) -> list[str]:
         raise Refused("This partition has no quorum")
     if not rebuild.is_majority(len(serving), total) and not without_majority:
         missing = ", ".join(node for node in agent.peers() if node not in (agent.node(), *serving))
-        advice = f"Start {agent.context.instance} on {missing}, or wait if it is still joining there. "
+        advice = f"Check {missing} with quorate-status: start what is stopped, and wait for what is joining. "
         raise Refused(
             f"Only {len(serving)} of {total} nodes could supply the data, so this node may have the newest. "
             f"{advice if missing else ''}If you are sure that another node has the data to keep, add --without-majority"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
 from lxml import etree
 from lxml.builder import E
@@ -88,7 +89,8 @@ class Pacemaker:
         def problems() -> list[str]:
             self.run("crm_node", "--force", "--remove", node)
             cached = [line.split()[1:2] for line in self.run("crm_node", "--list").splitlines()]
-            return [f"crm_node --list still shows {node}"] if [node] in cached else []
+            advice = f"repeat 'crm_node --force --remove {node}' until 'crm_node --list' no longer shows it"
+            return [advice] if [node] in cached else []
 
         self.wait(f"Pacemaker to forget {node}", problems)
 
@@ -213,7 +215,9 @@ class Pacemaker:
 
         def problems() -> list[str]:
             reports[:] = [self.report()]
-            rows = [row for row in reports[0].problems if matters(row)]
+            # A degraded instance may serve its clients and still be unfit to replace a peer that is about to stop.
+            found = [replace(row, resource=row.concerns or row.resource) for row in reports[0].problems]
+            rows = [row for row in found if matters(row)]
             instances = self.status().instances if rows else ()
             return [f"{row.label}: {row.cause}" for row in rows if not _is_chosen(row, instances)]
 

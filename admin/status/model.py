@@ -39,6 +39,7 @@ class Row:
         advice: The next step, with the placeholders ``{resource}`` and ``{node}``.
         affected_by: The :attr:`label` of the row that has the root cause, if this row's problem only follows from it.
         withdrawn: Whether its sentinel has taken it out of HAProxy and the DNS aliases.
+        concerns: In a node's warning about an instance that clients can still use, the resource of that instance.
     """
 
     resource: str
@@ -51,6 +52,7 @@ class Row:
     advice: str = ""
     affected_by: str = ""
     withdrawn: bool = False
+    concerns: str = ""
 
     @property
     def label(self) -> str:

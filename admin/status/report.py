@@ -280,7 +280,8 @@ def _with_symptom(row: Row, symptom: Symptom, readiness: Readiness | None) -> It
     if symptom.degraded and readiness and readiness.state == READY:
         yield replace(row, replication=_READY_BY_SENTINEL)
         cause = f"{row.resource} is ready for clients. {symptom.problem}"
-        yield cluster_row("degraded", Verdict.WARNING, cause, "run quorate-status --timeout 60 on {node}", row.node)
+        step = "run quorate-status --timeout 60 on {node}"
+        yield replace(cluster_row("degraded", Verdict.WARNING, cause, step, row.node), concerns=row.resource)
     else:
         step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
         yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)

@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 import threading
 from dataclasses import replace
+from unittest.mock import Mock
 from xml.etree import ElementTree
 
 import pytest
 from click.testing import CliRunner
 
+from quorate.admin.deploy.pacemaker import Pacemaker
 from quorate.admin.doctor.node import Node, Request
 from quorate.admin.doctor.resources import Resource
 from quorate.admin.status.command import MEMBERS, OBSERVE, collect, main, show
@@ -23,6 +25,7 @@ from quorate.agents.common.recovery import Condition, DataState
 from quorate.cli.main import quorate_command
 from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote
+from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.remote import Answer, Call, FakeRemote
@@ -336,6 +339,16 @@ def test_a_degraded_monitor_is_no_outage_while_the_sentinel_finds_the_instance_r
     assert found.summary == "WARNING: n1, n2, n3: db is ready for clients. The tool timed out"
     assert "UNUSABLE" not in found.as_text()
     assert slow_monitors(Readiness("unknown", "No account")).unavailable == ("db",)
+
+
+def test_a_rolling_restart_waits_for_a_peer_that_is_ready_but_degraded(monkeypatch: pytest.MonkeyPatch) -> None:
+    pacemaker = Pacemaker(Mock(), Mock(), timeout=1e-9)
+    monkeypatch.setattr(pacemaker, "report", lambda: slow_monitors(Readiness("ready")))
+    monkeypatch.setattr(pacemaker, "status", lambda: Mock(instances=()))
+    monkeypatch.setattr(pacemaker, "_reasons", str)
+    pacemaker.wait_ready("another resource", lambda row: row.resource == "mq")
+    with pytest.raises(Failed, match=r"db on n2: .*The tool timed out"):
+        pacemaker.wait_ready("the peer", lambda row: (row.resource, row.node) == ("db", "n2"))
 
 
 def test_a_degraded_monitor_hides_no_evidence_that_clients_fail() -> None:

@@ -90,7 +90,7 @@ def test_without_room_or_a_majority_nothing_changes(stopped: Server) -> None:
     with pytest.raises(recover_command.Refused, match="--no-copy"):
         recover_command.rebuild_node(agent, options)
     stopped.world.servers["n2"].act("stop")
-    with pytest.raises(recover_command.Refused, match=r"Start galera on n2, or wait .* --without-majority"):
+    with pytest.raises(recover_command.Refused, match=r"Check n2 with quorate-status: .* --without-majority"):
         recover_command.rebuild_node(agent, options)
     assert stopped.host.files.content == before
 
