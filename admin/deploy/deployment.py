@@ -152,6 +152,11 @@ class Deployment:
         if nodes := [node for node in found.nodes if not node.is_running]:
             with self._step(f"configuring and checking {_names(nodes)}"):
                 call_each(self._planner.install, nodes)
+                members = [node.name for node in found.nodes if node.is_running]
+                self._pacemaker.wait(
+                    "the sentinels to stop blocking a lost node",
+                    partial(preflight.blocked_nodes, self.cluster, members),
+                )
                 for warning in preflight.examine_nodes(self.cluster, [node.name for node in nodes]):
                     self._progress.note(warning)
 

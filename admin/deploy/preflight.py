@@ -10,6 +10,7 @@ from quorate.admin.doctor.command import examine
 from quorate.admin.doctor.model import ERROR
 from quorate.admin.doctor.node import Request
 from quorate.admin.doctor.resources import QUORATE, REMOTE, Resource
+from quorate.agents.sentinel.isolation import LIST_BLOCKS, blocks_in_force
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
@@ -54,6 +55,15 @@ class _Some:
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
     ) -> Result:
         return self.remote.run(node, argv, timeout=timeout, stdin=stdin, user=user)
+
+
+def blocked_nodes(cluster: Cluster, members: Sequence[str]) -> list[str]:
+    """Describe the lost nodes that the sentinels of *members* still block. The doctor would blame a firewall."""
+    return [
+        f"{member} blocks {address}"
+        for member in members
+        for address in sorted(blocks_in_force(cluster.exec(member, LIST_BLOCKS).out))
+    ]
 
 
 def examine_nodes(cluster: Cluster, nodes: Sequence[str]) -> list[str]:

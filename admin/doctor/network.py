@@ -9,6 +9,7 @@ from typing import Any
 
 from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding
 from quorate.admin.doctor.node import TIMEOUT, Node, Service
+from quorate.agents.sentinel.isolation import LIST_BLOCKS, RULE_LIFETIME, blocks_in_force
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.system import addresses, systemd
 from quorate.lib.system.ownership import all_processes, open_files, read_proc
@@ -81,7 +82,13 @@ def _inspect_ports(node: Node) -> Iterator[Finding]:
         listening += [port for port in ports if node.host.listeners(port)]
         peers = service.peers or {name: (*each, name)[0] for name, each in node.addresses.items()}
         targets += [(peer, address, port) for peer, address in peers.items() if peer != node.name for port in ports]
-    errors = call_each(lambda target: _connect(node, *target[1:]), targets)
+    # The sentinel's rules for a lost node would look like a mistake in the firewall.
+    isolated = blocks_in_force(node.run(*LIST_BLOCKS).out) if targets else set()
+    lost = {peer for peer, address, _ in targets if isolated and isolated.intersection(_resolve(address))}
+    for peer in sorted(lost):
+        message = f"{peer} has just left the cluster, so the sentinel blocks some ports to and from it"
+        yield Finding(peer, message, f"run the doctor again in {RULE_LIFETIME:g} s", UNKNOWN)
+    errors = call_each(lambda target: _connect(node, *target[1:]), [each for each in targets if each[0] not in lost])
     blocked: dict[tuple[str, str], list[str]] = {}
     refused = []
     for (peer, address, port), error in errors.items():

@@ -29,6 +29,8 @@ COMMAND_TIMEOUT = 3.0
 RULE_LIFETIME = 60.0
 COMMENT = "quorate:lost"
 COMMAND_NOT_FOUND = 127
+# An expired rule stays listed until its node rejoins, so the node's own time comes first.
+LIST_BLOCKS = ("sh", "-c", "date -u +%FT%T; iptables -w 2 -S OUTPUT; ip6tables -w 2 -S OUTPUT; exit 0")
 
 
 class Isolation:
@@ -92,6 +94,13 @@ class Isolation:
 
     def _run(self, program: str, *arguments: str) -> Result:
         return self._cluster.run([program, "-w", "2", *arguments], COMMAND_TIMEOUT)
+
+
+def blocks_in_force(listing: str) -> set[str]:
+    """Return the addresses that a node's sentinel is blocking, given the output of LIST_BLOCKS on that node."""
+    now, _, lines = listing.partition("\n")
+    rules = [line.split() for line in lines.splitlines() if COMMENT in line and " --datestop " in line]
+    return {_address(rule) for rule in rules if rule[rule.index("--datestop") + 1] >= now}
 
 
 def _program(address: str) -> str:

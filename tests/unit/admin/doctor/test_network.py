@@ -14,6 +14,7 @@ from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING
 from quorate.admin.doctor.network import NAMES, PORTS
 from quorate.admin.doctor.resources import Resource
 from quorate.lib.system import addresses
+from quorate.lib.system.host import Result
 from quorate.lib.system.listeners import Listener
 from tests.support.doctor_node import ADDRESSES, GALERA, RABBITMQ, FakeNode, examine, summary
 
@@ -100,6 +101,23 @@ def test_unreachable_ports(ports: list[int], error: OSError, peer: str, expected
     for finding, (severity, text) in zip(examine(PORTS, node, other), expected, strict=True):
         assert (finding.node, finding.subject, finding.severity) == ("n1", "n2", severity)
         assert text in finding.message
+
+
+@pytest.mark.parametrize(
+    ("now", "severity", "text"), [("25:53", UNKNOWN, "the sentinel"), ("26:05", ERROR, "port 4567")]
+)
+def test_the_sentinels_block_of_a_lost_node_is_no_firewall(now: str, severity: str, text: str) -> None:
+    node = cluster_node("n1")
+    rule = (
+        "-A OUTPUT -d 192.0.2.2/32 -p tcp -m multiport --ports 25672,4369 -m time --datestop 2026-12-29T14:26:04 "
+        '-m comment --comment "quorate:lost" -m tcp --tcp-flags FIN,SYN,RST,ACK SYN -j REJECT --reject-with tcp-reset'
+    )
+    node.host.commands["sh"] = lambda argv: Result(0, f"2026-12-29T14:{now}\n-P OUTPUT ACCEPT\n{rule}\n", "")
+    for port in CLUSTER_PORTS:
+        node.host.sockets["192.0.2.2", port] = Mock(side_effect=REFUSED if port in (25672, 4369) else DROPPED)
+    (finding,) = examine(PORTS, node)
+    assert (finding.subject, finding.severity) == ("n2", severity)
+    assert text in finding.message
 
 
 @pytest.mark.parametrize(
