@@ -202,9 +202,8 @@ class TestCloud:
 
     def test_a_service_is_added(self, machines: Machines, client: ApiClient) -> None:
         others = [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")]
-        machines.describe(
-            guide_topology("table_open_cache: 1234").replace("services:\n", "services:\n  placement: {}\n")
-        )
+        deployed = (machines.directory / "topology.yaml").read_text()
+        machines.describe(deployed.replace("services:\n", "services:\n  placement: {}\n"))
         with under_load(client):
             output = machines.run("deploy", "--yes")
         assert "Install on n1, n2, n3: placement-api." in output
