@@ -14,7 +14,15 @@ from quorate.cib.nodeconfig.render import Rendered
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed
+
+UPGRADE_TIMEOUT = 120.0
+"""Seconds for a database server to finish starting. The upgrade of its system tables takes about ten."""
+# The unit starts debian-start before it becomes active, so this order leaves no gap.
+_IS_UPGRADING = """
+test "$(systemctl is-active mariadb)" = activating || pgrep -u root -x 'debian-start|mysql_upgrade|mariadb-upgrade'
+"""
 
 
 def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str) -> str:
@@ -25,6 +33,24 @@ def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str) -> 
         # The lines above the last one quote the statement, which may contain a password.
         raise Failed(f"{node}: the database answered: {result.last_line()}")
     return result.out
+
+
+def change_accounts(cluster: Cluster, node: str, statements: str | bytes) -> None:
+    """Like :func:`sql`, but first wait until no server is starting or is upgrading its system tables.
+
+    An SST omits ``mysql_upgrade_info``, so Debian's unit then runs mariadb-upgrade in the background. That can deadlock
+    with a replicated CREATE USER, and the joiner's flow control then stops all writes in the cluster.
+    """
+
+    def is_upgrading(each: str) -> bool:
+        return cluster.exec(each, ["sh", "-c", _IS_UPGRADING], check=False).rc == 0
+
+    def problems() -> list[str]:
+        busy = [each for each, found in call_each(is_upgrading, cluster.running()).items() if found]
+        return [f"MariaDB on {each} is starting or running mariadb-upgrade, so no account is changed" for each in busy]
+
+    cluster.wait_for(problems, UPGRADE_TIMEOUT)
+    sql(cluster, node, statements)
 
 
 def add_broker_user(cluster: Cluster, node: str, user: str, password: str, vhost: str = "/") -> bool:
@@ -65,7 +91,7 @@ class Accounts:
     def _create_in_database(self) -> list[str]:
         for node in self._independent_servers():
             scripts = {file.path: file.content for file in self._rendered.files[node]}
-            sql(self._cluster, node, scripts[database.ACCOUNTS] + scripts.get(database.DURABLE_COMMIT, b""))
+            change_accounts(self._cluster, node, scripts[database.ACCOUNTS] + scripts.get(database.DURABLE_COMMIT, b""))
         return []
 
     def clients_of_old(self) -> list[str]:
@@ -85,7 +111,7 @@ class Accounts:
     def remove_old(self) -> None:
         """Delete the accounts from before the last rotation."""
         for node in self._independent_servers():
-            sql(
+            change_accounts(
                 self._cluster,
                 node,
                 "".join(f"DROP USER IF EXISTS '{each}'@'%';" for each in self._old_database_users()),
@@ -99,7 +125,8 @@ class Accounts:
     def remove_proxies(self, addresses: Sequence[str]) -> None:
         """Delete the health check's account, which has no password, for *addresses* that have left the cluster."""
         for node in self._independent_servers() if addresses else ():
-            sql(self._cluster, node, "".join(f"DROP USER IF EXISTS '{CHECK_USER}'@'{each}';" for each in addresses))
+            drops = "".join(f"DROP USER IF EXISTS '{CHECK_USER}'@'{each}';" for each in addresses)
+            change_accounts(self._cluster, node, drops)
 
     def _old_database_users(self) -> list[str]:
         return [name for project in database.databases(self._site) for name in self._secrets.old_accounts(project)]

@@ -6,7 +6,7 @@ import re
 from contextlib import AbstractContextManager
 from functools import partial
 
-from quorate.admin.deploy.accounts import sql
+from quorate.admin.deploy.accounts import change_accounts, sql
 from quorate.admin.progress import Progress
 from quorate.admin.rabbitmq.ctl import text
 from quorate.lab.audits.runner import audit
@@ -91,7 +91,7 @@ class Caretaker:
         for node in cluster.nodes if cluster.on_ndb else [cluster.node_with("galera")] * ("galera" in cluster.services):
             names = ours(sql(cluster, node, "SHOW DATABASES; SELECT user FROM mysql.user;"))
             if drops := [f"DROP DATABASE IF EXISTS {each}; DROP USER IF EXISTS '{each}'@'%';" for each in set(names)]:
-                sql(cluster, node, "\n".join(drops))
+                change_accounts(cluster, node, "\n".join(drops))
 
     def _clean_broker(self) -> None:
         if "rabbitmq" in self._cluster.services:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 from pymysql.constants import ER
 
-from quorate.admin.deploy.accounts import sql
+from quorate.admin.deploy.accounts import change_accounts, sql
 from quorate.cib.nodeconfig import durable
 from quorate.cib.nodeconfig.site import LOOPBACK
 from quorate.lab.cluster.clients import Endpoint
@@ -51,7 +51,7 @@ def make_database(cluster: ClusterUnderTest, name: str, statements: str = "") ->
         user += durable.grant(name)
     database = f"DROP DATABASE IF EXISTS {name};\nCREATE DATABASE {name};\n"
     first, *others = cluster.nodes
-    sql(cluster, first, f"{database}{user}USE {name};\n{statements}")
+    change_accounts(cluster, first, f"{database}{user}USE {name};\n{statements}")
     if cluster.on_ndb:
         # NDB shares tables between SQL nodes, but not users.
         for node in others:

@@ -96,6 +96,18 @@ def test_deleting_grastate_forces_an_sst(lab: Lab, password: str) -> None:
     assert "only_on_n3" not in lab.exec("n3", ["mariadb", "-e", "SHOW DATABASES"]).out
 
 
+@pytest.mark.usefixtures("password")
+def test_no_account_changes_while_a_joiner_upgrades_its_system_tables(lab: Lab) -> None:
+    """Regression: after an SST, Debian's mariadb-upgrade deadlocked with a CREATE USER, and all writes stopped."""
+    marker = "/var/lib/mysql/*_upgrade_info"
+    lab.exec("n3", ["sh", "-c", f"rm -f {marker}; /etc/mysql/debian-start >/dev/null 2>&1"])
+    password = prepare_database(lab)
+    # mariadb-upgrade fills this file when it has succeeded.
+    assert "MariaDB" in lab.exec("n3", ["sh", "-c", f"cat {marker}"]).out
+    write(lab, "n1", password, 50)
+    assert rows(lab, "n3", password) == 50
+
+
 def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, password: str) -> None:
     write(lab, "n2", password, 50)
     ignored = " ".join(f"--ignore-table=mysql.wsrep_{name}" for name in ("cluster", "cluster_members", "streaming_log"))
