@@ -99,9 +99,13 @@ def test_deleting_grastate_forces_an_sst(lab: Lab, password: str) -> None:
 @pytest.mark.usefixtures("password")
 def test_no_account_changes_while_a_joiner_upgrades_its_system_tables(lab: Lab) -> None:
     """Regression: after an SST, Debian's mariadb-upgrade deadlocked with a CREATE USER, and all writes stopped."""
-    marker = "/var/lib/mysql/*_upgrade_info"
-    lab.exec("n3", ["sh", "-c", f"rm -f {marker}; /etc/mysql/debian-start >/dev/null 2>&1"])
-    password = prepare_database(lab)
+    marker, options = "/var/lib/mysql/*_upgrade_info", "/etc/mysql/debian.cnf"
+    # The lab's image lacks this file, without which Debian's script gives up at once.
+    lab.exec("n3", ["sh", "-c", f"touch {options}; rm -f {marker}; /etc/mysql/debian-start >/dev/null 2>&1"])
+    try:
+        password = prepare_database(lab)
+    finally:
+        lab.exec("n3", ["rm", options])
     # mariadb-upgrade fills this file when it has succeeded.
     assert "MariaDB" in lab.exec("n3", ["sh", "-c", f"cat {marker}"]).out
     write(lab, "n1", password, 50)
