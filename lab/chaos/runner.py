@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
@@ -247,7 +247,7 @@ class _Run:
                         _record_healing(self.log, scenario.fault.name, injected)
         self.interrupts.check()
         with self.progress.step("waiting for the cluster to recover"):
-            self._wait_for_recovery(scenario.recovery, self.progress.detail)
+            self._wait_for_recovery(scenario.recovery, injected)
 
     def _hold(self) -> None:
         """Wait until the fault is to be healed, and sample the status meanwhile if the scenario asks for that."""
@@ -276,15 +276,16 @@ class _Run:
                 self.progress.detail(report.summary)
             ended.wait(STATUS_INTERVAL)
 
-    def _wait_for_recovery(self, timeout: float, show_progress: Callable[[str], None]) -> None:
+    def _wait_for_recovery(self, timeout: float, injected: Injected) -> None:
         """Wait up to *timeout* seconds for the cluster to be healthy. Raises :class:`Failed`.
 
         To allow for slow hosts, the wait extends to twice *timeout* while Pacemaker is still running actions.
         """
         started = time.monotonic()
         deadline = started + timeout
-        while problems := health.health_problems(self.cluster):
-            show_progress(problems[0])
+        # In this order, Pacemaker's view is newer than the evidence that it has acted.
+        while problems := injected.outstanding() or health.health_problems(self.cluster):
+            self.progress.detail(problems[0])
             now = time.monotonic()
             if now > deadline - BETWEEN_ACTIONS and self._has_pending_actions():
                 deadline = min(now + BETWEEN_ACTIONS, started + 2 * timeout)

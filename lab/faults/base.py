@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
@@ -27,6 +27,7 @@ class Injected:
     A fault that consists of several steps appends to *events* until it is healed. Healing may append to
     *findings* whether the cluster did what this fault expects (an empty string) or what went wrong, and to *set_aside*
     the numbers of the workload ``sql-proxy`` that it found in the kept copy of a rebuilt node.
+    *outstanding* describes the effects that remain, and that neither Pacemaker nor a client's connection may show yet.
     """
 
     nodes: tuple[str, ...]
@@ -35,6 +36,7 @@ class Injected:
     events: list[Event] = field(default_factory=list)
     findings: list[str] = field(default_factory=list)
     set_aside: list[int] = field(default_factory=list)
+    outstanding: Callable[[], Sequence[str]] = tuple
 
 
 class Fault(Protocol):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import random
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
@@ -16,6 +16,7 @@ from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by
 from quorate.lab.services import Service, service
+from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -222,7 +223,21 @@ class Signal:
                 nodes,
                 f"SIG{self.signal} to {self.service}, all {state}: {counts}",
                 {**facts, **timestamp_facts(results)},
+                outstanding=partial(_missing_daemons, cluster, target, nodes),
             )
+
+
+def _missing_daemons(cluster: ClusterUnderTest, target: Service, nodes: Sequence[str]) -> list[str]:
+    """Describe where *target* has not been started again, unless a connection to its port can show that."""
+    if target.port:
+        return []
+    hosts = cluster.nodes if target.active_passive else nodes
+    try:
+        missing = [node for node in hosts if not Processes.of(target).find(cluster, node)]
+    except Failed as failure:
+        return [str(failure)]
+    has_moved = target.active_passive and len(missing) < len(hosts)
+    return [] if has_moved else [f"{target.name} does not run on {node}" for node in missing]
 
 
 def timestamp_facts(results: Mapping[str, SignalResult]) -> dict[str, dict[str, float]]:
