@@ -40,6 +40,8 @@ def change_accounts(cluster: Cluster, node: str, statements: str | bytes) -> Non
 
     An SST omits ``mysql_upgrade_info``, so Debian's unit then runs mariadb-upgrade in the background. That can deadlock
     with a replicated CREATE USER, and the joiner's flow control then stops all writes in the cluster.
+
+    Raises Failed, without having run *statements*, after UPGRADE_TIMEOUT. An SST that begins after the wait is missed.
     """
 
     def is_upgrading(each: str) -> bool:
@@ -47,7 +49,7 @@ def change_accounts(cluster: Cluster, node: str, statements: str | bytes) -> Non
 
     def problems() -> list[str]:
         busy = [each for each, found in call_each(is_upgrading, cluster.running()).items() if found]
-        return [f"MariaDB on {each} is starting or running mariadb-upgrade, so no account is changed" for each in busy]
+        return [f"MariaDB on {each} is starting or running mariadb-upgrade; try again afterwards" for each in busy]
 
     cluster.wait_for(problems, UPGRADE_TIMEOUT)
     sql(cluster, node, statements)
