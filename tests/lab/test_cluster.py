@@ -61,7 +61,7 @@ def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
         image,
         [
             "find",
-            *("/var/lib/rabbitmq/.erlang.cookie", "/etc/mysql/debian.cnf", "/etc/corosync/authkey"),
+            *("/var/lib/rabbitmq/.erlang.cookie", "/etc/corosync/authkey"),
             *("/etc/pacemaker/authkey", "/etc/keystone/fernet-keys", "/etc/keystone/credential-keys"),
             *("/var/lib/openstack-dashboard/secret-key", "/etc/quorate"),
             *("-type", "f"),
@@ -71,6 +71,10 @@ def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
         entrypoint=["sh", "-c", '"$@" 2>/dev/null || true', "sh"],
     )
     assert secret_files == b""
+    options = lab.client.containers.run(
+        image, "/etc/mysql/debian.cnf", entrypoint="cat", remove=True, network_mode="none"
+    )
+    assert b"password" not in options
 
 
 @pytest.mark.core

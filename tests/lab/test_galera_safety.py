@@ -25,6 +25,12 @@ from tests.support.lab.tables import (
 pytestmark = pytest.mark.usefixtures("polling")
 
 GRASTATE, GVWSTATE = "/var/lib/mysql/grastate.dat", "/var/lib/mysql/gvwstate.dat"
+UPGRADE_INFO = "/var/lib/mysql/*_upgrade_info"
+FREEZE_IN_UPGRADE = """
+until mariadb -NBe 'SELECT info FROM information_schema.processlist' 2>/dev/null | grep -qi '^alter table'
+do sleep 0.02; done
+pkill -STOP -x mariadbd
+"""
 LOAD_DUMP_STANDALONE = """
 mariadbd --user=mysql --wsrep-on=OFF --skip-networking --innodb-flush-log-at-trx-commit=0 >/dev/null 2>&1 &
 until mariadb -e 'SELECT 1' >/dev/null 2>&1; do sleep 0.2; done
@@ -42,6 +48,11 @@ def password(lab: Lab) -> Iterator[str]:
 
 def is_running(lab: Lab, node: str) -> bool:
     return lab.exec(node, ["pgrep", "-x", "mariadbd"], check=False).rc == 0
+
+
+def is_upgraded(lab: Lab, node: str) -> bool:
+    # mariadb-upgrade fills this file when it has succeeded.
+    return "MariaDB" in lab.exec(node, ["sh", "-c", f"cat {UPGRADE_INFO}"], check=False).out
 
 
 def ban(lab: Lab, *nodes: str) -> None:
@@ -99,17 +110,33 @@ def test_deleting_grastate_forces_an_sst(lab: Lab, password: str) -> None:
 @pytest.mark.usefixtures("password")
 def test_no_account_changes_while_a_joiner_upgrades_its_system_tables(lab: Lab) -> None:
     """Regression: after an SST, Debian's mariadb-upgrade deadlocked with a CREATE USER, and all writes stopped."""
-    marker, options = "/var/lib/mysql/*_upgrade_info", "/etc/mysql/debian.cnf"
-    # The lab's image lacks this file, without which Debian's script gives up at once.
-    lab.exec("n3", ["sh", "-c", f"touch {options}; rm -f {marker}; /etc/mysql/debian-start >/dev/null 2>&1"])
-    try:
-        password = prepare_database(lab)
-    finally:
-        lab.exec("n3", ["rm", options])
-    # mariadb-upgrade fills this file when it has succeeded.
-    assert "MariaDB" in lab.exec("n3", ["sh", "-c", f"cat {marker}"]).out
+    lab.exec("n3", ["sh", "-c", f"rm {UPGRADE_INFO}; /etc/mysql/debian-start >/dev/null 2>&1"])
+    password = prepare_database(lab)
+    assert is_upgraded(lab, "n3")
     write(lab, "n1", password, 50)
     assert rows(lab, "n3", password) == 50
+
+
+@pytest.mark.parametrize("fault", ["crash", "power-off"])
+def test_a_joiner_recovers_from_a_fault_in_the_upgrade_after_its_sst(lab: Lab, password: str, fault: str) -> None:
+    write(lab, "n1", password, 50)
+    with same_cluster_afterwards(lab):
+        ban(lab, "n3")
+        lab.exec("n3", ["rm", GRASTATE])
+        allow(lab, "n3")
+        lab.exec("n3", ["sh", "-c", FREEZE_IN_UPGRADE], timeout=180)
+        assert not is_upgraded(lab, "n3")
+        if fault == "crash":
+            kill(lab, "n3")
+        else:
+            lab.power.off("n3")
+            # Fencing switches it on again.
+            wait_until("n3 runs again", lambda: "n3" in lab.running())
+    wait_until("the upgrade has been repeated", lambda: is_upgraded(lab, "n3"))
+    write(lab, "n3", password, 50)
+    assert [rows(lab, node, password) for node in lab.nodes] == [100] * 3
+    checked = lab.exec("n3", ["mariadb-check", "--silent", "--databases", "mysql"])
+    assert checked.out + checked.err == ""
 
 
 def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, password: str) -> None:
