@@ -392,6 +392,7 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
             rebuild.require_room(host, replica, target)
     except OcfError as error:
         raise Refused(f"{error.reason}. Free some space, or add --copy-to DIRECTORY or --no-copy") from None
+    rebuild.require_access(host, replica, target)
     print(_describe_rebuild(agent, serving, target, replica.caveat), flush=True)
     if options.dry_run:
         return

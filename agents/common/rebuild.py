@@ -138,6 +138,26 @@ def destination(host: Host, replica: Replica, directory: str = "") -> str:
     return f"{prefix}{SET_ASIDE}{time}"
 
 
+def require_access(host: Host, replica: Replica, target: str) -> None:
+    """Raise OcfError if the account cannot move a part of the data to *target*, or delete it if that is "".
+
+    Root may have left files among the data. Without this check, they would end a rebuild after it has stopped the
+    server. Raises OSError.
+    """
+    if not replica.paths:
+        return
+    tests = "-type d ( ! -readable -o ! -writable -o ! -executable )"
+    if target and not _is_one_file_system(host, _directory(target), *_directories(replica)):
+        tests += " -o -type f ! -readable"
+    argv = ["find", *replica.paths, "-xdev", "(", *tests.split(), ")", "-print", "-quit"]
+    if path := _run(host, replica, argv, MEASURE_TIMEOUT).out.strip():
+        raise OcfError(
+            ERR_GENERIC,
+            f"User {replica.user} has no access to {path!r}. Correct its owner and mode, or move it elsewhere if it "
+            "is not the service's. Nothing was changed",
+        )
+
+
 def require_room(host: Host, replica: Replica, target: str) -> None:
     """Raise OcfError unless the old data, in *target*, and a new copy of the same size both fit. Raises OSError."""
     if not replica.paths:
@@ -147,7 +167,7 @@ def require_room(host: Host, replica: Replica, target: str) -> None:
     size, _, label = result.out.strip().rpartition("\n")[2].partition("\t")
     if not size.isdecimal() or label != "total":
         raise OcfError(ERR_GENERIC, f"Cannot measure the data as {replica.user}: {result.last_line()}")
-    directory = target.rpartition("/")[0]
+    directory = _directory(target)
     needed, free = int(size) + RESERVE, host.files.free(directory)
     if free < needed:
         raise OcfError(
@@ -165,8 +185,8 @@ def set_aside(host: Host, replica: Replica, target: str, timeout: float, before_
         return
     host.files.make_dir(target, 0o700, replica.user)
     _require(host, replica, ["sync", "--", target], timeout)
-    sources = sorted({path.rpartition("/")[0] or "/" for path in replica.paths})
-    if len({host.file_id(path).rpartition(":")[0] for path in (target, *sources)}) == 1:
+    sources = _directories(replica)
+    if _is_one_file_system(host, target, *sources):
         before_removal()
         _require(host, replica, ["mv", "-n", "-t", target, "--", *replica.paths], timeout)
         _require(host, replica, ["sync", "--", target, *sources], timeout)
@@ -181,6 +201,18 @@ def delete(host: Host, replica: Replica, timeout: float) -> None:
     """Delete the data within *timeout* seconds. Raises OcfError."""
     if replica.paths:
         _require(host, replica, ["rm", "-rf", "--one-file-system", "--", *replica.paths], timeout)
+
+
+def _directory(path: str) -> str:
+    return path.rpartition("/")[0] or "/"
+
+
+def _directories(replica: Replica) -> list[str]:
+    return sorted(set(map(_directory, replica.paths)))
+
+
+def _is_one_file_system(host: Host, *paths: str) -> bool:
+    return len({host.file_id(path).rpartition(":")[0] for path in paths}) == 1
 
 
 def _run(host: Host, replica: Replica, argv: list[str], timeout: float) -> Result:

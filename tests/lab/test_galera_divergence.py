@@ -128,6 +128,14 @@ def test_rebuild_refuses_what_could_lose_data(lab: Lab, password: str) -> None:
     assert "clone" in refusal("n3", "galera-clone", "--rebuild", "n3", "--yes")
     assert "Not confirmed" in refusal("n3", "galera", "--rebuild", "n3")
     assert "MiB free" in refusal("n3", "galera", "--rebuild", "n3", "--yes", "--copy-to", "/dev")
+    for make, options in (("install -m 600 /dev/null", []), ("mkdir", []), ("mkdir", ["--no-copy"])):
+        shell(lab, "n3", f"{make} /var/lib/mysql/backup")
+        try:
+            assert "no access to '/var/lib/mysql/backup'" in refusal(
+                "n3", "galera", "--rebuild", "n3", "--yes", *options
+            )
+        finally:
+            shell(lab, "n3", "rm -r /var/lib/mysql/backup")
     assert shell(lab, "n3", "cat /run/quorate/galera.pid") == server
     with stopped(lab):
         assert "--without-majority" in refusal("n3", "galera", "--rebuild", "n3", "--yes")

@@ -90,7 +90,7 @@ class Server(GaleraNode):
         self.grastate(len(self.history), 0)
         self.host.on_spawn = lambda process: self._run(process, self.host.spawned[-1])
         self.host.commands.update({"/usr/sbin/mariadbd": self._recover, "du": Result(0, "1\ttotal", "")})
-        self.host.commands.update({"mv": self._move, "sync": Result(0, "", "")})
+        self.host.commands.update({"mv": self._move, "sync": Result(0, "", ""), "find": Result(0, "", "")})
 
     def _recover(self, argv: Sequence[str]) -> Result:
         if "--print-defaults" in argv:
