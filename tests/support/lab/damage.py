@@ -36,7 +36,9 @@ def restore_galera(lab: Lab) -> None:
         # This succeeds only if a server is running afterwards, so the last copy of the data is never deleted.
         lab.exec("n1", recover, timeout=200)
         for node in lab.nodes:
-            if "run:" not in lab.exec(node, ["attrd_updater", "--query", "--name", "quorate-galera"], check=False).out:
+            # Without --node, Pacemaker 2.1.5 prints the values of all nodes.
+            query = ["attrd_updater", "--query", "--name", "quorate-galera", "--node", node]
+            if "run:" not in lab.exec(node, query, check=False).out:
                 lab.exec(node, [*recover, "--rebuild", node, "--no-copy", "--without-majority"], timeout=400)
         health.wait_serving(lab)
         raise
