@@ -191,8 +191,12 @@ def set_aside(host: Host, replica: Replica, target: str, timeout: float, before_
         _require(host, replica, ["mv", "-n", "-t", target, "--", *replica.paths], timeout)
         _require(host, replica, ["sync", "--", target, *sources], timeout)
     else:
-        _require(host, replica, ["cp", "-a", "-t", target, "--", *replica.paths], timeout)
-        _require(host, replica, ["sync", "--file-system", "--", target], timeout)
+        try:
+            _require(host, replica, ["cp", "-a", "-t", target, "--", *replica.paths], timeout)
+            _require(host, replica, ["sync", "--file-system", "--", target], timeout)
+        except OcfError as error:
+            advice = f"The data is unchanged. Delete the incomplete copy {target}"
+            raise OcfError(ERR_GENERIC, f"{error.reason}. {advice}") from None
         before_removal()
         delete(host, replica, timeout)
 
