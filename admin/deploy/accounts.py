@@ -19,9 +19,11 @@ from quorate.lib.errors import Failed
 
 UPGRADE_TIMEOUT = 120.0
 """Seconds for a database server to finish starting. The upgrade of its system tables takes about ten."""
-# The unit starts debian-start before it becomes active, so this order leaves no gap.
+# The unit starts debian-start before it becomes active, and that starts the upgrade at once. Only a young debian-start
+# counts: its last query can wait for hours, because a server that was still joining never answered it.
 _IS_UPGRADING = """
-test "$(systemctl is-active mariadb)" = activating || pgrep -u root -x 'debian-start|mysql_upgrade|mariadb-upgrade'
+test "$(systemctl is-active mariadb)" = activating || ps -C debian-start -o etimes= | grep -qx ' *[0-9]' ||
+    pgrep -u root -x 'mysql_upgrade|mariadb-upgrade'
 """
 
 

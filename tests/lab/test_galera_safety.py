@@ -117,6 +117,22 @@ def test_no_account_changes_while_a_joiner_upgrades_its_system_tables(lab: Lab) 
     assert rows(lab, "n3", password) == 50
 
 
+def test_account_changes_do_not_wait_for_a_start_script_that_hangs_after_the_upgrade(lab: Lab) -> None:
+    """Regression: after a total outage, the last query of Debian's script got no answer, and no drill could start."""
+    # The lock holds up that query. The upgrade before it has nothing to do.
+    hang = f"""
+    while pgrep debian-start; do sleep 0.2; done; grep MariaDB {UPGRADE_INFO} || mariadb-upgrade
+    mariadb -e 'SET wsrep_on=OFF; LOCK TABLES mysql.global_priv WRITE; DO SLEEP(4)' & sleep 1
+    /etc/mysql/debian-start; sleep 2; pkill -STOP debian-start; wait
+    """
+    try:
+        lab.exec("n3", ["sh", "-ec", f"exec >/dev/null 2>&1; {hang}"], timeout=120)
+        write(lab, "n1", prepare_database(lab), 1)
+        assert lab.exec("n3", ["pgrep", "debian-start"]).out
+    finally:
+        lab.exec("n3", ["pkill", "-CONT", "debian-start"], check=False)
+
+
 @pytest.mark.parametrize("fault", ["crash", "power-off"])
 def test_a_joiner_recovers_from_a_fault_in_the_upgrade_after_its_sst(lab: Lab, password: str, fault: str) -> None:
     write(lab, "n1", password, 50)
