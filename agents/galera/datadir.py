@@ -33,8 +33,8 @@ TC_LOG, TC_LOG_MAGIC = "tc.log", b"\xfe\x23\x05\x74"
 SYSTEM_DIRECTORIES = ("mysql", "performance_schema", "sys", "lost+found")
 # Galera writes these while it waits for a state transfer, so they show no progress.
 GALERA_FILES = ("galera.cache", "gcache.page.", "gvwstate.dat", "grastate.dat")
-# An SST keeps certificates. mariadb-upgrade records its last run in a file that only root can read, if root ran it.
-NO_DATA = (".pem", "_upgrade_info")
+# These hold no data, and only root may be able to read them. mariadb-upgrade records its last run in the last two.
+NO_DATA = ("lost+found", "mysql_upgrade_info", "mariadb_upgrade_info")
 INNODB_FILES = ("ibdata", "ib_logfile", "undo")
 
 GRASTATE = ServiceFile(
@@ -155,7 +155,7 @@ class Datadir:
 
     def entries(self) -> list[str]:
         """Return the paths of all data that an SST would replace. Raises OSError."""
-        names = [name for name in self._files.listdir(self.path) if name != "lost+found" and not name.endswith(NO_DATA)]
+        names = [name for name in self._files.listdir(self.path) if name not in NO_DATA and not name.endswith(".pem")]
         return [f"{self.path}/{name}" for name in sorted(names)]
 
     def reset(self) -> None:

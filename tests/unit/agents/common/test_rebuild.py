@@ -83,6 +83,14 @@ def run_rebuild(server: Server, *options: str) -> None:
     )
 
 
+def test_only_the_record_of_the_upgrade_is_left_behind(stopped: Server) -> None:
+    agent = Galera(context(stopped.host, "validate-all", instance="galera"), Params(Galera.parameters, PEERS))
+    datadir = agent.datadir().path
+    for name in ("mysql_upgrade_info", "mariadb_upgrade_info", "shop_upgrade_info/orders.ibd"):
+        stopped.host.files.put(f"{datadir}/{name}")
+    assert [path for path in agent.replica().paths if "upgrade" in path] == [f"{datadir}/shop_upgrade_info"]
+
+
 def test_without_room_or_a_majority_nothing_changes(stopped: Server) -> None:
     before = dict(stopped.host.files.content)
     agent = Galera(context(stopped.host, "validate-all", instance="galera"), Params(Galera.parameters, PEERS))
