@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host, Result
 
 SET_ASIDE = ".set-aside-"
+INCOMPLETE = ".incomplete"
 # Pacemaker keeps this many characters of an exit reason.
 EXIT_REASON_LENGTH = 127
 # However long the names are, an exit reason keeps this many characters of the cause.
@@ -133,7 +134,7 @@ def destination(host: Host, replica: Replica, directory: str = "") -> str:
     """Return an unused path for the old data: beside it, or else in *directory*."""
     prefix = f"{directory.rstrip('/')}/{replica.prefix.rpartition('/')[2]}" if directory else replica.prefix
     time = int(host.clock.time())
-    while host.files.exists(f"{prefix}{SET_ASIDE}{time}"):
+    while any(host.files.exists(f"{prefix}{SET_ASIDE}{time}{suffix}") for suffix in ("", INCOMPLETE)):
         time += 1
     return f"{prefix}{SET_ASIDE}{time}"
 
@@ -179,24 +180,28 @@ def set_aside(host: Host, replica: Replica, target: str, timeout: float, before_
     """Move the data into the new directory *target*, durably. Each step may take *timeout* seconds.
 
     The data is unchanged until *before_removal* is called. Across file systems, the whole copy is on disk by then.
+    Until it is, the directory is named ``TARGET.incomplete``, so that an interrupted copy can be recognized.
     Raises OcfError or OSError.
     """
     if not replica.paths:
         return
-    host.files.make_dir(target, 0o700, replica.user)
-    _require(host, replica, ["sync", "--", target], timeout)
     sources = _directories(replica)
-    if _is_one_file_system(host, target, *sources):
+    if _is_one_file_system(host, _directory(target), *sources):
+        host.files.make_dir(target, 0o700, replica.user)
+        _require(host, replica, ["sync", "--", target], timeout)
         before_removal()
         _require(host, replica, ["mv", "-n", "-t", target, "--", *replica.paths], timeout)
         _require(host, replica, ["sync", "--", target, *sources], timeout)
     else:
+        copy = target + INCOMPLETE
+        host.files.make_dir(copy, 0o700, replica.user)
         try:
-            _require(host, replica, ["cp", "-a", "-t", target, "--", *replica.paths], timeout)
-            _require(host, replica, ["sync", "--file-system", "--", target], timeout)
+            _require(host, replica, ["cp", "-a", "-t", copy, "--", *replica.paths], timeout)
+            _require(host, replica, ["sync", "--file-system", "--", copy], timeout)
         except OcfError as error:
-            advice = f"The data is unchanged. Delete the incomplete copy {target}"
+            advice = f"The data is unchanged. Delete the incomplete copy {copy}"
             raise OcfError(ERR_GENERIC, f"{error.reason}. {advice}") from None
+        host.files.rename(copy, target)
         before_removal()
         delete(host, replica, timeout)
 

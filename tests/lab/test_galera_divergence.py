@@ -11,7 +11,7 @@ from quorate.admin.status.command import collect as collect_status
 from quorate.admin.status.model import Verdict
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
-from tests.support.lab.damage import advised_rebuild, restore_galera
+from tests.support.lab.damage import COPIES, advised_rebuild, restore_galera
 from tests.support.lab.recovery import wait_for_exit_reason, wait_until
 from tests.support.lab.tables import DATABASE, assert_one_primary_component, prepare_database, rows, stopped, write
 
@@ -114,6 +114,21 @@ def test_manual_bootstrap_of_an_outdated_node_overwrites_no_newer_one(lab: Lab, 
     health.wait_serving(lab)
     assert kept == {"n2": 0, "n3": 5}
     assert [rows(lab, node, password) for node in lab.nodes] == [12] * 3
+
+
+def test_a_rebuild_that_is_killed_during_its_copy_loses_nothing(lab: Lab, password: str) -> None:
+    # The data directory is a volume, so the data is copied to the directory beside it.
+    kill_during_copy = """
+    quorate-recover galera --rebuild n3 --yes & rebuild=$!
+    until pkill -STOP -x cp -P $rebuild; do kill -0 $rebuild; done
+    kill -KILL $rebuild $(pgrep -x cp -P $rebuild)
+    """
+    write(lab, "n3", password, 3)
+    shell(lab, "n3", kill_during_copy)
+    (copy,) = lab.exec("n3", COPIES).out.split()
+    assert copy.endswith(".incomplete")
+    health.wait_serving(lab)
+    assert rows(lab, "n3", password) == 3
 
 
 def test_rebuild_refuses_what_could_lose_data(lab: Lab, password: str) -> None:
