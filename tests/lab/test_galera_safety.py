@@ -26,9 +26,10 @@ pytestmark = pytest.mark.usefixtures("polling")
 
 GRASTATE, GVWSTATE = "/var/lib/mysql/grastate.dat", "/var/lib/mysql/gvwstate.dat"
 UPGRADE_INFO = "/var/lib/mysql/*_upgrade_info"
+# A joiner's first connection can stall in the login until the server's connect_timeout, which outlasts the upgrade.
 FREEZE_IN_UPGRADE = """
-until mariadb -NBe 'SELECT info FROM information_schema.processlist' 2>/dev/null | grep -qi '^alter table'
-do sleep 0.02; done
+query='SELECT info FROM information_schema.processlist'
+until timeout 1 mariadb -NBe "$query" 2>/dev/null | grep -qi '^alter table'; do sleep 0.02; done
 pkill -STOP -x mariadbd
 """
 LOAD_DUMP_STANDALONE = """
