@@ -30,8 +30,9 @@ from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 
 _HOLD_LIFETIME = "20 minutes"
-_POLL_INTERVAL, _LONGEST_PAUSE = 1.0, 10.0
-_STATUS_TIMEOUT = 60
+_POLL_INTERVAL = 1.0
+# The checks of a status take turns only while there is time. Otherwise they overload a small node, and then time out.
+_STATUS_TIMEOUT = 180
 _LOAD_ATTEMPTS = 5
 
 
@@ -238,11 +239,12 @@ class Pacemaker:
                 remaining = [str(failure)]
             if not remaining:
                 return
-            if time.monotonic() > deadline:
+            if (now := time.monotonic()) > deadline:
                 raise Failed(f"waited {seconds:.0f} s for {what}: {'; '.join(remaining[:4])}{self._reasons()}")
             self.progress.detail(remaining[0][:100])
-            # A slow answer means busy nodes. Asking again at once would take the CPU time that the services need.
-            time.sleep(min(max(_POLL_INTERVAL, time.monotonic() - asked), _LONGEST_PAUSE))
+            # A slow answer means busy nodes. They get as long to work off their backlog as the question took.
+            # Otherwise it grows until their monitors time out, and Pacemaker restarts healthy services.
+            time.sleep(max(_POLL_INTERVAL, min(now - asked, deadline - now)))
 
     def _reasons(self) -> str:
         with suppress(Failed):
