@@ -106,6 +106,22 @@ def test_each_database_is_synced_behind_the_proxy(lab: Lab) -> None:
 # -- commands ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.core
+def test_a_row_can_be_updated_after_another_session_has_changed_it(lab: Lab) -> None:
+    """Regression: MariaDB 11.8 answered with error 1020 by default, and Nova failed to delete a server."""
+    script = """
+    CREATE OR REPLACE DATABASE concurrent; USE concurrent;
+    CREATE TABLE counter (id INT PRIMARY KEY, n INT); INSERT INTO counter VALUES (1, 0);
+    BEGIN; SELECT n FROM counter;
+    system mariadb -e 'UPDATE concurrent.counter SET n = n + 1'
+    UPDATE counter SET n = n + 1; COMMIT; SELECT n FROM counter;
+    """
+    try:
+        assert lab.exec("n1", ["mariadb", "-NB"], stdin=script).out.split() == ["0", "2"]
+    finally:
+        lab.exec("n1", ["mariadb", "-e", "DROP DATABASE IF EXISTS concurrent"])
+
+
 def test_exec_returns_stdout_stderr_and_exit_code(lab: Lab) -> None:
     script = "cat; printf err >&2; exit 7"
     result = lab.exec("n2", ["sh", "-c", script], stdin="some input", env={"X": "1"}, check=False)
