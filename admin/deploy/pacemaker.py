@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
@@ -203,9 +204,9 @@ class Pacemaker:
 
         self.wait(f"the services to start{f' on {node}' if node else ''}", problems)
 
-    def report(self) -> Report:
-        """Return what ``quorate status`` prints."""
-        return collect(self.cluster.remote, None, _STATUS_TIMEOUT)
+    def report(self, timeout: int = _STATUS_TIMEOUT) -> Report:
+        """Return what ``quorate status`` prints, within *timeout* seconds."""
+        return collect(self.cluster.remote, None, timeout)
 
     def wait_ready(self, what: str, matters: Callable[[Row], bool], timeout: float = 0) -> Report:
         """Wait until every row of the status that *matters* is OK, and return that status.
@@ -213,9 +214,11 @@ class Pacemaker:
         A row does not count if it only follows from the operator's choices, such as a topology without a sentinel.
         """
         reports: list[Report] = []
+        # A short wait precedes the stop of a node. One hung check must not use it up, or make the other results old.
+        limit = min(_STATUS_TIMEOUT, math.ceil(timeout / 2)) if timeout else _STATUS_TIMEOUT
 
         def problems() -> list[str]:
-            reports[:] = [self.report()]
+            reports[:] = [self.report(limit)]
             # A degraded instance may serve its clients and still be unfit to replace a peer that is about to stop.
             found = [replace(row, resource=row.concerns or row.resource) for row in reports[0].problems]
             rows = [row for row in found if matters(row)]

@@ -343,12 +343,20 @@ def test_a_degraded_monitor_is_no_outage_while_the_sentinel_finds_the_instance_r
 
 def test_a_rolling_restart_waits_for_a_peer_that_is_ready_but_degraded(monkeypatch: pytest.MonkeyPatch) -> None:
     pacemaker = Pacemaker(Mock(), Mock(), timeout=1e-9)
-    monkeypatch.setattr(pacemaker, "report", lambda: slow_monitors(Readiness("ready")))
+    monkeypatch.setattr(pacemaker, "report", lambda limit: slow_monitors(Readiness("ready")))
     monkeypatch.setattr(pacemaker, "status", lambda: Mock(instances=()))
     monkeypatch.setattr(pacemaker, "_reasons", str)
     pacemaker.wait_ready("another resource", lambda row: row.resource == "mq")
     with pytest.raises(Failed, match=r"db on n2: .*The tool timed out"):
         pacemaker.wait_ready("the peer", lambda row: (row.resource, row.node) == ("db", "n2"))
+
+
+def test_one_status_cannot_use_up_a_short_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    pacemaker, report = Pacemaker(Mock(), Mock(), timeout=900), Mock(return_value=Mock(problems=()))
+    monkeypatch.setattr(pacemaker, "report", report)
+    pacemaker.wait_ready("the peers", lambda row: True, 120)
+    pacemaker.wait_ready("the cluster", lambda row: True)
+    assert [each.args for each in report.call_args_list] == [(60,), (180,)]
 
 
 def test_a_degraded_monitor_hides_no_evidence_that_clients_fail() -> None:
