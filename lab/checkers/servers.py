@@ -13,7 +13,7 @@ from quorate.lab.checkers.violations import Violations, conclude, low_traffic_re
 from quorate.lab.history import FAIL, FAULT, INJECTED, OK, History, Op
 
 CREATE, DELETE, LIST, ALLOCATIONS = "create", "delete", "list", "allocations"
-ACTIVE, BUILD, ERROR = "ACTIVE", "BUILD", "ERROR"
+ACTIVE, BUILD, DELETED, ERROR = "ACTIVE", "BUILD", "DELETED", "ERROR"
 _KINDS = {
     "missing": "accepted servers are missing",
     "duplicated": "servers were created twice",
@@ -34,8 +34,8 @@ class Server(NamedTuple):
 
     @property
     def is_busy(self) -> bool:
-        """Whether Nova is still working on the server."""
-        return self.status == BUILD or bool(self.task)
+        """Whether Nova is still working on the server. Just before it disappears, it is DELETED and has no task."""
+        return self.status in (BUILD, DELETED) or bool(self.task)
 
 
 @dataclass(frozen=True)

@@ -92,12 +92,14 @@ class Servers:
         deadline = time.monotonic() + SETTLE_TIMEOUT
         while True:
             listed = yield Call(LIST)
-            if not any(Server(*each).is_busy for each in listed.result) or time.monotonic() > deadline:
-                break
+            servers = [Server(*each) for each in listed.result]
+            is_late = time.monotonic() > deadline
+            if is_late or not any(each.is_busy for each in servers):
+                # Nova can release an allocation after its server has disappeared.
+                allocations = yield Call(ALLOCATIONS)
+                if is_late or set(allocations.result) <= {each.id for each in servers}:
+                    return
             time.sleep(_SETTLE_INTERVAL)
-        # Nova releases an allocation just after the server has disappeared.
-        time.sleep(_SETTLE_INTERVAL)
-        yield Call(ALLOCATIONS)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (ServerChecker(self.name, strict=self._strict),)
