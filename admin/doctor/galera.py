@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from quorate.admin.doctor.model import UNKNOWN, Check, Finding, disagreements
+from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding, disagreements
 from quorate.admin.doctor.node import Node, Service
 from quorate.admin.doctor.packages import missing
 from quorate.agents.common.sql_monitor import SqlMonitor
@@ -18,6 +18,7 @@ from quorate.agents.galera.layout import require_reachable, server_options
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
+from quorate.lib.system.host import Result
 
 # An option without a value is on.
 _ON = ("ON", "1", "TRUE", "YES", "")
@@ -30,6 +31,7 @@ class Setting(NamedTuple):
     default: str
     accepted: tuple[str, ...]
     risk: str
+    severity: str = ERROR
 
 
 _SETTINGS = {
@@ -39,6 +41,8 @@ _SETTINGS = {
     "innodb_autoinc_lock_mode": Setting("1", ("2",), "parallel appliers can deadlock"),
     "innodb_flush_log_at_trx_commit": Setting("1", ("1", "3"), "a power loss on all nodes loses acknowledged commits"),
     "innodb_doublewrite": Setting("ON", (*_ON, "FAST"), "a power loss can leave corrupt pages"),
+    # https://bugs.launchpad.net/nova/+bug/2116186
+    "innodb_snapshot_isolation": Setting("OFF", _OFF, "concurrent updates of a row make Nova's requests fail", WARNING),
     "wsrep_new_cluster": Setting("OFF", _OFF, "a start outside Pacemaker bootstraps a second cluster"),
     "pc.ignore_sb": Setting("false", ("false", *_OFF), "both sides of a partition accept writes"),
     "pc.ignore_quorum": Setting("false", ("false", *_OFF), "both sides of a partition accept writes"),
@@ -72,7 +76,8 @@ def _inspect(node: Node) -> Iterator[Finding]:
         # The check of packages reports a missing server.
         if service.is_ours and not node.host.files.executable(service.get("binary")):
             continue
-        if error := _option_error(node, service):
+        usage = _usage(node, service)
+        if error := _option_error(usage):
             fix = "correct the option files; give the option of a plugin from INSTALL PLUGIN the prefix 'loose-'"
             yield Finding("options", f"the server rejects its options: {error}", fix)
             continue
@@ -86,24 +91,31 @@ def _inspect(node: Node) -> Iterator[Finding]:
             yield Finding("options", f"'{command}' failed or printed no options", fix, UNKNOWN)
             continue
         node.facts.setdefault("galera", {}).update({name: options.get(name, each) for name, each in _SHARED.items()})
+        # This default depends on the version, and servers before 10.11.8 lack the option.
+        if isolation := re.search(r"(?m)^innodb-snapshot-isolation +(\w+)", usage.out):
+            options["innodb_snapshot_isolation"] = "ON" if isolation[1] in _ON else "OFF"
         configured = wrong_settings(options, use_defaults=True)
         for name, value in configured.items():
             setting, place = _SETTINGS[name], "wsrep_provider_options" if "." in name else "[mysqld]"
             fix = f"set {name}={setting.accepted[0]} in {place}, then restart {service.resource.id} on this node"
-            yield Finding(name, f"{name} is {value or 'ON'}: {setting.risk}", fix)
+            yield Finding(name, f"{name} is {value or 'ON'}: {setting.risk}", fix, setting.severity)
         yield from _replication(node, service, options)
         yield from _running_server(node, service, configured)
 
 
-def _option_error(node: Node, service: Service) -> str:
-    """Return the first error that the server reports for its options, or ""."""
+def _usage(node: Node, service: Service) -> Result:
+    """Run the server's ``--help --verbose``, which validates the options and lists the resulting values."""
     # With the real data directory, this would try to lock its files.
     isolated = ("--datadir=/nonexistent", "--skip-log-error", "--skip-log-bin", "--wsrep-on=OFF")
     argv = [service.get("binary"), "--help", "--verbose", *service.get("options").split(), *isolated]
-    result = node.host.run(argv, timeout=node.deadline().remaining(), user=service.get("user"), env={})
+    return node.host.run(argv, timeout=node.deadline().remaining(), user=service.get("user"), env={})
+
+
+def _option_error(usage: Result) -> str:
+    """Return the first error that the server reports for its options, or ""."""
     # After a syntax error in an included file, the server ignores the rest of that file and exits with 0.
-    errors = re.findall(r"(?m)^error: (.*)", result.err)
-    errors += re.findall(r"\[ERROR\] \S+: (.*)", result.err) if result.rc else []
+    errors = re.findall(r"(?m)^error: (.*)", usage.err)
+    errors += re.findall(r"\[ERROR\] \S+: (.*)", usage.err) if usage.rc else []
     return redact(errors[0]) if errors else ""
 
 
@@ -149,7 +161,8 @@ def _running_server(node: Node, service: Service, reported: Mapping[str, str]) -
     for name, value in wrong_settings(variables, use_defaults=False).items():
         if name not in reported:
             fix = f"restart {service.resource.id} on this node: the option files are correct"
-            yield Finding(name, f"{name} is {value} in the running server: {_SETTINGS[name].risk}", fix)
+            setting = _SETTINGS[name]
+            yield Finding(name, f"{name} is {value} in the running server: {setting.risk}", fix, setting.severity)
 
 
 def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:

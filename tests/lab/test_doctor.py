@@ -204,6 +204,12 @@ def test_local_fault(cluster: Cluster, check: str, subject: str, fault: tuple[st
         assert cluster.findings(f"--check {check}") == {("n1", "error", subject)}
 
 
+def test_snapshot_isolation_is_a_warning(cluster: Cluster) -> None:
+    """An error would stop the run of ``deploy`` that turns it off, because the old server is still running then."""
+    with cluster.fault("n1", *option("innodb_snapshot_isolation")):
+        assert cluster.findings("--check galera") == {("n1", "warning", "innodb_snapshot_isolation")}
+
+
 @pytest.mark.parametrize(
     "provider", ["gcache.size=16M", "socket.ssl_cert=/etc/mysql/quorate-tls/galera.crt;socket.dynamic=1"]
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.admin.doctor import galera
-from quorate.admin.doctor.model import ERROR, UNKNOWN
+from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING
 from quorate.lib.system.host import Result
 from tests.support.doctor_node import GALERA, FakeNode, examine, summary
 from tests.support.fake_sql import Answer, FakeSqlServer
@@ -65,6 +65,14 @@ def test_options_that_the_server_rejects(rc: int, stderr: str, quoted: str) -> N
     assert all(quoted in each.message and "sesame" not in each.message for each in findings)
 
 
+@pytest.mark.parametrize(("value", "expected"), [("TRUE", [("innodb_snapshot_isolation", WARNING)]), ("FALSE", [])])
+def test_the_server_is_asked_for_a_default_that_depends_on_its_version(
+    value: str, expected: list[tuple[str, str]]
+) -> None:
+    usage = Result(0, f"  --innodb-snapshot-isolation \ninnodb-snapshot-isolation      {value}\n", "")
+    assert summary(examine(galera.GALERA, node_with(usage=usage))) == expected
+
+
 def test_unreadable_options_are_not_taken_for_defaults() -> None:
     node = node_with(defaults=Result(1, "", "Fatal error in defaults handling. Program aborted\n"))
     assert summary(examine(galera.GALERA, node)) == [("options", UNKNOWN)]
@@ -84,10 +92,11 @@ def test_a_missing_server_is_left_to_the_check_of_packages() -> None:
             [("pc.ignore_sb", ERROR)],
         ),
         ("--binlog_format=MIXED", [("binlog_format", "MIXED")], [("binlog_format", ERROR)]),
+        ("", [("innodb_snapshot_isolation", "ON")], [("innodb_snapshot_isolation", WARNING)]),
         ("", 1045, [("server", UNKNOWN)]),
         ("", None, [("server", UNKNOWN)]),
     ],
-    ids=["correct", "set-global", "reported-once", "access-denied", "hung"],
+    ids=["correct", "set-global", "reported-once", "not-restarted-yet", "access-denied", "hung"],
 )
 def test_the_running_server(options: str, answer: Answer, expected: list[tuple[str, str]]) -> None:
     node = node_with(options)
