@@ -71,7 +71,7 @@ class Availability:
         message = (
             f"{len(failed)} of {len(since_fault)} operations failed since the fault "
             f"({len(late)} started after the injection)"
-            f", downtime {metrics['downtime (s)']:.2f} s, longest gap {gap:.2f} s"
+            f", {metrics['downtime (s)']:.2f} s from first to last error, longest gap {gap:.2f} s"
         )
         offending = quote(late or failed)
         exceeded = [
