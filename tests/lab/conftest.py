@@ -22,6 +22,8 @@ from tests.support.lab.sandbox import Sandbox, open_sandbox
 
 NAME = os.environ.get("QUORATE_LAB") or layout.DEFAULT_NAME
 SUBNET = os.environ.get("QUORATE_SUBNET") or None
+# Seconds to build the images and compile MySQL Cluster, which takes 15 minutes on two fast cores.
+BUILD_TIME = 2700
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -33,6 +35,14 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if "tests/lab/" in str(item.path):
             item.add_marker(pytest.mark.lab)
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Extend the timeout of the first lab test that was selected, because its fixtures may have to build the images."""
+    if first := next((item for item in session.items if item.get_closest_marker("lab")), None):
+        own = first.get_closest_marker("timeout")
+        seconds = own.args[0] if own else float(session.config.getini("timeout"))
+        first.add_marker(pytest.mark.timeout(seconds + BUILD_TIME), append=False)
 
 
 def bring_up() -> Lab:

@@ -73,7 +73,6 @@ def test_mariadb(systemd_sandbox: Sandbox) -> None:
 
 
 @pytest.mark.ndb
-@pytest.mark.timeout(3600)  # as the first test of `make test-ndb`, it may have to compile MySQL Cluster
 def test_mysql() -> None:
     client = engine.connect()
     with open_sandbox(client, layers.ensure(client, ndb=True), systemd=True) as sandbox:
