@@ -107,7 +107,7 @@ def check_join(me: str, own: NodeState, running: dict[str, NodeState]) -> Decisi
     if cause := divergence(me, own, running):
         return Decision(Step.REFUSE, cause)
     if all(_missed_last_checkpoint(node, own) and me not in state.shared for node, state in running.items()):
-        return Decision(Step.WAIT, f"{', '.join(running)} has not published its checkpoints")
+        return Decision(Step.WAIT, f"the checkpoints of {', '.join(running)} are not published yet")
     return None
 
 

@@ -147,11 +147,15 @@ class DataNodeStore(DatabaseStore):
         return {node: system.last.get(number, EMPTY) for number, node in names.items() if system.last}
 
     def publish_running(self) -> None:
-        """Reset the absent-node timers, then publish the timeline and RUN."""
+        """Reset the absent-node timers, then publish the timeline and RUN. A monitor adds any missing checkpoints."""
         self.forget_failed_restart()
         self.absent().reset()
         self.recovery().mark_running()
-        self.publish(NodeState(RUN, shared=self.checkpoints()).encode(self.config_digest()))
+        shared = self.checkpoints()
+        self.publish(NodeState(RUN, shared=shared).encode(self.config_digest()))
+        # A new cluster is started before its system files show a checkpoint. Peers need one to detect a divergence.
+        if not shared:
+            self.mark_publish_pending()
 
     def _restart(self) -> tuple[str, str]:
         """Return the pid of the unfinished node restart, and why the last one failed. Either may be ""."""

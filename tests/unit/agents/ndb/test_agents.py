@@ -544,6 +544,17 @@ def test_start_returns_during_a_long_node_restart(site: Site, monkeypatch: pytes
     assert host.attributes.all("quorate-ndb-data")["n1"].startswith("run:")
 
 
+def test_checkpoints_that_appear_after_the_start_are_published(site: Site) -> None:
+    host = site.hosts["n1"]
+    site.states.update({12: "STARTED", 13: "STARTED"})
+    assert site.act(NdbData, "start") == (SUCCESS, "")
+    assert site.act(NdbData, "monitor") == (SUCCESS, "")
+    assert host.attributes.all("quorate-ndb-data")["n1"].endswith(":")
+    site.write_sysfile("n1", 40)
+    assert site.act(NdbData, "monitor") == (SUCCESS, "")
+    assert host.attributes.all("quorate-ndb-data")["n1"].endswith(":n1=40,n2=40,n3=40")
+
+
 REBUILD = ": quorate-recover ndb-data --rebuild n1"
 
 
@@ -699,7 +710,7 @@ def test_node_does_not_join_a_cluster_that_was_started_from_older_data(site: Sit
     assert site.act(NdbData, "start", "n3") == (SUCCESS, "")
     site.states[12] = "NO_CONTACT"
     site.publish("n3", None)
-    assert site.act(NdbData, "start")[1].endswith("n3 has not published its checkpoints")
+    assert site.act(NdbData, "start")[1].endswith("the checkpoints of n3 are not published yet")
     site.write_sysfile("n3", 500, n1=n1_gci, n2=n1_gci)
     run_action(NdbData, site.hosts["n3"], "monitor", PEERS, instance="ndb-data", probe=True, node="n3")
     assert (site.act(NdbData, "start")[0] == SUCCESS) == bool(site.hosts["n1"].spawned) == joins
