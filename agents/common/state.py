@@ -22,7 +22,7 @@ STATE_ATTRIBUTE = NodeAttribute(
 )
 PUBLISH_PENDING = StateFile(
     "{run}/{id}.publish-pending",
-    purpose="The service is running, but that has not been published.",
+    purpose="The service is running, but its state has not been published, or only in part.",
     lifetime="Until a monitor succeeds and publishes it.",
     if_lost="Peers do not see this node as running until the next probe.",
 )
