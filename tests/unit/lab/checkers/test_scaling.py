@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Iterator
+import timeit
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -93,40 +95,43 @@ def write(path: Path, operations: int) -> int:
     return index
 
 
-def checking_time(path: Path) -> float:
-    """Return the CPU seconds needed to read *path* and run every checker."""
-    began = time.process_time()
+def slowdown(check: Callable[[Path], None], small: Path, large: Path) -> float:
+    """Return the ratio of the CPU times that *check* needs for the two histories.
+
+    On a shared host, the same run can take three times as long as the one before. So this compares the fastest of
+    several alternating runs, during which timeit turns the garbage collector off.
+    """
+    timers = [timeit.Timer(partial(check, path), timer=time.process_time) for path in (small, large)]
+    few, many = map(min, zip(*([timer.timeit(1) for timer in timers] for _ in range(3)), strict=True))
+    return float(many / few)
+
+
+def check_valid(path: Path) -> None:
     history = read_history(path)
     verdicts = [run_checker(checker, history) for checker in CHECKERS]
     verdicts += [run_checker(Availability(checker.name), history) for checker in CHECKERS]
     verdicts.append(run_checker(Recovery(), history))
-    seconds = time.process_time() - began
     assert [(v.checker, v.message) for v in verdicts if v.value != VALID] == []
-    return seconds
+
+
+def check_invalid(path: Path) -> None:
+    history = read_history(path)
+    assert [checker.name for checker in CHECKERS if run_checker(checker, history).value == VALID] in ([], ["bank"])
 
 
 @pytest.mark.slow
 def test_time_is_linear_for_a_valid_history(tmp_path: Path) -> None:
-    small, large = write(tmp_path / "small", 20_000), write(tmp_path / "large", 100_000)
-    assert large > 95_000
-    few, many = min(checking_time(tmp_path / "small") for _ in range(2)), checking_time(tmp_path / "large")
-    print(f"{small} operations: {few:.2f} s; {large} operations: {many:.2f} s")
+    write(tmp_path / "small", 20_000)
+    assert write(tmp_path / "large", 100_000) > 95_000
     # At five times the length, a quadratic algorithm would take 25 times as long.
-    assert many < 12 * few
+    assert slowdown(check_valid, tmp_path / "small", tmp_path / "large") < 12
 
 
 def test_time_is_linear_for_a_history_full_of_violations(tmp_path: Path) -> None:
-    seconds = []
     for operations in (10_000, 50_000):
         path = tmp_path / str(operations)
         write(path, operations)
         text = path.read_text().replace('"f": "insert"', '"f": "forgot"').replace('"f": "publish"', '"f": "sent"')
         text = text.replace('"r": "valid"', '"r": "gone"').replace('"f": "create-keypair"', '"f": "made"')
         path.write_text(text.replace('"f": "write"', '"f": "wrote"'))
-        began = time.process_time()
-        history = read_history(path)
-        assert not [
-            checker for checker in CHECKERS if run_checker(checker, history).value == VALID and checker.name != "bank"
-        ]
-        seconds.append(time.process_time() - began)
-    assert seconds[1] < 12 * seconds[0]
+    assert slowdown(check_invalid, tmp_path / "10000", tmp_path / "50000") < 12
