@@ -6,8 +6,10 @@ rejects ``cluster_status``, is unresponsive twice in a row without being overloa
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from quorate.agents.rabbitmq import cluster_status, definitions, partitions, policies, stores
-from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_USAGE, TOOL_TIMED_OUT, ControlError
+from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_UNAVAILABLE, EX_USAGE, TOOL_TIMED_OUT, ControlError
 from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, OutOfTime, QueueCheck, run_check
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
 from quorate.lib.ocf.readiness import LocalFault, Unverified
@@ -30,6 +32,7 @@ if TYPE_CHECKING:
 TIME_SHARE = 0.85
 # Seconds after an unfinished depth-20 monitor from which one at depth 10 repeats it. Both first run during a start.
 RETRY_DELAY = 30.0
+NO_RETRY = "no retry"
 
 
 class DeepMonitor:
@@ -113,9 +116,10 @@ class DeepMonitor:
                     self._clear_failure("message")
                 raise OcfError(DEGRADED, error.reason) from None
             # With TLS, a starved tool exceeds the broker's 7 s limit for the handshake, and an expired certificate
-            # fails it on all nodes at once. A restart helps in neither case.
+            # fails it on all nodes at once. A restart helps in neither case. The tool does not always name the
+            # handshake as the cause, so any failure to connect counts.
             uses_tls = bool(self._params.number("tls_port"))
-            if uses_tls and error.cookie_refused:
+            if uses_tls and (error.cookie_refused or error.status == EX_UNAVAILABLE):
                 raise OcfError(DEGRADED, error.reason) from None
             if error.status != EX_TEMPFAIL and not uses_tls:
                 raise
@@ -195,33 +199,36 @@ class DeepMonitor:
             return problems
         if not late:
             marker.remove()
-        elif not marker.exists():
-            try:
-                marker.write(f"{self._host.clock.time():.3f}")
-            except OSError:
-                # Without the marker, every timeout would count as the first.
-                return problems
-            self._broker.log.warning(f"monitor: left to the next monitor: {'; '.join(late)}")
-            return [each for each in problems if each not in late]
-        return problems
+            return problems
+        is_first = not marker.exists()
+        try:
+            marker.write(f"{self._host.clock.time():.3f}" if is_first else NO_RETRY)
+        except OSError:
+            # Without the marker, every timeout would count as the first.
+            return problems
+        if not is_first:
+            return problems
+        self._broker.log.warning(f"monitor: left to the next monitor: {'; '.join(late)}")
+        return [each for each in problems if each not in late]
 
     def _retry_unfinished(self, status: Status) -> None:
         """Make the repairs for which depth 20 had no time, because its next run is minutes away.
 
-        This happens only once, so that it adds no lasting load to a slow broker. Reporting is left to depth 20.
+        After an outage, a node can stay too busy for several attempts. They end with the next depth-20 monitor, so
+        that they add no lasting load to a slow broker. Reporting is left to depth 20.
         """
         marker = self._broker.state.unfinished
         since = marker.read_time()
         if not since or self._host.clock.time() - since < RETRY_DELAY:
             return
-        try:
-            marker.write("retried")
-        except OSError:
-            return
-        if problems := self._check_cluster(status):
-            self._broker.log.warning(f"monitor: {'; '.join(problems)}")
-        else:
+        problems = self._check_cluster(status)
+        if not problems:
             marker.remove()
+            return
+        self._broker.log.warning(f"monitor: {'; '.join(problems)}")
+        if not any(isinstance(each, OutOfTime) for each in problems):
+            with suppress(OSError):
+                marker.write(NO_RETRY)
 
     def _check_cluster(self, status: Status) -> list[str]:
         broker, cache = self._broker, self._cache

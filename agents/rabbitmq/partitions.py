@@ -60,6 +60,8 @@ def _separate_majority(broker: Broker, status: Status | None) -> tuple[list[str]
     if not unconnected(status or control.mapping("cluster_status")):
         return [], False
     broker.host.clock.sleep(SETTLE_TIME)
+    # As in fail_if_minority, the confirmation gets all the remaining time.
+    control = broker.control()
     status = control.mapping("cluster_status")
     majority = unconnected(status)
     if not majority or broker.is_paused():
@@ -81,10 +83,11 @@ def fail_if_minority(broker: Broker, status: Status) -> None:
     if not partitioned_from(status, me):
         broker.state.minority.remove()
         return
-    # The other side may respond slowly. Leave time for the local checks.
-    control = broker.control(broker.deadline().share(0.5))
     try:
-        majority = ", ".join(_find_majority(control, me, status))
+        # The other side may respond slowly. Leave time for the local checks.
+        majority = ", ".join(_find_majority(broker.control(broker.deadline().share(0.5)), me, status))
+        # Once there is a majority, nothing matters more than the confirmation, so it gets all the remaining time.
+        control = broker.control()
         if not majority or effective_handling(control) != "pause_minority":
             return
         if not partitioned_from(control.mapping("cluster_status"), me):

@@ -155,7 +155,8 @@ UNRESPONSIVE = StateFile(
 )
 UNFINISHED = StateFile(
     "{run}/{id}.unfinished",
-    purpose="Exists if the last depth-20 monitor ran out of time. It holds that moment, until depth 10 has retried.",
+    purpose="Exists if the last depth-20 monitor ran out of time. "
+    "It holds that moment for as long as depth 10 retries.",
     lifetime="Until the checks finish, or the stop.",
     if_lost="Repairs wait for the next depth-20 monitor, and a lack of time is reported one monitor later.",
 )
@@ -198,7 +199,8 @@ class Candidate:
     Attributes:
         last_write: When the database was last written (Unix time). 0 if the node does not take part in the election,
             for example because its tables are already loaded.
-        timed_out: The absent peers for which ``absent_node_timeout`` has expired on this node.
+        timed_out: The absent peers for which ``absent_node_timeout`` has expired on this node, or which the operator
+            has given up with ``quorate-recover``.
         stopped_earlier: The peers that this node's broker saw stop before it stopped itself.
     """
 

@@ -17,7 +17,7 @@ def outcome(rc: int, output: str) -> tuple[int, list[str], list[str]]:
 
 
 def from_node(lab: Lab, *options: str) -> tuple[int, list[str], list[str]]:
-    done = lab.exec("n1", ["quorate-status", "--json", *options], timeout=180, check=False)
+    done = lab.exec("n1", ["quorate-status", "--json", "--timeout=60", *options], timeout=180, check=False)
     return outcome(done.rc, done.out)
 
 
@@ -25,7 +25,7 @@ def test_every_node_is_checked_first_hand_or_indirectly(lab: Lab, tmp_path: Path
     with ssh_workstation(lab, tmp_path) as workstation:
 
         def from_workstation(*options: str) -> tuple[int, list[str], list[str]]:
-            done = workstation.quorate("status", "--host", "n2", "--json", *options)
+            done = workstation.quorate("status", "--host", "n2", "--json", "--timeout=60", *options)
             return outcome(done.returncode, done.stdout)
 
         assert from_workstation() == from_node(lab) == (Verdict.OK, ["n1", "n2", "n3"], [])

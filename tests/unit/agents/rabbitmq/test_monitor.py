@@ -736,6 +736,8 @@ def test_failed_tls_handshake_of_the_cli_tool_restarts_no_broker(cluster: FakeCl
     node.host.commands["/usr/sbin/rabbitmqctl"] = Result(69, "", error + refusal)
     assert [node.act("monitor", depth=20, tls_port="5671")[0] for _ in range(3)] == [DEGRADED] * 3
     node.host.commands["/usr/sbin/rabbitmqctl"] = Result(69, "", error)
+    assert [node.act("monitor", depth=20, tls_port="5671")[0] for _ in range(3)] == [DEGRADED] * 3
+    node.host.commands["/usr/sbin/rabbitmqctl"] = Result(75, "", "Error: operation cluster_status timed out")
     assert [node.act("monitor", depth=20, tls_port="5671")[0] for _ in range(2)] == [DEGRADED, ERR_GENERIC]
 
 
@@ -791,6 +793,18 @@ def test_depth_10_retries_unfinished_repairs_once_after_a_delay(cluster: FakeClu
         attempts.append(len(node.calls_to("sync_queue")))
         node.host.clock.sleep(60)
     assert attempts == [0, 1, 1]
+
+
+@pytest.mark.parametrize(("late_monitors", "repairs"), [(1, 1), (2, 0)])
+def test_depth_10_retries_until_the_next_depth_20(cluster: FakeCluster, late_monitors: int, repairs: int) -> None:
+    node = started(cluster)
+    node.queues = [mirrored("q", **{"too long": True})]
+    for _ in range(late_monitors):
+        node.act("monitor", depth=20, timeout=3, recurring=True)
+    for timeout in (3, 3, 25):
+        node.host.clock.sleep(60)
+        assert node.act("monitor", depth=10, timeout=timeout, recurring=True) == (SUCCESS, "")
+    assert len(node.calls_to("sync_queue")) == repairs
 
 
 def test_checks_are_skipped_when_time_runs_out(cluster: FakeCluster) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
 from quorate.agents.rabbitmq.cluster_status import majority_without, partitioned_from
@@ -34,6 +36,21 @@ def node(cluster: FakeCluster) -> RabbitNode:
 def test_minority_broker_fails(node: RabbitNode, depth: int) -> None:
     reason = "Network partition: this broker is in the minority and must restart (majority: rabbit@n2, rabbit@n3)"
     assert node.act("monitor", depth=depth) == (ERR_GENERIC, reason)
+
+
+def test_minority_broker_fails_on_a_busy_node(node: RabbitNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each of the four commands takes 4.5 s of the monitor's 25."""
+    run = node.host.run
+
+    def slowly(argv: list[str], *, timeout: float, **options: Any) -> Result:
+        if "rabbitmq" in argv[0]:
+            node.host.clock.sleep(min(4.5, timeout))
+            if timeout < 4.5:
+                return Result(124, "", "timed out")
+        return run(argv, timeout=timeout, **options)
+
+    monkeypatch.setattr(node.host, "run", slowly)
+    assert node.act("monitor", depth=10, timeout=25)[0] == ERR_GENERIC
 
 
 def test_one_reachable_majority_broker_suffices(node: RabbitNode) -> None:
