@@ -1,4 +1,4 @@
-"""``quorate-recover``: show why a database does not start, start it without absent nodes, or rebuild one node.
+"""``quorate-recover``: show why a service does not start, start it without absent nodes, or rebuild one node.
 
 To start a cluster without some nodes, the command publishes an approval that the agents act on at their next start
 attempt, and withdraws it when it exits. ``--rebuild`` moves the data of the local node aside. ``--cleanup`` is the safe
@@ -76,8 +76,8 @@ class Situation:
         self.reports = read_reports(host, resource)
         if not self.reports:
             raise Refused(
-                f"No node has published a position for '{resource}'. Give the id of a galera or ndb-data primitive, "
-                "not its clone. If the id is right, wait until Pacemaker has probed the resource"
+                f"No node has published a position for '{resource}'. Give the id of a galera, ndb-data or rabbitmq "
+                "primitive, not its clone. If the id is right, wait until Pacemaker has probed the resource"
             )
         self.peers = tuple(dict.fromkeys(peer for report in self.reports.values() for peer in report.peers))
         self._ignored = ignored
@@ -189,7 +189,8 @@ def argument_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog=COMMAND,
         description="Show each node's position for a Galera or NDB cluster that does not start and, after "
-        "confirmation, start it without the absent nodes. Run it as root on any online cluster node. With --rebuild, "
+        "confirmation, start it without the absent nodes. RabbitMQ has no positions, but is started in the same way. "
+        "Run it as root on any online cluster node. With --rebuild, "
         "replace one node's Galera, NDB or RabbitMQ data with a copy from its peers. Run that on the node itself. "
         "With --cleanup, clear the failures of any resource. Unlike crm_resource --cleanup, this first waits for "
         "monitors whose cancellation would stall Pacemaker.",
@@ -199,7 +200,7 @@ def argument_parser() -> argparse.ArgumentParser:
         "resource",
         nargs="?",
         default="",
-        help="id of the galera, ndb-data or (with --rebuild) rabbitmq primitive; with --cleanup, any id (default: all)",
+        help="id of the galera, ndb-data or rabbitmq primitive; with --cleanup, any id (default: all)",
     )
     choice = parser.add_mutually_exclusive_group()
     choice.add_argument("--without", metavar="NODE", action="append", default=[], help="treat NODE as absent too")
@@ -260,6 +261,9 @@ def _clean_up(host: Host, options: argparse.Namespace) -> None:
 
 def _start_cluster(host: Host, options: argparse.Namespace) -> None:
     resource = options.resource
+    if not read_reports(host, resource) and (peers := _broker_nodes(host, resource)):
+        _start_brokers(host, options, peers)
+        return
     situation = Situation(host, resource, options.without)
     for node in options.without:
         if node not in situation.peers:
@@ -270,6 +274,51 @@ def _start_cluster(host: Host, options: argparse.Namespace) -> None:
         return
     nodes, data, warning = situation.plan_start()
     print(warning, flush=True)
+    _approve_start(host, options, situation.peers, nodes, data)
+
+
+def _broker_nodes(host: Host, resource: str) -> list[str]:
+    """Return the peers of *resource*, or [] unless it uses our RabbitMQ agent and may run on this node."""
+    local = Node(host, Request(), registry.BY_NAME)
+    brokers = (each for each in local.services("rabbitmq") if each.is_ours and each.resource.id == resource)
+    return [node for each in brokers for node in each.peers]
+
+
+def _start_brokers(host: Host, options: argparse.Namespace, peers: Sequence[str]) -> None:
+    """Show the brokers' nodes, and start the cluster without those that are offline."""
+    if options.without:
+        raise Refused(
+            "RabbitMQ can start only without nodes that are offline. Stop Pacemaker there, and omit --without"
+        )
+    running, online = running_nodes(host, options.resource), host.attributes.members()
+    absent = tuple(node for node in peers if node not in online)
+    width = max(map(len, ("NODE", *peers)))
+    print(f"{'NODE':<{width}}  STATE")
+    for node in peers:
+        print(f"{node:<{width}}  {'running' if node in running else 'absent' if node in absent else 'not running'}")
+    print(flush=True)
+    if running:
+        print("The cluster is running.")
+        return
+    if not absent:
+        raise Refused("Every node is online, so none has to be given up. quorate-status shows why no broker runs")
+    if not rebuild.is_majority(len(peers) - len(absent), len(peers)):
+        raise Refused("The brokers need a majority of their nodes. Bring back another one")
+    names = ", ".join(absent)
+    print(
+        f"The brokers can remove {names} from their cluster, and start from the newest data among them.\n"
+        f"MAY BE LOST: every queue and message that is stored only on {names}.\n"
+        "A node that returns moves its data aside, and joins as a new member.",
+        flush=True,
+    )
+    _approve_start(host, options, peers, absent, DataState())
+
+
+def _approve_start(
+    host: Host, options: argparse.Namespace, peers: Sequence[str], nodes: tuple[str, ...], data: DataState
+) -> None:
+    """Ask the operator, and let the *peers* start from *data* without *nodes* for as long as this waits for them."""
+    resource = options.resource
     if options.dry_run:
         return
     if not host.attributes.quorate():
@@ -277,7 +326,7 @@ def _start_cluster(host: Host, options: argparse.Namespace) -> None:
     if not options.yes:
         _confirm()
     approval = Approval(nodes, data, int(host.clock.time()) + options.timeout)
-    starting = [node for node in situation.peers if node not in nodes]
+    starting = [node for node in peers if node not in nodes]
     try:
         host.attributes.set(APPROVAL_ATTRIBUTE.name(resource), approval.encode())
         print(f"Waiting for Pacemaker to start {resource} on {', '.join(starting)} ...", flush=True)

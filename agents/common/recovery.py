@@ -1,4 +1,4 @@
-"""State shared by the Galera agent, the NDB data node agent and the ``quorate-recover`` command.
+"""State shared by the agents of the clustered services and the ``quorate-recover`` command.
 
 None of it is in the CIB, where ``crm configure load`` would erase it.
 """
@@ -44,7 +44,7 @@ REPORT_ATTRIBUTE = NodeAttribute(
 )
 APPROVAL_ATTRIBUTE = NodeAttribute(
     "quorate-{id}-approval",
-    purpose="The operator's approval of a Galera or NDB start without the absent nodes.",
+    purpose="The operator's approval of a Galera, NDB or RabbitMQ start without the absent nodes.",
     lifetime="While `quorate-recover` runs. It expires if that command is killed.",
     if_lost="The nodes keep waiting. Run `quorate-recover` again.",
 )
@@ -109,7 +109,7 @@ class Approval(NamedTuple):
     """The operator approves a start without *nodes*, and accepts losing what only they have.
 
     It is valid until *expires* (seconds since the epoch), and only while the state that the operator was shown still
-    holds: *data* is the state to start from.
+    holds: *data* is the state to start from. RabbitMQ has no positions, so there it is empty.
     """
 
     nodes: tuple[str, ...]
@@ -140,6 +140,15 @@ def read_reports(host: Host, resource: str) -> dict[str, Report]:
         except ValueError:
             continue
     return reports
+
+
+def read_approvals(host: Host, resource: str) -> list[Approval]:
+    """Return the approvals that have not expired. Raises OcfError if attrd does not answer."""
+    approvals = []
+    for text in host.attributes.all(APPROVAL_ATTRIBUTE.name(resource)).values():
+        with suppress(ValueError):
+            approvals.append(Approval.decode(text))
+    return [each for each in approvals if host.clock.time() < each.expires]
 
 
 class RecoveryState:
@@ -240,7 +249,8 @@ class RecoveryState:
 
     def approved_absent(self, position: int) -> frozenset[str]:
         """Return the nodes without which the operator has approved a start from *position*."""
-        return frozenset(node for each in self._approvals() if each.data.position == position for node in each.nodes)
+        approvals = read_approvals(self._host, self._resource)
+        return frozenset(node for each in approvals if each.data.position == position for node in each.nodes)
 
     def needs_operator(self, cause: str) -> OcfError:
         """Return the error for a start that only the operator can unblock. Keep *cause* short: crm_mon truncates."""
@@ -251,14 +261,3 @@ class RecoveryState:
         if decision.action is Step.WAIT and decision.unproven:
             return self.needs_operator(decision.reason)
         return OcfError(ERR_GENERIC, f"Could not join or bootstrap in {seconds:.0f} s: {obstacle or decision.reason}")
-
-    def _approvals(self) -> list[Approval]:
-        valid = []
-        for text in self._host.attributes.all(APPROVAL_ATTRIBUTE.name(self._resource)).values():
-            try:
-                approval = Approval.decode(text)
-            except ValueError:
-                continue
-            if self._host.clock.time() < approval.expires:
-                valid.append(approval)
-        return valid

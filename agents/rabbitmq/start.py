@@ -7,6 +7,7 @@ decisions. All durations are in seconds.
 from __future__ import annotations
 
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
+from quorate.agents.common.recovery import read_approvals, recovery_advice
 from quorate.agents.rabbitmq import boot, definitions, election, removal, stores
 from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
 from quorate.agents.rabbitmq.cluster_status import members_of
@@ -154,10 +155,17 @@ class Coordinator:
             # The paused broker will return, so no peer is removed until then.
             return self._candidate().encode()
         others = [node for node in self._peers if node != self._me]
-        timed_out = self._absent.timed_out(node for node in others if node not in states)
+        silent = {node for node in others if node not in states}
+        timed_out = self._absent.timed_out(silent) | self._given_up(silent)
         # The operator has given up the data of a rebuilt node, so Mnesia must not wait for it.
         rebuilt = {node for node in others if states.get(node) == FRESH and self._membership.is_removed(node)}
         return self._candidate(timed_out | rebuilt).encode()
+
+    def _given_up(self, silent: set[str]) -> frozenset[str]:
+        """Return the *silent* peers that are offline, and without which the operator has approved a start."""
+        approvals = read_approvals(self._host, self._broker.context.instance) if silent else []
+        approved = frozenset(node for each in approvals for node in each.nodes) & silent
+        return approved - self._host.attributes.members() if approved else approved
 
     def decide(self, states: States, own_state: str | None = None) -> Decision:
         """Apply the election rule that fits the situation. *own_state* defaults to the published state."""
@@ -630,11 +638,16 @@ class Start:
             if not missing:
                 last_progress_at = clock.monotonic()
             if clock.monotonic() - last_progress_at > timeout:
-                raise OcfError(
-                    ERR_GENERIC, f"Broker waited {timeout:.0f} s for peers that are not starting: {', '.join(missing)}"
-                )
+                reason = f"Broker waited {timeout:.0f} s for peers that are not starting: {', '.join(missing)}"
+                raise OcfError(ERR_GENERIC, reason + self._advice_about(missing))
             clock.sleep(POLL_INTERVAL)
         return True
+
+    def _advice_about(self, missing: tuple[str, ...]) -> str:
+        """Name ``quorate-recover`` if it can help: the *missing* peers are offline, and the rest are a majority."""
+        is_offline = self._broker.host.attributes.members().isdisjoint(missing)
+        can_help = is_offline and 2 * len(missing) < len(self._peers) and not self._data.uses_khepri()
+        return recovery_advice(self._broker.context.instance) if can_help else ""
 
     def _check_cookie_if_slow(self, states: States, elapsed: float) -> None:
         """Raise OcfError if a running peer rejects the Erlang cookie. Mnesia would wait for it without saying why."""

@@ -105,6 +105,20 @@ def await_members(lab: Lab, nodes: tuple[str, ...]) -> None:
         time.sleep(0.5)
 
 
+def confirm_start_of_brokers(lab: Lab) -> None:
+    """Follow the advice of the brokers' exit reason, after declining it once."""
+
+    def no_advice() -> list[str]:
+        return [] if "Run: quorate-recover rabbitmq" in lab.exec("n1", ["crm_mon", "-1"]).out else ["no advice yet"]
+
+    lab.wait_for(no_advice, 180)
+    declined = lab.exec("n1", ["quorate-recover", "rabbitmq"], stdin="no\n", check=False)
+    assert declined.rc == 1
+    assert f"stored only on {ABSENT}" in declined.out
+    assert all(service("rabbitmq").connection_problem(lab.address(node)) for node in SURVIVORS)
+    print(lab.exec("n1", ["quorate-recover", "rabbitmq"], stdin="yes\n", timeout=660).out)
+
+
 def remove_set_aside_data(lab: Lab) -> None:
     """Assert that the removed member moved its data directory aside, then delete that directory."""
     aside = lab.exec(ABSENT, FIND_SET_ASIDE).out.split()
@@ -187,24 +201,16 @@ def test_galera_bootstraps_after_absent_node_timeout(poweroff_lab: Lab, password
 
 
 @pytest.mark.timeout(900)
-def test_rabbitmq_removes_a_member_after_absent_node_timeout(poweroff_lab: Lab) -> None:
+@pytest.mark.parametrize("means", ["absent_node_timeout", "quorate-recover"])
+def test_rabbitmq_starts_without_an_absent_member(poweroff_lab: Lab, means: str) -> None:
     """Replicated queues keep their messages, and the node joins as a new member when it returns."""
     lab = poweroff_lab
     queues = {"led-by-the-lost": REPLICATED_TYPE, "led-by-another": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
         fill(lab, "n1" if queue == "led-by-another" else ABSENT, queue, MESSAGES, kind)
-    lab.exec(
-        "n1",
-        [
-            "crm_resource",
-            "-r",
-            "rabbitmq",
-            "--set-parameter",
-            "absent_node_timeout",
-            "--parameter-value",
-            f"{ABSENT_NODE_TIMEOUT}s",
-        ],
-    )
+    if means == "absent_node_timeout":
+        setting = ["--set-parameter", means, "--parameter-value", f"{ABSENT_NODE_TIMEOUT}s"]
+        lab.exec("n1", ["crm_resource", "-r", "rabbitmq", *setting])
     try:
         lab.settle()
         for node in SURVIVORS:
@@ -212,9 +218,11 @@ def test_rabbitmq_removes_a_member_after_absent_node_timeout(poweroff_lab: Lab) 
             lab.exec(node, ["pkill", "-STOP", "-u", "rabbitmq", "beam.smp"])
         lab.power.off(ABSENT)
         kill(lab, *SURVIVORS, name="rabbitmq")
+        if means == "quorate-recover":
+            confirm_start_of_brokers(lab)
         elapsed = await_brokers(lab, SURVIVORS, 300)
         print(f"all brokers killed, and one node powered off: the others back after {elapsed:.1f} s")
-        assert elapsed > ABSENT_NODE_TIMEOUT
+        assert elapsed > ABSENT_NODE_TIMEOUT or means == "quorate-recover"
         await_leader(lab, "quorum-queue", SURVIVORS, 30)
         assert {queue: message_count(lab, node, queue) for queue in queues for node in SURVIVORS} == dict.fromkeys(
             queues, MESSAGES
@@ -311,11 +319,11 @@ def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns
     assert_one_broker_cluster(lab)
     # The queue was redeclared, and n1 lost power before that reached its disk, so RabbitMQ cannot start its member. The
     # depth-20 monitor replaces the member, which must then survive further restarts. While all services start, its
-    # first run may lack the time and leave that to a depth-10 monitor.
-    deadline = time.monotonic() + 150
+    # first run may lack the time and leave that to the depth-10 monitors. Each poll takes CPU time from them.
+    deadline = time.monotonic() + 240
     while members(lab, "n1", "quorum-queue") != list(lab.nodes):
         assert time.monotonic() < deadline, "a member of the quorum queue stays down"
-        time.sleep(1)
+        time.sleep(10)
     replaced = grep_log(lab, "n1", "replaced the failed local member")
     kill(lab, "n1", name="rabbitmq")
     await_brokers(lab, ("n1",), 120)

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
 from quorate.agents.rabbitmq.boot import InDoubtResolver
 from quorate.agents.rabbitmq.election import (
     decide_after_removal,
@@ -225,6 +226,21 @@ def test_absent_node_is_removed_after_the_timeout(cluster: FakeCluster) -> None:
     assert any("removing absent member n3" in line for line in node.log.lines)
     # The saved write time is obsolete once the broker serves.
     assert not node.host.files.exists("/var/lib/rabbitmq/quorate-rabbitmq.last-write")
+
+
+@pytest.mark.parametrize("case", ["valid", "expired", "about another node", "the node is back"])
+def test_absent_node_is_removed_with_the_operators_approval(cluster: FakeCluster, case: str) -> None:
+    node = waiting_for_n3(cluster, last_write=1000.0)
+    publish_states(cluster, n2="data")
+    assert node.act("start", timeout=240)[1].endswith("not starting: n3. Run: quorate-recover rabbitmq")
+    node.act("stop")
+    expires = int(cluster.clock.time()) + (-1 if case == "expired" else 600)
+    approval = Approval(("n2",) if case == "about another node" else ("n3",), DataState(), expires)
+    node.host.attributes.set(APPROVAL_ATTRIBUTE.name("rabbitmq"), approval.encode())
+    if case == "the node is back":
+        cluster.partition(PEERS)
+    publish_states(cluster, n2=timed_out_state(999.0))
+    assert (node.act("start", timeout=240)[0] == SUCCESS) == is_removed(node, "n3") == (case == "valid")
 
 
 def stopped_node(cluster: FakeCluster, running: str) -> RabbitNode:
