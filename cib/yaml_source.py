@@ -116,11 +116,15 @@ class Entry:
         return " (write it in quotes)" if self.kind in ("bool", "int", "float", "timestamp") else ""
 
 
+_SYNONYMS = {"horizon": "dashboard", "mariadb": "galera", "mysql": "galera"}
+"""Names that an operator may try first, and that no spelling connects with ours."""
+
+
 def suggest(word: str, known: Iterable[str]) -> str:
     """Return a suffix for an error about *word*: the closest match, else a short list of valid values, else ""."""
     candidates = list(known)
     lower = {name.lower(): name for name in candidates}
-    close = difflib.get_close_matches(word.lower(), list(lower), n=1)
+    close = difflib.get_close_matches(_SYNONYMS.get(word.lower(), word.lower()), list(lower), n=1)
     if close:
         return f"; did you mean {lower[close[0]]!r}?"
     if 0 < len(candidates) <= 12:

@@ -15,7 +15,7 @@ from quorate.admin.deploy.accounts import Accounts
 from quorate.admin.deploy.lease import Lease
 from quorate.admin.deploy.pacemaker import Pacemaker, failed_starts
 from quorate.admin.deploy.plan import NodePlan, Plan
-from quorate.admin.deploy.planner import Planner
+from quorate.admin.deploy.planner import DEPLOYED_CIB, Planner
 from quorate.admin.deploy.rollout import Rollout
 from quorate.admin.deploy.schemas import CELL_BROKERS, Schemas
 from quorate.admin.installer import deb
@@ -30,6 +30,7 @@ from quorate.cib.plan import history_workarounds
 from quorate.cib.plan.diff import differences
 from quorate.cib.topology.model import SENTINEL
 from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.ssh import LoginFailed
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.redact import redact_known
 from quorate.lib.untrusted import printable
@@ -68,6 +69,8 @@ class Deployment:
         except Problem as problem:
             known = [value.decode("ascii", "ignore").strip() for value in self._planner.secrets.values.values()]
             message = redact_known(str(problem), [each for each in known if len(each) > 11 and "\n" not in each])
+            if isinstance(problem, LoginFailed) and (self.directory / DEPLOYED_CIB).exists():
+                message += "\n  If that machine is dead, see 'Replace a dead controller' in docs/guides/change.md"
             raise type(problem)(printable(message, keep="\n")) from None
 
     @property
@@ -159,6 +162,9 @@ class Deployment:
                 )
                 for warning in preflight.examine_nodes(self.cluster, [node.name for node in nodes]):
                     self._progress.note(warning)
+                # A device that has broken since then must not keep a cluster from starting again.
+                if all(node.is_new for node in found.nodes):
+                    preflight.require_fencing(self.cluster)
 
     def _stop_standalone(self, found: Plan, node: NodePlan) -> None:
         """Stop the new APIs and daemons whose package was there already. Pacemaker would adopt them with old files."""

@@ -40,6 +40,7 @@ umask 077; flock {_STEP_LOCK} true
 (. /etc/os-release; echo "system $ID ${{VERSION_ID:-}}")
 echo "hostname $(uname -n)"
 for address in $(hostname -I); do echo "address $address"; done
+ip -4 route list scope link | sed -n 's|^\\([0-9.]*/[0-9]*\\) .*|subnet \\1|p'
 for name in $(ls {PENDING}); do echo "pending $name"; done
 [ -z "$(pidof pacemakerd)" ] || echo "running pacemaker"
 sed 's/#.*//; s/^/corosync /' {corosync.CONFIGURATION}
@@ -167,6 +168,7 @@ class Facts:
 
     Attributes:
         system: The distribution and its release, such as ``debian 12``.
+        subnets: The IPv4 networks on its links, such as ``192.0.2.0/24``. Empty if it has no ``ip`` command yet.
         pending: The names in :data:`PENDING`.
         corosync: The text of corosync.conf, without comments.
         erlang_tls: Whether the broker is configured to use TLS towards its peers.
@@ -183,6 +185,7 @@ class Facts:
     system: str = ""
     hostname: str = ""
     addresses: frozenset[str] = frozenset()
+    subnets: frozenset[str] = frozenset()
     pending: frozenset[str] = frozenset()
     runs_pacemaker: bool = False
     corosync: str = ""
@@ -232,6 +235,7 @@ def survey(
         system="".join(found["system"]),
         hostname="".join(found["hostname"]),
         addresses=frozenset(found["address"]),
+        subnets=frozenset(found["subnet"]),
         pending=frozenset(found["pending"]),
         runs_pacemaker=bool(found["running"]),
         corosync="\n".join(found["corosync"]),

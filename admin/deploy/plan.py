@@ -8,8 +8,10 @@ Invariants:
 
 from __future__ import annotations
 
+import ipaddress
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from quorate.admin.deploy import projects
@@ -17,7 +19,7 @@ from quorate.admin.deploy.machines import Facts, fingerprint, is_repository
 from quorate.cib.nodeconfig import corosync
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.site import Site
-from quorate.cib.topology.model import SENTINEL, Node
+from quorate.cib.topology.model import SENTINEL, Node, Topology
 from quorate.lib.errors import Problem
 
 # The steps that a node can be owed. Each is a file in machines.PENDING.
@@ -183,6 +185,25 @@ def require_usable(node: Node, facts: Facts, files: Sequence[ConfigFile]) -> Non
             f"{node.name} has data of its own in {facts.data[0][:200]}, so nothing was changed. Use an unused "
             "machine, or see the guide 'Migrate an existing cluster'"
         )
+
+
+def require_subnets(topology: Topology, facts: Collection[Facts]) -> None:
+    """Raise Problem if no node is on the subnet of a floating IPv4 address, so that IPaddr2 would find no interface."""
+    if not all(each.subnets for each in facts):
+        return
+    subnets = sorted({subnet for each in facts for subnet in each.subnets})
+    for primitive in (each for resource in topology.resources for each in resource.primitives):
+        parameters = dict(primitive.parameters)
+        if primitive.type != "IPaddr2" or "nic" in parameters:
+            continue
+        # An IPv6 address or a malformed subnet leaves the decision to the agent.
+        with suppress(ValueError):
+            address = ipaddress.IPv4Address(parameters.get("ip", ""))
+            if not any(address in ipaddress.IPv4Network(each) for each in subnets):
+                raise Problem(
+                    f"{primitive.id}: no node is on the subnet of {address}, so nothing was changed. Their subnets are "
+                    f"{', '.join(subnets)[:200]}. Correct the address, or name its interface"
+                )
 
 
 def corosync_nodes(text: str) -> dict[str, dict[str, str]]:

@@ -32,7 +32,7 @@ from quorate.cib.nodeconfig.render import Rendered, render, require_deployable
 from quorate.cib.nodeconfig.secrets import NODE_IDS, Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.plan import history_workarounds, push
-from quorate.cib.plan.diff import differences
+from quorate.cib.plan.diff import CHANGED, Change, differences
 from quorate.cib.plan.plan import outages
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.build import build
@@ -82,6 +82,7 @@ class Planner:
             self.facts = call_each(self._survey, self.cluster.nodes)
             for node in self.cluster.topology.nodes:
                 plan.require_usable(node, self.facts[node.name], self.rendered.files[node.name])
+            plan.require_subnets(self.cluster.topology, self.facts.values())
             members = {name: each for name, each in self.facts.items() if plan.is_member(each, self.files(name))}
             files = queues.with_broker_version(self.site, self._with_members_state(files, members), self.facts)
             rotated = self._rotate(files, rotate, members)
@@ -198,7 +199,7 @@ class Planner:
             restarts_corosync=restarts or found.owes(plan.RESTART_COROSYNC),
             reloads_corosync=(bool(changed) or found.owes(plan.RELOAD_COROSYNC)) and not restarts,
             new_services=self.services_missing_in(live),
-            cib=tuple(f"{change.label} is {change.action}" for change in changes),
+            cib=tuple(map(_describe, changes)),
         )
         found = replace(
             found, outages=self._queue_outages(running, live, status) | self._outages(pacemaker, found, live, target)
@@ -323,6 +324,11 @@ class Planner:
     def is_managed(self, service: str) -> bool:
         """Return whether the topology's CIB has *service*, with any agent."""
         return service in self.site.services and bool(configuration.primitive_of(self.wanted, service))
+
+
+def _describe(change: Change) -> str:
+    shows_values = change.action == CHANGED and change.name and change.values
+    return f"{change.label} is {change.action}" + (f": {change.values}" if shows_values else "")
 
 
 def _is_reissued(name: str, files: Collection[str], rotate: Collection[str]) -> bool:

@@ -17,7 +17,12 @@ from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.redact import is_secret, redact_known
 from quorate.lib.system.host import Result
+
+_FENCE_TIMEOUT = 120.0
+_NEED_A_CLUSTER = ("fence_mpath", "fence_sbd", "fence_scsi", "fence_watchdog")
+"""Their monitors pass only after Pacemaker has unfenced the node, or while the daemon sbd runs."""
 
 
 def advice(site: Site) -> tuple[str, ...]:
@@ -75,6 +80,32 @@ def examine_nodes(cluster: Cluster, nodes: Sequence[str]) -> list[str]:
     if errors := lines.pop(ERROR, []):
         raise Failed("\n  ".join(["the doctor has found errors. Correct them, and run this command again:", *errors]))
     return [f"warning: {line}" for found in lines.values() for line in found]
+
+
+def require_fencing(cluster: Cluster) -> None:
+    """Run each fence device's monitor on a node that would use it. Raises Failed if one fails.
+
+    A new cluster would otherwise start its services without being able to recover from the loss of a node. See
+    https://github.com/ClusterLabs/fence-agents/blob/main/doc/FenceAgentAPI.md.
+    """
+    for device in cluster.topology.fencing:
+        if device.agent in _NEED_A_CLUSTER or not device.agent.startswith("fence_"):
+            continue
+        parameters = dict(device.parameters)
+        options = {name: value for name, value in parameters.items() if not name.startswith("pcmk_")}
+        options["action"] = parameters.get("pcmk_monitor_action", "monitor")
+        node = next(name for name in cluster.nodes if name != device.avoids)
+        stdin = "".join(f"{name}={value}\n" for name, value in options.items())
+        result = cluster.exec(node, [device.agent], stdin=stdin, timeout=_FENCE_TIMEOUT, check=False)
+        if result.rc:
+            secrets = [value for name, value in parameters.items() if is_secret(name, value)]
+            # The agents print their cause first, and then a hint about --help.
+            lines = [line for line in (result.err or result.out).splitlines() if line.strip()]
+            cause = redact_known(" ".join(lines[-2:]), secrets)[-300:] or f"exit code {result.rc}"
+            raise Failed(
+                f"fencing: the device {device.name} does not work from {node}: {cause}\n"
+                "  Correct the device or its parameters, and run this command again"
+            )
 
 
 def topology_requests(topology: Topology) -> dict[str, Request]:

@@ -47,6 +47,11 @@ class Change:
             return f"{self.kind} {self.subject}"
         return f"{self.subject}: {self.kind} {self.name}" if self.subject else f"{self.kind} {self.name}"
 
+    @property
+    def values(self) -> str:
+        """The old and the new value for display, such as ``10s → 20s``, or the only one, or ""."""
+        return " → ".join(filter(None, (self.old, self.new)))
+
     def as_json(self) -> dict[str, object]:
         """Return the fields and the label as JSON-compatible data."""
         return {"label": self.label, **asdict(self), "details": list(self.details)}

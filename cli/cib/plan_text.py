@@ -18,7 +18,7 @@ def change_lines(changes: Iterable[Change]) -> Iterator[str]:
     """Yield a line starting with ``+``, ``-`` or ``~`` for each change, followed by its details and note."""
     for change in changes:
         mark, colour = _MARKS.get(change.action, ("~", "yellow"))
-        yield click.style(f"{mark} {change.label}{_values(change)}", fg=colour)
+        yield click.style(f"{mark} {change.label}{change.values and ': '}{change.values}", fg=colour)
         yield from (click.style(f"    {detail}", fg=colour) for detail in change.details)
         if change.note:
             yield f"    ({change.note})"
@@ -59,12 +59,6 @@ def plan_lines(plan: Plan) -> Iterator[str]:
 
 def _heading(text: str) -> str:
     return click.style(text, bold=True)
-
-
-def _values(change: Change) -> str:
-    if change.old and change.new:
-        return f": {change.old} → {change.new}"
-    return f": {change.old or change.new}" if change.old or change.new else ""
 
 
 def _effect_lines(effects: Iterable[Effect], placeholder: str) -> Iterator[str]:

@@ -82,6 +82,9 @@ class TestCloud:
         sql(machines, "n2", "CREATE DATABASE shop")
         assert "n2 has data of its own in /var/lib/mysql/shop" in machines.run("deploy", "--yes", rc=2)
         sql(machines, "n2", "DROP DATABASE shop")
+        machines.describe(guide_topology().replace(f"{NETWORK}10/24", "192.0.2.10/24"))
+        assert "no node is on the subnet of 192.0.2.10" in machines.run("deploy", "--yes", rc=2)
+        machines.describe(guide_topology())
         plan = machines.run("deploy", "--dry-run")
         assert "start Corosync and Pacemaker on n1, n2, n3" in plan
         assert re.search(r"Correct on n1, n2, n3: .*/etc/hosts", plan)
@@ -250,6 +253,11 @@ class TestMembership:
         queues = json.loads(run("rabbitmqctl", "-q", "list_queues", "name", "members", "--formatter", "json"))
         assert [sorted(each["members"]) for each in queues if each["name"] == queue] == [[f"rabbit@{n}" for n in names]]
         assert_clean(machines)
+
+    def test_a_fence_device_that_does_not_work_halts_the_first_deployment(self, machines: Machines) -> None:
+        machines.describe(self.topology(THREE).replace("/root/fencing.secret", "/root/missing"))
+        assert "power does not work from n1: " in machines.run("deploy", "--yes", rc=1)
+        assert machines.lab.exec("n1", ["pidof", "corosync"], check=False).rc == 1
 
     def test_the_cluster_grows_to_five_nodes_and_shrinks_again(self, machines: Machines) -> None:
         began = time.monotonic()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from dataclasses import replace
 from fnmatch import fnmatch
 from pathlib import Path
@@ -267,3 +268,19 @@ def test_separate_rotations_on_two_nodes_are_refused() -> None:
     theirs = {"n1": repository(1), "n2": repository(2), "n3": repository(2) | {"0": b"another"}}
     with pytest.raises(Problem, match="separately on n2 and n3"):
         plan.newest_keys("fernet-keys", repository(1), theirs)
+
+
+@pytest.mark.parametrize(
+    ("address", "subnets", "is_refused"),
+    [
+        ("192.0.2.10/24", ["192.0.2.0/24"], False),
+        ("192.0.3.10/24", ["192.0.2.0/24"], True),
+        ("192.0.3.10/24", ["192.0.2.0/24", "192.0.3.0/24"], False),
+        ("192.0.3.10/24", [], False),
+        ("{address: 192.0.3.10/24, interface: eth1}", ["192.0.2.0/24"], False),
+    ],
+)
+def test_floating_address_needs_a_subnet_or_an_interface(address: str, subnets: list[str], is_refused: bool) -> None:
+    described = topology(frontend=f"{{kind: virtual-ip, addresses: {{public: {address}}}}}")
+    with pytest.raises(Problem, match="no node is on the subnet") if is_refused else nullcontext():
+        plan.require_subnets(described, [replace(STOCK, subnets=frozenset(subnets))])
