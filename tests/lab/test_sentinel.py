@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from quorate.agents.sentinel.reporter import REPORTED
+from quorate.agents.sentinel.state_machine import PROCESS_EXITED
 from quorate.cib.canonical.exact import difference
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.firewall import Drops, dropping
@@ -21,12 +24,14 @@ from tests.support.lab.tables import database, prepare_database
 
 NAMES = tuple(service.name for service in BASE_SERVICES if not service.name.startswith("ndb-"))
 HAPROXY = "haproxy"
-MAX_CRASH_DETECTION, MAX_HANG_DETECTION = 2.0, 12.0
-"""Seconds allowed until the first recovery action after SIGKILL and after SIGSTOP.
+MAX_HANG_DETECTION = 12.0
+"""Seconds allowed until the first recovery action after SIGSTOP.
 
-The documented values for an idle machine are 0.5 s and 4 s (`make bench`). Polling takes 15 s on average. A
-monitor that happens to detect the failure first also counts. A stalled sentinel resets its count of failed checks.
+An idle machine needs 4 s (`make bench`). Polling takes 15 s on average. A monitor that happens to detect the failure
+first also counts. A stalled sentinel resets its count of failed checks.
 """
+OVERTAKEN = "already recorded|a stop of .* is pending|no longer registered|cancelled"
+"""Matches the outcome of a report that was not needed, because a monitor happened to run just after the crash."""
 
 
 def instances(lab: Lab) -> dict[tuple[str, str], str]:
@@ -38,6 +43,20 @@ def instances(lab: Lab) -> dict[tuple[str, str], str]:
 
 def target(name: str) -> Target:
     return next(each for each in TARGETS if each.name == name)
+
+
+def assert_crash_is_reported(lab: Lab, victim: Target, node: str) -> None:
+    """Kill *victim*. The sentinel must notice the exit itself, without any failed check, and tell Pacemaker.
+
+    The time until the recovery begins does not show that: Pacemaker first stops what is ordered after the service,
+    such as its DNS alias, which takes seconds on a busy host. `make bench ARGS=detection` measures the times.
+    """
+    since = time.time()
+    observed = detection_time.measure_detection(lab, victim, node)
+    reports = [each for each in sentinels.status(lab, node).reports if each.instance == victim.name and each.at > since]
+    print(observed, reports)
+    assert [each.reason for each in reports] == [PROCESS_EXITED]
+    assert reports[0].outcome == REPORTED or re.search(OVERTAKEN, reports[0].outcome)
 
 
 class FailureLog:
@@ -108,10 +127,9 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
 
 @pytest.mark.parametrize(("name", "index"), [(name, index) for index, name in enumerate(NAMES)])
 @pytest.mark.core
-def test_killed_service_is_detected_immediately(ready: Lab, name: str, index: int) -> None:
+def test_killed_service_is_reported_by_the_sentinel(ready: Lab, name: str, index: int) -> None:
     node = ready.nodes[index % len(ready.nodes)]
-    observed = detection_time.measure_detection(ready, target(name), node)
-    assert observed.detected_s <= MAX_CRASH_DETECTION
+    assert_crash_is_reported(ready, target(name), node)
     sentinels.await_watching(ready, [node], [name])
 
 
@@ -124,8 +142,11 @@ def test_hung_service_is_detected_within_seconds(ready: Lab) -> None:
 @pytest.mark.parametrize("hang", [False, True])
 @pytest.mark.parametrize("name", [HAPROXY, "memcached"])
 def test_failure_of_the_proxy_or_the_cache_is_detected(ready: Lab, name: str, hang: bool) -> None:
-    observed = detection_time.measure_detection(ready, Target(name, "", (name,)), ready.nodes[2], stop=hang)
-    assert observed.detected_s <= (MAX_HANG_DETECTION if hang else MAX_CRASH_DETECTION)
+    victim, node = Target(name, "", (name,)), ready.nodes[2]
+    if hang:
+        assert detection_time.measure_detection(ready, victim, node, stop=True).detected_s <= MAX_HANG_DETECTION
+    else:
+        assert_crash_is_reported(ready, victim, node)
 
 
 def test_planned_restart_is_not_reported(ready: Lab) -> None:
