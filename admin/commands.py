@@ -8,7 +8,7 @@ from types import ModuleType
 COMMANDS = {
     "quorate-doctor": ("quorate.admin.doctor.command", "check cluster nodes for configuration faults"),
     "quorate-rabbitmq-forget": ("quorate.admin.rabbitmq.forget_command", "remove a RabbitMQ member safely"),
-    "quorate-recover": ("quorate.admin.recover", "start a Galera or NDB cluster without its absent nodes"),
+    "quorate-recover": ("quorate.admin.recover", "start a database or the brokers without their absent nodes"),
     "quorate-sentinel": ("quorate.agents.sentinel.main", "detect service failures between Pacemaker's monitors"),
     "quorate-status": ("quorate.admin.status.command", "show whether each service of the cluster is usable"),
 }

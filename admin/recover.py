@@ -10,7 +10,7 @@ from __future__ import annotations
 import argparse
 import signal
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
@@ -31,6 +31,7 @@ from quorate.agents.common.recovery import (
     read_reports,
 )
 from quorate.agents.common.state import STATE_ATTRIBUTE
+from quorate.agents.rabbitmq.state import NEEDS_APPROVAL
 from quorate.lib.errors import Problem
 from quorate.lib.rc import OcfError
 from quorate.lib.system.attributes import COMMAND_TIMEOUT, ENVIRONMENT
@@ -38,6 +39,8 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 
 if TYPE_CHECKING:
+    from xml.etree.ElementTree import Element
+
     from quorate.lib.system.host import Host
 
 POLL_INTERVAL = 0.5
@@ -77,7 +80,8 @@ class Situation:
         if not self.reports:
             raise Refused(
                 f"No node has published a position for '{resource}'. Give the id of a galera, ndb-data or rabbitmq "
-                "primitive, not its clone. If the id is right, wait until Pacemaker has probed the resource"
+                "primitive, not its clone. If the id is right, wait until Pacemaker has probed the resource. "
+                "For RabbitMQ, run this command on a node that may run a broker"
             )
         self.peers = tuple(dict.fromkeys(peer for report in self.reports.values() for peer in report.peers))
         self._ignored = ignored
@@ -189,8 +193,8 @@ def argument_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog=COMMAND,
         description="Show each node's position for a Galera or NDB cluster that does not start and, after "
-        "confirmation, start it without the absent nodes. RabbitMQ has no positions, but is started in the same way. "
-        "Run it as root on any online cluster node. With --rebuild, "
+        "confirmation, start it without the absent nodes. Run it as root on any online cluster node. "
+        "RabbitMQ has no positions, but is started in the same way, from one of its nodes. With --rebuild, "
         "replace one node's Galera, NDB or RabbitMQ data with a copy from its peers. Run that on the node itself. "
         "With --cleanup, clear the failures of any resource. Unlike crm_resource --cleanup, this first waits for "
         "monitors whose cancellation would stall Pacemaker.",
@@ -261,9 +265,11 @@ def _clean_up(host: Host, options: argparse.Namespace) -> None:
 
 def _start_cluster(host: Host, options: argparse.Namespace) -> None:
     resource = options.resource
-    if not read_reports(host, resource) and (peers := _broker_nodes(host, resource)):
-        _start_brokers(host, options, peers)
-        return
+    if not read_reports(host, resource):
+        local = Node(host, Request(), registry.BY_NAME)
+        if peers := _broker_nodes(local, resource):
+            start_brokers(host, options, peers, _failed_starts(local.cib, resource))
+            return
     situation = Situation(host, resource, options.without)
     for node in options.without:
         if node not in situation.peers:
@@ -277,37 +283,48 @@ def _start_cluster(host: Host, options: argparse.Namespace) -> None:
     _approve_start(host, options, situation.peers, nodes, data)
 
 
-def _broker_nodes(host: Host, resource: str) -> list[str]:
-    """Return the peers of *resource*, or [] unless it uses our RabbitMQ agent and may run on this node."""
-    local = Node(host, Request(), registry.BY_NAME)
+def _broker_nodes(local: Node, resource: str) -> list[str]:
+    """Return the peers of *resource*, or [] unless it uses our RabbitMQ agent and may run on the *local* node."""
     brokers = (each for each in local.services("rabbitmq") if each.is_ours and each.resource.id == resource)
     return [node for each in brokers for node in each.peers]
 
 
-def _start_brokers(host: Host, options: argparse.Namespace, peers: Sequence[str]) -> None:
-    """Show the brokers' nodes, and start the cluster without those that are offline."""
+def _failed_starts(cib: Element, resource: str) -> dict[str, str]:
+    """Return the exit reason of the last failed start of *resource* on each node."""
+    return {
+        state.get("uname", ""): reason
+        for state in cib.iterfind("status/node_state")
+        for history in state.iter("lrm_resource")
+        if history.get("id", "").partition(":")[0] == resource
+        for operation in history.iterfind("lrm_rsc_op[@operation='start']")
+        if (reason := operation.get("exit-reason"))
+    }
+
+
+def start_brokers(host: Host, options: argparse.Namespace, peers: Sequence[str], reasons: Mapping[str, str]) -> None:
+    """Show the brokers' *peers* with the *reasons* of their failed starts, and start without the offline ones.
+
+    Raises Refused, also if no broker has asked for this: an election that can succeed by itself gives up nothing.
+    """
     if options.without:
-        raise Refused(
-            "RabbitMQ can start only without nodes that are offline. Stop Pacemaker there, and omit --without"
-        )
+        raise Refused("RabbitMQ can give up only offline nodes. Stop Pacemaker and Corosync there, and omit --without")
     running, online = running_nodes(host, options.resource), host.attributes.members()
     absent = tuple(node for node in peers if node not in online)
+    states = {**reasons, **dict.fromkeys(absent, "absent"), **dict.fromkeys(running, "running")}
     width = max(map(len, ("NODE", *peers)))
     print(f"{'NODE':<{width}}  STATE")
-    for node in peers:
-        print(f"{node:<{width}}  {'running' if node in running else 'absent' if node in absent else 'not running'}")
-    print(flush=True)
-    if running:
-        print("The cluster is running.")
+    print(*(f"{node:<{width}}  {states.get(node, 'no start has failed')}\n" for node in peers), sep="", flush=True)
+    if running or not absent:
+        print("The cluster is running." if running else "Every node is online, so none has to be given up.")
         return
-    if not absent:
-        raise Refused("Every node is online, so none has to be given up. quorate-status shows why no broker runs")
-    if not rebuild.is_majority(len(peers) - len(absent), len(peers)):
-        raise Refused("The brokers need a majority of their nodes. Bring back another one")
     names = ", ".join(absent)
+    if not any(states.get(node, "").startswith(NEEDS_APPROVAL) for node in peers):
+        raise Refused(f"No broker has failed to start for want of {names}. Wait for the next attempt, and try again")
     print(
         f"The brokers can remove {names} from their cluster, and start from the newest data among them.\n"
-        f"MAY BE LOST: every queue and message that is stored only on {names}.\n"
+        "First make sure that each of the others has its data volume mounted, and is not in standby.\n"
+        f"MAY BE LOST: the messages, queues, users and policies that {names} has and the first broker lacks,\n"
+        "and any quorum queue that is left without a majority of its members.\n"
         "A node that returns moves its data aside, and joins as a new member.",
         flush=True,
     )

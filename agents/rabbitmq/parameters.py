@@ -134,7 +134,8 @@ PARAMETERS = (
         "After a total outage, how long to wait for a member that may have stopped last and whose node is offline. "
         "Then, if the partition has quorum, the node with the newest data removes that member (forget_cluster_node) "
         "and boots first. The cluster loses queues and messages that only the absent node had. When that node "
-        "returns, its data is moved aside and it joins as a new member. 0 waits forever."
+        "returns, its data is moved aside and it joins as a new member. "
+        "0 waits for the node, or for a confirmation with quorate-recover."
     ),
     Parameter(
         "inject_code",

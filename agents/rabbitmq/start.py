@@ -20,6 +20,7 @@ from quorate.agents.rabbitmq.state import (
     FORM,
     FRESH,
     LEFT,
+    NEEDS_APPROVAL,
     PAUSED,
     RUN,
     STANDALONE,
@@ -638,16 +639,17 @@ class Start:
             if not missing:
                 last_progress_at = clock.monotonic()
             if clock.monotonic() - last_progress_at > timeout:
-                reason = f"Broker waited {timeout:.0f} s for peers that are not starting: {', '.join(missing)}"
-                raise OcfError(ERR_GENERIC, reason + self._advice_about(missing))
+                raise OcfError(ERR_GENERIC, self._why_waiting(missing, timeout))
             clock.sleep(POLL_INTERVAL)
         return True
 
-    def _advice_about(self, missing: tuple[str, ...]) -> str:
-        """Name ``quorate-recover`` if it can help: the *missing* peers are offline, and the rest are a majority."""
-        is_offline = self._broker.host.attributes.members().isdisjoint(missing)
-        can_help = is_offline and 2 * len(missing) < len(self._peers) and not self._data.uses_khepri()
-        return recovery_advice(self._broker.context.instance) if can_help else ""
+    def _why_waiting(self, missing: tuple[str, ...], seconds: float) -> str:
+        """Return the exit reason. It names ``quorate-recover`` if giving up the offline peers would end the wait."""
+        online = self._broker.host.attributes.members()
+        if (offline := [node for node in missing if node not in online]) and not self._data.uses_khepri():
+            advice = recovery_advice(self._broker.context.instance)
+            return f"{NEEDS_APPROVAL}{', '.join(offline)} may have newer data{advice}"
+        return f"Broker waited {seconds:.0f} s for peers that are not starting: {', '.join(missing)}"
 
     def _check_cookie_if_slow(self, states: States, elapsed: float) -> None:
         """Raise OcfError if a running peer rejects the Erlang cookie. Mnesia would wait for it without saying why."""

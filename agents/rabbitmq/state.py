@@ -41,6 +41,9 @@ FAILED: Final = "failed"
 PAUSED: Final = "paused"
 DOWN: Final = "down"
 
+# Begins the exit reason without which quorate-recover gives up no node.
+NEEDS_APPROVAL: Final = "Cannot boot: "
+
 MEMBERSHIP_ATTRIBUTE = NodeAttribute(
     "quorate-{id}-membership",
     purpose="The peers' Erlang node names, and which peers were removed.",

@@ -114,7 +114,7 @@ def confirm_start_of_brokers(lab: Lab) -> None:
     lab.wait_for(no_advice, 180)
     declined = lab.exec("n1", ["quorate-recover", "rabbitmq"], stdin="no\n", check=False)
     assert declined.rc == 1
-    assert f"stored only on {ABSENT}" in declined.out
+    assert f"can remove {ABSENT} from their cluster" in declined.out
     assert all(service("rabbitmq").connection_problem(lab.address(node)) for node in SURVIVORS)
     print(lab.exec("n1", ["quorate-recover", "rabbitmq"], stdin="yes\n", timeout=660).out)
 

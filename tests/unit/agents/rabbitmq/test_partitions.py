@@ -50,7 +50,9 @@ def test_minority_broker_fails_on_a_busy_node(node: RabbitNode, monkeypatch: pyt
         return run(argv, timeout=timeout, **options)
 
     monkeypatch.setattr(node.host, "run", slowly)
-    assert node.act("monitor", depth=10, timeout=25)[0] == ERR_GENERIC
+    rc, reason = node.act("monitor", depth=10, timeout=25)
+    assert rc == ERR_GENERIC
+    assert "this broker is in the minority" in reason
 
 
 def test_one_reachable_majority_broker_suffices(node: RabbitNode) -> None:

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.admin import recover
 from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
 from quorate.agents.rabbitmq.boot import InDoubtResolver
 from quorate.agents.rabbitmq.election import (
@@ -191,6 +192,9 @@ def cluster() -> FakeCluster:
     return cluster
 
 
+WAITS_FOR_N3 = "Cannot boot: n3 may have newer data. Run: quorate-recover rabbitmq"
+
+
 def waiting_for_n3(cluster: FakeCluster, last_write: float) -> RabbitNode:
     """Return a node whose broker waits for Mnesia tables until n3 is removed."""
     node = RabbitNode(cluster)
@@ -216,7 +220,7 @@ def test_absent_node_is_removed_after_the_timeout(cluster: FakeCluster) -> None:
     while cluster.clock.now - started_at < 60:
         rc, reason = node.act("start", timeout=240, absent_node_timeout="60s")
         assert rc == ERR_GENERIC
-        assert "not starting: n3" in reason
+        assert reason == WAITS_FOR_N3
         assert node.act("stop") == (SUCCESS, "")
     assert node.act("start", timeout=240, absent_node_timeout="60s")[0] == ERR_GENERIC, "n2 still waits for it"
     publish_states(cluster, n2=timed_out_state(999.0))
@@ -232,7 +236,7 @@ def test_absent_node_is_removed_after_the_timeout(cluster: FakeCluster) -> None:
 def test_absent_node_is_removed_with_the_operators_approval(cluster: FakeCluster, case: str) -> None:
     node = waiting_for_n3(cluster, last_write=1000.0)
     publish_states(cluster, n2="data")
-    assert node.act("start", timeout=240)[1].endswith("not starting: n3. Run: quorate-recover rabbitmq")
+    assert node.act("start", timeout=240)[1] == WAITS_FOR_N3
     node.act("stop")
     expires = int(cluster.clock.time()) + (-1 if case == "expired" else 600)
     approval = Approval(("n2",) if case == "about another node" else ("n3",), DataState(), expires)
@@ -241,6 +245,27 @@ def test_absent_node_is_removed_with_the_operators_approval(cluster: FakeCluster
         cluster.partition(PEERS)
     publish_states(cluster, n2=timed_out_state(999.0))
     assert (node.act("start", timeout=240)[0] == SUCCESS) == is_removed(node, "n3") == (case == "valid")
+
+
+@pytest.mark.parametrize(
+    ("reason", "option", "refusal"),
+    [
+        (WAITS_FOR_N3, "--timeout=5", "Not confirmed"),
+        (WAITS_FOR_N3, "--without=n2", "only offline nodes"),
+        ("Start timed out after 240 s", "--yes", "No broker has failed to start for want of n3"),
+    ],
+)
+def test_recover_gives_up_no_node_unless_a_broker_and_the_operator_agree(
+    cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch, reason: str, option: str, refusal: str
+) -> None:
+    node = waiting_for_n3(cluster, last_write=1000.0)
+    RabbitNode(cluster, "n2")
+    cluster.partition(["n1", "n2"], ["n3"])
+    monkeypatch.setattr("builtins.input", lambda prompt: "no")
+    options = recover.argument_parser().parse_args(["rabbitmq", option])
+    with pytest.raises(recover.Refused, match=refusal):
+        recover.start_brokers(node.host, options, PEERS, {"n1": reason})
+    assert cluster.history == []
 
 
 def stopped_node(cluster: FakeCluster, running: str) -> RabbitNode:
@@ -491,7 +516,7 @@ def test_stop_order_is_saved_before_the_first_boot_attempt(cluster: FakeCluster)
 
     node.host.on_spawn = on_spawn
     for _ in range(2):
-        assert "not starting: n3" in node.act("start", timeout=240)[1]
+        assert node.act("start", timeout=240)[1] == WAITS_FOR_N3
         assert node.act("stop") == (SUCCESS, "")
     assert not node.calls_to("force_boot")
     assert set(published_by(cluster, "n1")) == {candidate_state(last_write=1000.0), None}
