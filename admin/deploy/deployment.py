@@ -160,11 +160,12 @@ class Deployment:
                     "the sentinels to stop blocking a lost node",
                     partial(preflight.blocked_nodes, self.cluster, members),
                 )
-                for warning in preflight.examine_nodes(self.cluster, [node.name for node in nodes]):
-                    self._progress.note(warning)
+                warnings = preflight.examine_nodes(self.cluster, [node.name for node in nodes])
                 # A device that has broken since then must not keep a cluster from starting again.
                 if all(node.is_new for node in found.nodes):
-                    preflight.require_fencing(self.cluster)
+                    warnings += preflight.check_fencing(self.cluster)
+                for warning in warnings:
+                    self._progress.note(warning)
 
     def _stop_standalone(self, found: Plan, node: NodePlan) -> None:
         """Stop the new APIs and daemons whose package was there already. Pacemaker would adopt them with old files."""

@@ -188,21 +188,24 @@ def require_usable(node: Node, facts: Facts, files: Sequence[ConfigFile]) -> Non
 
 
 def require_subnets(topology: Topology, facts: Collection[Facts]) -> None:
-    """Raise Problem if no node is on the subnet of a floating IPv4 address, so that IPaddr2 would find no interface."""
-    if not all(each.subnets for each in facts):
+    """Raise Problem if no node is on the subnet of a floating IPv4 address, so that IPaddr2 would find no interface.
+
+    Nothing is refused if a node's subnets are unknown, as those of Pacemaker Remote nodes are.
+    """
+    if topology.remotes or not all(each.subnets for each in facts):
         return
     subnets = sorted({subnet for each in facts for subnet in each.subnets})
     for primitive in (each for resource in topology.resources for each in resource.primitives):
         parameters = dict(primitive.parameters)
-        if primitive.type != "IPaddr2" or "nic" in parameters:
+        if primitive.type != "IPaddr2" or parameters.keys() >= {"nic", "cidr_netmask"}:
             continue
         # An IPv6 address or a malformed subnet leaves the decision to the agent.
         with suppress(ValueError):
-            address = ipaddress.IPv4Address(parameters.get("ip", ""))
-            if not any(address in ipaddress.IPv4Network(each) for each in subnets):
+            address = ipaddress.IPv4Interface(f"{parameters.get('ip')}/{parameters.get('cidr_netmask', 32)}")
+            if not any(address.network.subnet_of(ipaddress.IPv4Network(each)) for each in subnets):
                 raise Problem(
                     f"{primitive.id}: no node is on the subnet of {address}, so nothing was changed. Their subnets are "
-                    f"{', '.join(subnets)[:200]}. Correct the address, or name its interface"
+                    f"{', '.join(subnets)[:200]}. Correct the address, or give its interface and prefix"
                 )
 
 

@@ -12,15 +12,16 @@ from quorate.admin.doctor.node import Request
 from quorate.admin.doctor.resources import QUORATE, REMOTE, Resource
 from quorate.agents.sentinel.isolation import LIST_BLOCKS, blocks_in_force
 from quorate.cib.nodeconfig.site import Site
-from quorate.cib.topology.model import Topology
+from quorate.cib.topology.model import FencingDevice, Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.lib.cluster.crm_mon import ClusterStatus
-from quorate.lib.cluster.remote import Remote
+from quorate.lib.cluster.remote import Remote, TimedOut
 from quorate.lib.errors import Failed, Problem
-from quorate.lib.redact import is_secret, redact_known
+from quorate.lib.redact import redact
 from quorate.lib.system.host import Result
+from quorate.lib.untrusted import printable
 
-_FENCE_TIMEOUT = 120.0
+_FENCE_TIMEOUT = 60.0
 _NEED_A_CLUSTER = ("fence_mpath", "fence_sbd", "fence_scsi", "fence_watchdog")
 """Their monitors pass only after Pacemaker has unfenced the node, or while the daemon sbd runs."""
 
@@ -82,30 +83,50 @@ def examine_nodes(cluster: Cluster, nodes: Sequence[str]) -> list[str]:
     return [f"warning: {line}" for found in lines.values() for line in found]
 
 
-def require_fencing(cluster: Cluster) -> None:
-    """Run each fence device's monitor on a node that would use it. Raises Failed if one fails.
+def check_fencing(cluster: Cluster) -> list[str]:
+    """Run each fence device's monitor on the nodes that would use it, and return a warning for each failure.
 
-    A new cluster would otherwise start its services without being able to recover from the loss of a node. See
-    https://github.com/ClusterLabs/fence-agents/blob/main/doc/FenceAgentAPI.md.
+    A new cluster would otherwise start its services without being able to recover from the loss of a node.
+    Raises Failed if every device of some node has failed everywhere.
     """
-    for device in cluster.topology.fencing:
-        if device.agent in _NEED_A_CLUSTER or not device.agent.startswith("fence_"):
+    devices, warnings, broken = cluster.topology.fencing, [], {}
+    for device in devices:
+        is_stopped = dict(device.meta).get("target-role", "").lower() == "stopped"
+        if is_stopped or device.agent in _NEED_A_CLUSTER or not device.agent.startswith("fence_"):
             continue
-        parameters = dict(device.parameters)
-        options = {name: value for name, value in parameters.items() if not name.startswith("pcmk_")}
-        options["action"] = parameters.get("pcmk_monitor_action", "monitor")
-        node = next(name for name in cluster.nodes if name != device.avoids)
-        stdin = "".join(f"{name}={value}\n" for name, value in options.items())
-        result = cluster.exec(node, [device.agent], stdin=stdin, timeout=_FENCE_TIMEOUT, check=False)
-        if result.rc:
-            secrets = [value for name, value in parameters.items() if is_secret(name, value)]
-            # The agents print their cause first, and then a hint about --help.
-            lines = [line for line in (result.err or result.out).splitlines() if line.strip()]
-            cause = redact_known(" ".join(lines[-2:]), secrets)[-300:] or f"exit code {result.rc}"
+        # In turn, because a power switch may allow only one session. Pacemaker also tries twice.
+        users = [node for node in cluster.nodes if node != device.avoids]
+        faults = [
+            fault for node in users if _monitor(cluster, device, node) and (fault := _monitor(cluster, device, node))
+        ]
+        warnings += [f"warning: fencing: {fault}" for fault in faults]
+        if faults and len(faults) == len(users):
+            broken[device.name] = faults[0]
+    for node in cluster.nodes:
+        own = [device.name for device in devices if node in device.nodes]
+        if own and broken.keys() >= set(own):
             raise Failed(
-                f"fencing: the device {device.name} does not work from {node}: {cause}\n"
-                "  Correct the device or its parameters, and run this command again"
+                f"fencing: {broken[own[0]]}\n  Correct the device or its parameters, and run this command again"
             )
+    return warnings
+
+
+def _monitor(cluster: Cluster, device: FencingDevice, node: str) -> str:
+    """Return why the monitor fails, or "". See doc/FenceAgentAPI.md in https://github.com/ClusterLabs/fence-agents."""
+    parameters = dict(device.parameters)
+    options = {name: value for name, value in parameters.items() if not name.startswith("pcmk_")}
+    options["action"] = parameters.get("pcmk_monitor_action", "monitor")
+    stdin = "".join(f"{name}={value}\n" for name, value in options.items())
+    # With this variable, the agents turn their own short timeouts off, as they do under Pacemaker.
+    argv = ["env", "PCMK_service=pacemaker-fenced", device.agent]
+    try:
+        result = cluster.exec(node, argv, stdin=stdin, timeout=_FENCE_TIMEOUT, check=False)
+    except TimedOut:
+        return f"the device {device.name} does not answer {node} within {_FENCE_TIMEOUT:.0f} s"
+    # The agents end with the cause and a hint about --help. The cause can quote a command with the password.
+    lines = [line for line in redact(result.err or result.out).splitlines() if line.strip()]
+    cause = printable(" ".join(lines[-2:]))[-300:] or f"exit code {result.rc}"
+    return f"the device {device.name} does not work from {node}: {cause}" if result.rc else ""
 
 
 def topology_requests(topology: Topology) -> dict[str, Request]:
