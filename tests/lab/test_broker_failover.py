@@ -30,6 +30,10 @@ def test_the_consumer_of_a_deleted_queue_is_cancelled_and_can_declare_it_again(l
         client.connection.sleep(0.2)
         return ["the consumer is still subscribed"] * (DELETED in client.consumer_tags)
 
+    def undelivered() -> list[str]:
+        client.connection.sleep(0.2)
+        return [f"{queue} has delivered nothing" for queue in (DELETED, KEPT) if queue.encode() not in received]
+
     try:
         # An ordinary deletion must not harm the next queue of that name.
         client.queue_declare(KEPT, arguments=CLASSIC)
@@ -44,7 +48,7 @@ def test_the_consumer_of_a_deleted_queue_is_cancelled_and_can_declare_it_again(l
         client.connection.sleep(2)
         for queue in (DELETED, KEPT):
             client.basic_publish("", queue, queue.encode())
-        client.connection.sleep(2)
+        lab.wait_for(undelivered, 30)
         assert sorted(received) == [DELETED.encode(), KEPT.encode()]
     finally:
         for queue in (DELETED, KEPT):

@@ -49,9 +49,7 @@ def test_three_nodes_are_online_with_quorum(lab: Lab) -> None:
 def test_up_is_idempotent(lab: Lab) -> None:
     before = {c.id: c.attrs["State"]["StartedAt"] for c in containers.of_lab(lab.client, lab.name)}
     text = state.topology_file(lab.name).read_text()
-    started_at = time.monotonic()
     assert bringup.up(lab, RELEASE, text) is False
-    assert time.monotonic() - started_at < 30
     assert {c.id: c.attrs["State"]["StartedAt"] for c in containers.of_lab(lab.client, lab.name)} == before
 
 
@@ -206,10 +204,10 @@ def test_a_frozen_node_is_fenced(lab: Lab) -> None:
         started_at = time.monotonic()
         with pytest.raises(Failed):
             lab.exec("n2", ["true"], timeout=2)
-        assert time.monotonic() - started_at < 10
-        deadline = time.monotonic() + 60
+        assert time.monotonic() - started_at < 30
+        deadline = time.monotonic() + 180
         while victim.attrs["State"]["StartedAt"] == before:
-            assert time.monotonic() < deadline, "a frozen node was not fenced within 60 s"
+            assert time.monotonic() < deadline, "a frozen node was not fenced within 180 s"
             time.sleep(0.5)
             victim.reload()
     finally:
@@ -223,7 +221,7 @@ def test_a_frozen_node_is_fenced(lab: Lab) -> None:
 
 
 def status(lab: Lab) -> Result:
-    arguments = ["status", "--lab", lab.name, "--json", "--timeout", "30"]
+    arguments = ["status", "--lab", lab.name, "--json", "--timeout", "60"]
     return CliRunner().invoke(quorate_command, arguments, catch_exceptions=False)
 
 

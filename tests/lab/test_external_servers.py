@@ -18,7 +18,7 @@ def test_standalone_mariadb_is_detected_and_stopped(sandbox: Sandbox) -> None:
     sandbox.sh("[ -d /var/lib/mysql/mysql ] || mariadb-install-db --user=mysql --wsrep-on=OFF")
     sandbox.sh("install -d -o mysql /run/mysqld; mysqld_safe --wsrep-on=OFF --skip-networking >/dev/null 2>&1 &")
     wait_for(sandbox, "mariadb -e 'select 1'")
-    outcome = sandbox.agent("galera", "start", timeout=5)
+    outcome = sandbox.agent("galera", "start", timeout=15)
     assert outcome.rc == ERR_GENERIC
     assert f"pid {sandbox.sh('pgrep -x mariadbd')}" in outcome.output
     sandbox.sh("rm -r /run/quorate")

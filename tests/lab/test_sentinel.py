@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
@@ -30,8 +30,6 @@ MAX_HANG_DETECTION = 12.0
 An idle machine needs 4 s (`make bench`). Polling takes 15 s on average. A monitor that happens to detect the failure
 first also counts. A stalled sentinel resets its count of failed checks.
 """
-OVERTAKEN = "already recorded|a stop of .* is pending|no longer registered|cancelled"
-"""Matches the outcome of a report that was not needed, because a monitor happened to run just after the crash."""
 
 
 def instances(lab: Lab) -> dict[tuple[str, str], str]:
@@ -45,18 +43,30 @@ def target(name: str) -> Target:
     return next(each for each in TARGETS if each.name == name)
 
 
+def unchecked(lab: Lab, node: str, name: str) -> list[str]:
+    watch = sentinels.status(lab, node).of(name)
+    is_recent = watch is not None and watch.last_check is not None and watch.last_check < 5
+    return [] if is_recent else [f"{name} on {node} has no recent check"]
+
+
 def assert_crash_is_reported(lab: Lab, victim: Target, node: str) -> None:
     """Kill *victim*. The sentinel must notice the exit itself, without any failed check, and tell Pacemaker.
 
     The time until the recovery begins does not show that: Pacemaker first stops what is ordered after the service,
     such as its DNS alias, which takes seconds on a busy host. `make bench ARGS=detection` measures the times.
     """
-    since = time.time()
-    observed = detection_time.measure_detection(lab, victim, node)
-    reports = [each for each in sentinels.status(lab, node).reports if each.instance == victim.name and each.at > since]
-    print(observed, reports)
-    assert [each.reason for each in reports] == [PROCESS_EXITED]
-    assert reports[0].outcome == REPORTED or re.search(OVERTAKEN, reports[0].outcome)
+    # A monitor that happens to run just after the crash makes the report unnecessary. That is unlikely twice in a row.
+    for _ in range(2):
+        since = time.time()
+        observed = detection_time.measure_detection(lab, victim, node)
+        reports = [
+            each for each in sentinels.status(lab, node).reports if each.instance == victim.name and each.at > since
+        ]
+        print(observed, reports)
+        sentinels.await_watching(lab, [node], [victim.name])
+        if [(each.reason, each.outcome) for each in reports] == [(PROCESS_EXITED, REPORTED)]:
+            return
+    pytest.fail(f"the sentinel did not report either crash: {reports}")
 
 
 class FailureLog:
@@ -103,7 +113,7 @@ def watched(shared_lab: Lab, polling: None) -> Iterator[Lab]:
 def ready(watched: Lab) -> Lab:
     """The healthy lab, with every service watched and earlier failures cleared."""
     detection_time.reset_failures(watched)
-    sentinels.await_watching(watched, instances=(*NAMES, HAPROXY))
+    sentinels.await_watching(watched, instances=(*NAMES, HAPROXY, "memcached"))
     return watched
 
 
@@ -120,8 +130,7 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
             assert watch is not None
             record = ready.exec(node, ["cat", f"/run/quorate/{name}.pid"]).out.split()
             assert watch.pid == int(record[0])
-            assert watch.last_check is not None
-            assert watch.last_check < 5
+            ready.wait_for(partial(unchecked, ready, node, name), 60)
         assert ready.exec(node, ["stat", "-c", "%a %U", "/run/quorate/sentinel"]).out == "700 root\n"
 
 
@@ -130,7 +139,6 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
 def test_killed_service_is_reported_by_the_sentinel(ready: Lab, name: str, index: int) -> None:
     node = ready.nodes[index % len(ready.nodes)]
     assert_crash_is_reported(ready, target(name), node)
-    sentinels.await_watching(ready, [node], [name])
 
 
 def test_hung_service_is_detected_within_seconds(ready: Lab) -> None:
