@@ -83,6 +83,7 @@ class Planner:
             for node in self.cluster.topology.nodes:
                 plan.require_usable(node, self.facts[node.name], self.rendered.files[node.name])
             plan.require_subnets(self.cluster.topology, self.facts.values())
+            preflight.require_unused(self.cluster, self._new_addresses())
             members = {name: each for name, each in self.facts.items() if plan.is_member(each, self.files(name))}
             files = queues.with_broker_version(self.site, self._with_members_state(files, members), self.facts)
             rotated = self._rotate(files, rotate, members)
@@ -100,6 +101,12 @@ class Planner:
             changed = [each for each in nodes if each.name in members and each.files and not each.packages]
             call_each(partial(self._rehearse, found), changed)
         return found
+
+    def _new_addresses(self) -> set[str]:
+        """Return the floating addresses that the last deployment did not have, and that no node holds."""
+        path = "configuration/resources//primitive[@type='IPaddr2']/instance_attributes/nvpair[@name='ip']/@value"
+        known = self._deployed.xpath(path) if self._deployed is not None else ()
+        return set(self.wanted.xpath(path)).difference(known, *(each.addresses for each in self.facts.values()))
 
     def _rehearse(self, found: Plan, node: NodePlan) -> None:
         """Let install.sh refuse other passwords, or TLS that would separate *node*, before anything has stopped."""

@@ -84,6 +84,8 @@ class TestCloud:
         sql(machines, "n2", "DROP DATABASE shop")
         machines.describe(guide_topology().replace(f"{NETWORK}10/24", "192.0.2.10/24"))
         assert "no node is on the subnet of 192.0.2.10" in machines.run("deploy", "--yes", rc=2)
+        machines.describe(guide_topology().replace(f"{NETWORK}10/24", f"{NETWORK}1/24"))
+        assert f"{NETWORK}1 is in use by the host" in machines.run("deploy", "--yes", rc=2)
         machines.describe(guide_topology())
         plan = machines.run("deploy", "--dry-run")
         assert "start Corosync and Pacemaker on n1, n2, n3" in plan
