@@ -63,6 +63,16 @@ def with_root_causes(
         # The proxy may have left that instance while the checks were waiting for it.
         return in_use or (row.resource in unavailable and other.pacemaker != "Stopped")
 
+    def awaited_by(row: Row) -> list[Row]:
+        """The unavailable services whose failing starts cancel the first start of *row*, although it needs none."""
+        name = agents[row.resource]
+        has_failed = any(each.resource == row.resource and row.node in ("", each.node) for each in view.failures)
+        if row.pacemaker != "Stopped" or has_failed or name not in registry.CLASSES:
+            return []
+        retried = {each.resource for each in view.failures}.intersection(unavailable)
+        earlier = registry.load(name).starts_after
+        return [each for each in failing if each.resource in retried and agents[each.resource] in earlier]
+
     def root_of(row: Row) -> Row:
         if row.verdict is Verdict.CRITICAL or row.resource in disabled or row.node in out_of_use:
             return row
@@ -71,7 +81,7 @@ def with_root_causes(
             causes = [each for each in failing if each.resource in targets and each.node == row.node]
         else:
             needed = [each for name in needs(agents[row.resource]) for each in failing if agents[each.resource] == name]
-            causes = [each for each in needed if explains(each, row)]
+            causes = [each for each in needed if explains(each, row)] or awaited_by(row)
         return root_of(causes[0]) if causes else row
 
     roots = {row: root_of(row) for row in failing}

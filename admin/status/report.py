@@ -132,15 +132,19 @@ def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Itera
 
 
 def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequence[Observation]) -> Row:
-    """Return *row* without an exit reason's advice to start without absent nodes, unless a peer is absent now.
+    """Return *row* without an exit reason's advice to start without absent nodes, unless that is still needed.
 
     Pacemaker keeps an exit reason after its cause has gone, and that start gives up what only those nodes have.
     """
     cause = row.cause.removesuffix(recovery_advice(row.resource))
     peers = {name for each in observations for name in each.peers.get(row.resource, ())}
     present = {each.name for each in view.nodes if (each.online or each.pending) and not each.standby}
-    if cause == row.cause or peers - present:
+    is_running = any(each.healthy and each.node in present for each in _instances(view, row.resource))
+    if cause == row.cause:
         return row
+    if (absent := ", ".join(sorted(peers - present))) and not is_running:
+        step = f"bring back {absent}, which is safest; if you cannot, run that command as root on {{node}}"
+        return replace(row, advice=step) if view.quorate and row.node else row
     step = "wait for Pacemaker's next attempt; if this lasts, compare the nodes: quorate-recover {resource} --dry-run"
     return replace(row, cause=f"An earlier start failed: {cause}", advice=step if view.quorate else _RESTORE_QUORUM)
 
@@ -190,6 +194,8 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         online = ", ".join(node.name for node in view.nodes if node.online and not node.unclean)
         cause = f"No quorum in the partition with {online}" if view.dc else "No DC has been elected"
         advice = "start or reconnect a majority of the nodes; see corosync-quorumtool"
+        if not view.dc:
+            advice = f"wait a minute for the election; if this lasts, {advice}"
         yield cluster_row("no quorum", Verdict.CRITICAL, cause, advice)
     for node in view.nodes:
         if problem := _node_problem(view, node):
@@ -388,7 +394,7 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
         step = f"if Pacemaker does not restart it, {_CLEAN_UP}"
     else:
         cause = "Not started, without a failure of its own"
-        step = "it may wait for another resource; run: quorate cib why "
-        step += "{resource} {node}" if node else "{resource}"
+        step = "it may wait for another resource; on a workstation, with any --ssh option that you need, run: "
+        step += "quorate cib why {resource} {node}" if node else "quorate cib why {resource}"
         step += f" --host root@{view.dc}"
     return Row(resource, node, "Stopped", verdict=Verdict.WARNING, cause=cause, advice=step)

@@ -147,3 +147,14 @@ def test_the_records_are_compared_with_the_ready_instances() -> None:
 )
 def test_it_is_a_warning_if_readiness_cannot_steer(found: Report, text: str) -> None:
     assert found.summary.startswith(f"WARNING: {text}")
+
+
+@pytest.mark.parametrize(("failed", "expected"), [("rabbitmq", ["rabbitmq"]), ("keystone", ["keystone", "rabbitmq"])])
+def test_keystone_waits_for_brokers_whose_starts_fail(failed: str, expected: list[str]) -> None:
+    stopped = (
+        f'<resource id="{name}" resource_agent="{AGENTS[name]}" role="Stopped"/>' for name in ("keystone", "rabbitmq")
+    )
+    view = '<r><summary><current_dc present="true" name="n1" with_quorum="true"/></summary>'
+    view += f'<nodes><node name="n1" online="true"/></nodes><resources>{"".join(stopped)}</resources><failures>'
+    view += f'<failure op_key="{failed}_start_0" node="n1" exitcode="1" exitreason="It fails"/></failures></r>'
+    assert sorted(roots(build_report([Observation("n1", view, {"keystone": DEAD, "rabbitmq": DEAD})]))) == expected

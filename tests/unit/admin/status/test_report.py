@@ -420,6 +420,14 @@ def test_a_start_without_a_node_is_advised_while_it_is_absent(n2: str) -> None:
     assert ("n3", "n2 may have newer data. Run: quorate-recover db") in problems(after_waiting_for_n2(n2))
 
 
+def test_a_start_without_a_node_is_not_advised_once_the_cluster_runs() -> None:
+    failure = "n1 may have newer data. Run: quorate-recover db"
+    for started, is_advised in (((), True), (("n2",), False)):
+        view = crm_mon(started, offline="n1", failure=failure)
+        text = build_report([Observation("n3", view, {"db": DEAD}, peers={"db": list(NODES)})]).as_text()
+        assert (failure in text) == ("bring back n1, which is safest" in text) == is_advised
+
+
 def next_steps(found: Report) -> list[str]:
     return [line.partition("Next step: ")[2] for line in found.as_text().splitlines() if "Next step: " in line]
 
