@@ -37,6 +37,26 @@ def primitive_of(cib: etree._Element, service: str) -> str:
     return next((each.get("id", "") for found in (by_agent, by_id) for each in found), "")
 
 
+def changed_devices(live: etree._Element | None, wanted: etree._Element) -> tuple[str, ...]:
+    """Return the fence devices of *wanted* whose agent or agent's parameters are not in *live*, if there is one."""
+
+    def devices(cib: etree._Element) -> dict[str, object]:
+        found: dict[str, object] = {}
+        for device in cib.iterfind("configuration/resources//primitive[@class='stonith']"):
+            pairs = (
+                (each.get("name", ""), each.get("value")) for each in device.iterfind("instance_attributes/nvpair")
+            )
+            # Pacemaker's own parameters change with the list of nodes.
+            found[device.get("id", "")] = (
+                device.get("type"),
+                {each for each in pairs if not each[0].startswith("pcmk_")},
+            )
+        return found
+
+    old = {} if live is None else devices(live)
+    return tuple(name for name, settings in devices(wanted).items() if old.get(name) != settings)
+
+
 def without(cib: etree._Element, resources: Collection[str]) -> etree._Element:
     """Return a copy of *cib* without the top-level *resources*, and without everything that refers to them."""
     result = copy.deepcopy(cib)

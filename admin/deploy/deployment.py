@@ -162,11 +162,12 @@ class Deployment:
                     "the sentinels to stop blocking a lost node",
                     partial(preflight.blocked_nodes, self.cluster, members),
                 )
-                warnings = preflight.examine_nodes(self.cluster, [node.name for node in nodes])
-                # A device that has broken since then must not keep a cluster from starting again.
-                if all(node.is_new for node in found.nodes):
-                    warnings += preflight.check_fencing(self.cluster)
-                for warning in warnings:
+                for warning in preflight.examine_nodes(self.cluster, [node.name for node in nodes]):
+                    self._progress.note(warning)
+        # An unchanged device that has broken must not prevent other changes, such as the replacement of its node.
+        if found.new_devices:
+            with self._step("checking the fence devices"):
+                for warning in preflight.check_fencing(self.cluster, found.new_devices):
                     self._progress.note(warning)
 
     def _stop_standalone(self, found: Plan, node: NodePlan) -> None:

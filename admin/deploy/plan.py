@@ -75,6 +75,7 @@ class Plan:
         restarts_corosync: It changes in another way, which stops the whole cluster.
         outages: Why all instances of a primitive must stop at once, by its id.
         new_services: The services that are not in the CIB yet.
+        new_devices: The fence devices that are new or have other settings.
         cib: The changes of the CIB, as text.
         catalog: The changes in Keystone, as text.
         rotation: What is rotated, as text.
@@ -87,6 +88,7 @@ class Plan:
     restarts_corosync: bool = False
     outages: Mapping[str, str] = field(default_factory=dict)
     new_services: tuple[str, ...] = ()
+    new_devices: tuple[str, ...] = ()
     cib: tuple[str, ...] = ()
     catalog: tuple[str, ...] = ()
     rotation: tuple[str, ...] = ()

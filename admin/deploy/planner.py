@@ -32,7 +32,7 @@ from quorate.cib.nodeconfig.render import Rendered, render, require_deployable
 from quorate.cib.nodeconfig.secrets import NODE_IDS, Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.plan import history_workarounds, push
-from quorate.cib.plan.diff import CHANGED, Change, differences
+from quorate.cib.plan.diff import REMOVED, Change, differences
 from quorate.cib.plan.plan import outages
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.build import build
@@ -183,7 +183,10 @@ class Planner:
                 if plan.corosync_nodes(facts.corosync).keys() != set(self.cluster.nodes):
                     raise Problem("nodes: the cluster is down, so its members cannot change. Start it, and try again")
             check_change(None, self.wanted, allowed)
-            return replace(found, new_services=() if members else self.services_missing_in(None))
+            if members:
+                return found
+            devices = configuration.changed_devices(None, self.wanted)
+            return replace(found, new_services=self.services_missing_in(None), new_devices=devices)
         # A new machine may be running the one-node cluster of Debian's packages.
         nodes = tuple(node for node in self.cluster.topology.nodes if any(each.name == node.name for each in running))
         ours = Cluster(replace(self.cluster.topology, nodes=nodes), self.cluster.remote, self.cluster.name)
@@ -206,6 +209,7 @@ class Planner:
             restarts_corosync=restarts or found.owes(plan.RESTART_COROSYNC),
             reloads_corosync=(bool(changed) or found.owes(plan.RELOAD_COROSYNC)) and not restarts,
             new_services=self.services_missing_in(live),
+            new_devices=configuration.changed_devices(live, self.wanted),
             cib=tuple(map(_describe, changes)),
         )
         found = replace(
@@ -334,7 +338,7 @@ class Planner:
 
 
 def _describe(change: Change) -> str:
-    shows_values = change.action == CHANGED and change.name and change.values
+    shows_values = change.action != REMOVED and change.name and change.values
     return f"{change.label} is {change.action}" + (f": {change.values}" if shows_values else "")
 
 

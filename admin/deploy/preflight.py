@@ -98,14 +98,14 @@ def require_unused(cluster: Cluster, addresses: Collection[str]) -> None:
             )
 
 
-def check_fencing(cluster: Cluster) -> list[str]:
-    """Run each fence device's monitor on the nodes that would use it, and return a warning for each failure.
+def check_fencing(cluster: Cluster, names: Collection[str]) -> list[str]:
+    """Run the monitor of the fence devices *names* on the nodes that would use them. Return a warning per failure.
 
-    A new cluster would otherwise start its services without being able to recover from the loss of a node.
+    The cluster would otherwise run its services without being able to recover from the loss of a node.
     Raises Failed if every device of some node has failed everywhere.
     """
     devices, warnings, broken = cluster.topology.fencing, [], {}
-    for device in devices:
+    for device in (each for each in devices if each.name in names):
         is_stopped = dict(device.meta).get("target-role", "").lower() == "stopped"
         if is_stopped or device.agent in _NEED_A_CLUSTER or not device.agent.startswith("fence_"):
             continue

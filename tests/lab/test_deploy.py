@@ -123,6 +123,13 @@ class TestCloud:
         assert state() == before
         assert "belongs to a cluster whose Corosync key" in machines.run("deploy", "--site", "other", "--yes", rc=2)
 
+    def test_a_change_that_breaks_the_fence_device_is_not_loaded(self, machines: Machines) -> None:
+        machines.describe(guide_topology().replace("/root/fencing.secret", "/root/missing"))
+        assert "power does not work from n1: " in machines.run("deploy", "--yes", rc=1)
+        assert "/root/missing" not in machines.lab.cib()
+        machines.deploy(guide_topology())
+        assert_clean(machines)
+
     def test_a_galera_setting_restarts_only_galera(self, machines: Machines, client: ApiClient) -> None:
         others = [pids(machines, unit) for unit in ("rabbitmq-server", "keystone", "nova-api", "haproxy")]
         with under_load(client):
