@@ -192,6 +192,10 @@ class Deployment:
             # The HAProxy of a new node needs an account for its health check.
             with self._step("creating accounts"):
                 self._accounts().create()
+        if found.outages and identity.moves_internal_endpoint(found.catalog):
+            # This is the last chance: a service that starts with the old catalog never becomes ready.
+            with self._step("moving the endpoints in Keystone"):
+                self.identity.register(applies=True, may_bypass=True)
         if found.outages:
             with self._step(f"stopping {', '.join(found.outages)} on all nodes"):
                 self._pacemaker.hold(found.outages)

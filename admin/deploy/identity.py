@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -14,7 +16,9 @@ from quorate.admin.deploy import identity_program, projects
 from quorate.cib.nodeconfig import openstack
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Site
+from quorate.cib.topology.model import Node
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.addresses import bracketed
 
 ADMIN_PASSWORD = "admin-password"
 """The name of the secret."""
@@ -49,13 +53,24 @@ class Identity:
         """Create those of *users*, their projects and their roles that are missing."""
         self._run(applies=True, users=[each._asdict() for each in users])
 
-    def register(self, *, applies: bool) -> list[str]:
-        """Return the changes that give Keystone the services' users and endpoints, and make them if it *applies*."""
+    def register(self, *, applies: bool, may_bypass: bool = False) -> list[str]:
+        """Return the changes that give Keystone the services' users and endpoints, and make them if it *applies*.
+
+        With *may_bypass*, ask the instances themselves if the front end is not yet where the topology puts it.
+        """
         services = [
             {"name": self._site.services[name].project, "kind": projects.APIS[name].type, "urls": urls}
             for name, urls in projects.catalog(self._site).items()
         ]
-        return self._run(applies=applies, users=[each._asdict() for each in self.service_users()], services=services)
+        users = [each._asdict() for each in self.service_users()]
+        run = partial(self._run, applies=applies, users=users, services=services)
+        try:
+            return run()
+        except Failed:
+            for node in self._nodes() if may_bypass else ():
+                with suppress(Failed):
+                    return run(node)
+            raise
 
     def disable_old_users(self) -> None:
         """Disable the services' users from before the last rotation of their passwords."""
@@ -66,18 +81,17 @@ class Identity:
         """Log in, send a request through each registered endpoint of *services*, and return those URLs."""
         return self._run(requests={api.type: api.request for name, api in projects.APIS.items() if name in services})
 
-    def _run(self, **request: Any) -> list[str]:
+    def _nodes(self) -> list[Node]:
+        hosts = self._site.services["keystone"].hosts
+        return [each for each in self._site.topology.nodes if each.name in hosts and each.name in self._cluster.nodes]
+
+    def _run(self, instance: Node | None = None, **request: Any) -> list[str]:
+        """Send *request* through the front end, or to the *instance* on that node."""
         keystone = self._site.services["keystone"]
-        node = next(
-            (
-                each
-                for each in self._site.topology.nodes
-                if each.name in keystone.hosts and each.name in self._cluster.nodes
-            ),
-            self._site.topology.nodes[0],
-        )
+        node = instance or (*self._nodes(), self._site.topology.nodes[0])[0]
+        location = keystone.location(bracketed(node.address)) if instance else self._site.endpoint(keystone, node)
         request |= {
-            "url": f"{self._site.endpoint(keystone, node).url}/v3",
+            "url": f"{location.url}/v3",
             "ca_file": projects.ca_file(self._site),
             "password": self._secrets.password(ADMIN_PASSWORD),
             "region": projects.REGION,
@@ -92,6 +106,11 @@ class Identity:
             return [str(each) for each in json.loads(result.out)]
         except (ValueError, TypeError):
             raise Failed(f"{node.name}: {result.last_line()}") from None
+
+
+def moves_internal_endpoint(changes: Sequence[str]) -> bool:
+    """Return whether the result of :meth:`Identity.register` changes a URL at which the services reach each other."""
+    return any(change.startswith(identity_program.MOVE.format("internal")) for change in changes)
 
 
 def clouds_yaml(site: Site, secrets: Secrets, directory: Path) -> bytes:

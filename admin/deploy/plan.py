@@ -35,6 +35,9 @@ RELOAD_COROSYNC, RESTART_COROSYNC = "reload-corosync", "restart-corosync"
 RESTART, STOP_EVERYWHERE = "restart.", "stop-everywhere."
 """Prefixes for a service's name, and for a primitive's id."""
 
+MOVE = "an endpoint in Keystone's catalog moves"
+"""The cause of an outage."""
+
 _FIXED_IN_COROSYNC = r"^\s*(cluster_name|transport|ip_version|crypto_\w+|secauth|link_mode):\s*(\S+)"
 
 
@@ -137,9 +140,10 @@ class Plan:
         running = [each for each in self.nodes if each.is_running]
         for files, names in _grouped({each.name: each.files for each in running}):
             yield "\n".join([f"Replace on {names}:", *(f"  {path}" for path in files)])
-        for services, names in _grouped({each.name: tuple(sorted(each.restarts - {"haproxy"})) for each in running}):
+        restarts = {each.name: each.restarts.difference(self.outages) for each in running}
+        for services, names in _grouped({name: tuple(sorted(each - {"haproxy"})) for name, each in restarts.items()}):
             yield f"Restart {', '.join(services)} on {names}, one node at a time."
-        if names := ", ".join(each.name for each in running if "haproxy" in each.restarts):
+        if names := ", ".join(name for name, each in restarts.items() if "haproxy" in each):
             yield f"Reload HAProxy on {names}."
         if self.new_services:
             yield f"Set up and start {', '.join(self.new_services)}, with their databases, accounts and endpoints."

@@ -221,14 +221,26 @@ class Planner:
         ):
             # A Keystone that does not work must not prevent the change that repairs it.
             with suppress(Failed):
-                changes_in_keystone = identity.Identity(ours, self.site, self.secrets).register(applies=False)
-                found = replace(found, catalog=tuple(changes_in_keystone))
+                catalog = identity.Identity(ours, self.site, self.secrets)
+                found = replace(found, catalog=tuple(catalog.register(applies=False, may_bypass=True)))
+        moves_front_end = any("haproxy" in each.restarts for each in running)
+        if moves_front_end and identity.moves_internal_endpoint(found.catalog):
+            found = replace(found, outages={**self._users_of_catalog(live), **found.outages})
         if found.steps():
             preflight.require_managed(status, self.cluster.nodes)
             staying = configuration.with_members(configuration.without_hold(live), (), found.leaving)
             final = self.target(configuration.with_members(staying, found.adding, ()))
             found = replace(found, warnings=(*found.warnings, *check_change(staying, final, allowed)))
         return found
+
+    def _users_of_catalog(self, live: etree._Element) -> dict[str, str]:
+        """Return the outages for a move of the front end.
+
+        The services find each other in Keystone's catalog, which has one URL for all nodes. While only some proxies
+        have moved, that URL is wrong for the others, so a restart of one node at a time could never finish.
+        """
+        names = ["haproxy", *(each.name for each in self.site.services.values() if each.project or each.is_http)]
+        return dict.fromkeys(filter(None, (configuration.primitive_of(live, name) for name in names)), plan.MOVE)
 
     def _queue_outages(
         self, running: Sequence[NodePlan], live: etree._Element, status: ClusterStatus

@@ -130,6 +130,14 @@ class TestCloud:
         machines.deploy(guide_topology())
         assert_clean(machines)
 
+    def test_a_move_of_the_front_end_needs_an_outage_and_finishes(self, machines: Machines) -> None:
+        moved = guide_topology().replace("keystone: 5000", "keystone: 5050").replace(f"{NETWORK}10/", f"{NETWORK}20/")
+        for topology, url in ((moved, f"{NETWORK}20:5050/v3"), (guide_topology(), f"{NETWORK}10:5000/v3")):
+            machines.describe(topology)
+            assert "an endpoint in Keystone's catalog moves" in machines.run("deploy", "--yes", rc=2)
+            assert f"\n  http://{url}" in machines.run("deploy", "--yes", "--allow-outage")
+        assert_clean(machines)
+
     def test_a_galera_setting_restarts_only_galera(self, machines: Machines, client: ApiClient) -> None:
         others = [pids(machines, unit) for unit in ("rabbitmq-server", "keystone", "nova-api", "haproxy")]
         with under_load(client):
