@@ -18,7 +18,7 @@ from quorate.admin.deploy.configuration import HOLD
 from quorate.admin.doctor.resources import QUORATE
 from quorate.admin.progress import Progress
 from quorate.admin.status.command import collect
-from quorate.admin.status.model import Report, Row
+from quorate.admin.status.model import Report, Row, Verdict
 from quorate.cib.canonical.normalize import configuration as configuration_of
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.plan import push
@@ -208,10 +208,17 @@ class Pacemaker:
         """Return what ``quorate status`` prints, within *timeout* seconds."""
         return collect(self.cluster.remote, None, timeout)
 
-    def wait_ready(self, what: str, matters: Callable[[Row], bool], timeout: float = 0) -> Report:
+    def wait_ready(
+        self,
+        what: str,
+        matters: Callable[[Row], bool],
+        timeout: float = 0,
+        excuses: Callable[[Row], bool] = lambda row: False,
+    ) -> Report:
         """Wait until every row of the status that *matters* is OK, and return that status.
 
         A row does not count if it only follows from the operator's choices, such as a topology without a sentinel.
+        Neither does any row of a resource that has a failing instance whose row *excuses* it.
         """
         reports: list[Report] = []
         # A short wait precedes the stop of a node. One hung check must not use it up, or make the other results old.
@@ -221,7 +228,9 @@ class Pacemaker:
             reports[:] = [self.report(limit)]
             # A degraded instance may serve its clients and still be unfit to replace a peer that is about to stop.
             found = [replace(row, resource=row.concerns or row.resource) for row in reports[0].problems]
-            rows = [row for row in found if matters(row)]
+            failing = (row for row in reports[0].problems if row.verdict in (Verdict.WARNING, Verdict.CRITICAL))
+            excused = {row.resource for row in failing if excuses(row)}
+            rows = [row for row in found if matters(row) and row.resource not in excused]
             instances = self.status().instances if rows else ()
             return [f"{row.label}: {row.cause}" for row in rows if not _is_chosen(row, instances)]
 

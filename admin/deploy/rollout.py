@@ -182,9 +182,18 @@ class Rollout:
         def matters(row: Row) -> bool:
             return row.resource in running and row.node in peers
 
+        live = self._pacemaker.cib()
+        openstack = (each.name for each in self._site.services.values() if each.project or each.is_http)
+        stateless = {configuration.primitive_of(live, name) for name in openstack}
+
+        def is_useless(row: Row) -> bool:
+            """Such an instance needs no replacement. If all have failed, waiting would prevent their repair."""
+            return row.resource in stateless and row.node == node
+
         if running:
-            self._pacemaker.wait_ready(f"the other nodes to be ready to replace {node}", matters, PEER_TIMEOUT)
-        if configuration.primitive_of(self._pacemaker.cib(), "rabbitmq") in running:
+            what = f"the other nodes to be ready to replace {node}"
+            self._pacemaker.wait_ready(what, matters, PEER_TIMEOUT, is_useless)
+        if configuration.primitive_of(live, "rabbitmq") in running:
             seconds = self._pacemaker.timeout
             argv = ["sh", "-c", self._await_replicas, "sh", f"{seconds:.0f}"]
             result = self._cluster.remote.run(node, argv, timeout=2 * seconds + 60)

@@ -138,6 +138,17 @@ class TestCloud:
             assert f"\n  http://{url}" in machines.run("deploy", "--yes", "--allow-outage")
         assert_clean(machines)
 
+    def test_an_api_that_fails_on_every_node_is_repaired(self, machines: Machines) -> None:
+        for node in THREE:
+            machines.lab.exec(node, ["sed", "-i", "/^auth_url/s/:5000/:5999/", "/etc/nova/nova.conf.d/60-quorate.conf"])
+        machines.lab.exec("n1", ["crm_resource", "--restart", "--resource", "nova-api-clone"], timeout=600)
+        assert (
+            "no usable instance of nova-api"
+            in machines.lab.exec("n1", ["quorate-status", "--timeout=60"], timeout=90, check=False).out
+        )
+        machines.run("deploy", "--yes")
+        assert_clean(machines)
+
     def test_a_galera_setting_restarts_only_galera(self, machines: Machines, client: ApiClient) -> None:
         others = [pids(machines, unit) for unit in ("rabbitmq-server", "keystone", "nova-api", "haproxy")]
         with under_load(client):
