@@ -70,9 +70,9 @@ class Deployment:
             known = [value.decode("ascii", "ignore").strip() for value in self._planner.secrets.values.values()]
             message = redact_known(str(problem), [each for each in known if len(each) > 11 and "\n" not in each])
             if isinstance(problem, LoginFailed):
-                message += "\n  If the login needs options, give the ssh command with --ssh"
+                message = message.rstrip(".") + ". If the login needs options, give the ssh command with --ssh"
             if isinstance(problem, LoginFailed) and (self.directory / DEPLOYED_CIB).exists():
-                message += "\n  If that machine is dead, see 'Replace a dead controller' in docs/guides/change.md"
+                message += ". If that machine is dead, see 'Replace a dead controller' in docs/guides/change.md"
             raise type(problem)(printable(message, keep="\n")) from None
 
     @property

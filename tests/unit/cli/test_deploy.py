@@ -24,7 +24,7 @@ FILES = {
 
 
 class Workstation:
-    """A directory with FILES, and three unused machines that answer only the survey and the lock."""
+    """A directory with FILES, and three unused machines that answer only the examination and the lock."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
         self._directory, self._capsys = directory, capsys
@@ -39,6 +39,8 @@ class Workstation:
             return call.argv[4]
         if "/etc/os-release" in call.line:
             return f"system debian 13\nhostname {call.node}\naddress 192.0.2.{call.node[1]}\n{self.further_facts}"
+        if "ip neighbour" in call.line:
+            return ""
         if "getent ahosts" in call.line:
             return "/etc/hosts\n" if call.argv[4] == "false" else None
         return "" if "fernet-keys" in call.line or "credential-keys" in call.line else None
