@@ -314,12 +314,17 @@ def start_brokers(host: Host, options: argparse.Namespace, peers: Sequence[str],
     width = max(map(len, ("NODE", *peers)))
     print(f"{'NODE':<{width}}  STATE")
     print(*(f"{node:<{width}}  {states.get(node, 'no start has failed')}\n" for node in peers), sep="", flush=True)
-    if running or not absent:
+    if running or (options.dry_run and not absent):
         print("The cluster is running." if running else "Every node is online, so none has to be given up.")
         return
+    if not absent:
+        raise Refused("No broker runs, but every node is online. Act on the exit reasons above")
     names = ", ".join(absent)
     if not any(states.get(node, "").startswith(NEEDS_APPROVAL) for node in peers):
-        raise Refused(f"No broker has failed to start for want of {names}. Wait for the next attempt, and try again")
+        raise Refused(
+            f"No broker has failed to start for want of {names}. Wait for the next attempt, and try again. "
+            "With Khepri, only the return of a majority of the brokers helps"
+        )
     print(
         f"The brokers can remove {names} from their cluster, and start from the newest data among them.\n"
         "First make sure that each of the others has its data volume mounted, and is not in standby.\n"

@@ -57,6 +57,12 @@ def changed_devices(live: etree._Element | None, wanted: etree._Element) -> tupl
     return tuple(name for name, settings in devices(wanted).items() if old.get(name) != settings)
 
 
+def addresses(cib: etree._Element | None) -> set[str]:
+    """Return the floating addresses of *cib*, if there is one."""
+    path = "configuration/resources//primitive[@type='IPaddr2']/instance_attributes/nvpair[@name='ip']/@value"
+    return set() if cib is None else set(map(str, cib.xpath(path)))
+
+
 def without(cib: etree._Element, resources: Collection[str]) -> etree._Element:
     """Return a copy of *cib* without the top-level *resources*, and without everything that refers to them."""
     result = copy.deepcopy(cib)

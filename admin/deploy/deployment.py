@@ -94,11 +94,17 @@ class Deployment:
             self._rollout.undrain(self.cluster.nodes)
             self._pacemaker.release()
             return
+        # If possible, this precedes the markers, which would make the next run insist on this plan's outages.
+        lacks_packages = any(node.packages for node in found.nodes)
+        if not lacks_packages:
+            self._check_fencing(found)
         # The markers come first: the next run may replace passwords only if it finds one.
         call_each(lambda node: machines.mark(self.cluster, node.name, self._markers(found, node)), found.nodes)
         self._planner.save_site()
         self._rollout.undrain(self.cluster.nodes)
         self._prepare_machines(found, agents)
+        if lacks_packages:
+            self._check_fencing(found)
         if any(node.is_running for node in found.nodes) and not bare:
             self._change_running_cluster(found)
         self._start_nodes(found)
@@ -164,6 +170,8 @@ class Deployment:
                 )
                 for warning in preflight.examine_nodes(self.cluster, [node.name for node in nodes]):
                     self._progress.note(warning)
+
+    def _check_fencing(self, found: Plan) -> None:
         # An unchanged device that has broken must not prevent other changes, such as the replacement of its node.
         if found.new_devices:
             with self._step("checking the fence devices"):
@@ -192,7 +200,7 @@ class Deployment:
             # The HAProxy of a new node needs an account for its health check.
             with self._step("creating accounts"):
                 self._accounts().create()
-        if found.outages and identity.moves_internal_endpoint(found.catalog):
+        if found.outages and identity.internal_moves(found.catalog):
             # This is the last chance: a service that starts with the old catalog never becomes ready.
             with self._step("moving the endpoints in Keystone"):
                 self.identity.register(applies=True, may_bypass=True)
@@ -356,7 +364,7 @@ class Deployment:
                 self._rollout.reload_proxy(node.name)
 
         with self._step(f"restarting {', '.join(restarts)} on {node.name}" if restarts else f"updating {node.name}"):
-            self._rollout.restart(node.name, restarts, install)
+            self._rollout.restart(node.name, restarts, install, may_repair=True)
             machines.unmark(self.cluster, node.name, [plan.RESTART + name for name in (*node.restarts, SENTINEL)])
 
     def _schemas(self) -> Schemas:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
+from urllib.parse import SplitResult, urlsplit
 
 import yaml
 
@@ -108,9 +110,11 @@ class Identity:
             raise Failed(f"{node.name}: {result.last_line()}") from None
 
 
-def moves_internal_endpoint(changes: Sequence[str]) -> bool:
-    """Return whether the result of :meth:`Identity.register` changes a URL at which the services reach each other."""
-    return any(change.startswith(identity_program.MOVE.format("internal")) for change in changes)
+def internal_moves(changes: Sequence[str]) -> list[tuple[SplitResult, SplitResult]]:
+    """Return the old and the new URL of each internal endpoint that the result of :meth:`Identity.register` moves."""
+    pattern = identity_program.MOVE.format("internal", r"(\S+)", r"(\S+)")
+    moves = filter(None, (re.fullmatch(pattern, change) for change in changes))
+    return [(urlsplit(move[1]), urlsplit(move[2])) for move in moves]
 
 
 def clouds_yaml(site: Site, secrets: Secrets, directory: Path) -> bytes:

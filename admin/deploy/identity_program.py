@@ -18,7 +18,7 @@ from typing import Any
 
 TIMEOUT = 30
 DOMAIN = {"domain_id": "default"}
-MOVE = "change the {} endpoint"
+MOVE = "change the {} endpoint {} to {}"
 WRONG_PASSWORD = 3
 """The exit code if Keystone refuses the administrator's login."""
 
@@ -87,7 +87,7 @@ class Keystone:
             match = {"service_id": service, "interface": interface, "region_id": region}
             endpoint = self.ensure("endpoint", f"{url} ({interface})", match, {"url": url})
             if endpoint.get("url", url) != url:
-                description = f"{MOVE.format(interface)} {endpoint['url']} to {url}"
+                description = MOVE.format(interface, endpoint["url"], url)
                 self.change(description, "PATCH", f"/endpoints/{endpoint['id']}", {"endpoint": {"url": url}})
 
     def disable_users(self, names: list[str]) -> None:

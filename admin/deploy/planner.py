@@ -83,7 +83,6 @@ class Planner:
             for node in self.cluster.topology.nodes:
                 plan.require_usable(node, self.facts[node.name], self.rendered.files[node.name])
             plan.require_subnets(self.cluster.topology, self.facts.values())
-            preflight.require_unused(self.cluster, self._new_addresses())
             members = {name: each for name, each in self.facts.items() if plan.is_member(each, self.files(name))}
             files = queues.with_broker_version(self.site, self._with_members_state(files, members), self.facts)
             rotated = self._rotate(files, rotate, members)
@@ -102,11 +101,10 @@ class Planner:
             call_each(partial(self._rehearse, found), changed)
         return found
 
-    def _new_addresses(self) -> set[str]:
-        """Return the floating addresses that the last deployment did not have, and that no node holds."""
-        path = "configuration/resources//primitive[@type='IPaddr2']/instance_attributes/nvpair[@name='ip']/@value"
-        known = self._deployed.xpath(path) if self._deployed is not None else ()
-        return set(self.wanted.xpath(path)).difference(known, *(each.addresses for each in self.facts.values()))
+    def _require_unused_addresses(self, live: etree._Element | None) -> None:
+        """Raise Problem if another host has a floating address that is new to the cluster."""
+        known = (*map(configuration.addresses, (live, self._deployed)), *(f.addresses for f in self.facts.values()))
+        preflight.require_unused(self.cluster, configuration.addresses(self.wanted).difference(*known))
 
     def _rehearse(self, found: Plan, node: NodePlan) -> None:
         """Let install.sh refuse other passwords, or TLS that would separate *node*, before anything has stopped."""
@@ -185,6 +183,7 @@ class Planner:
             check_change(None, self.wanted, allowed)
             if members:
                 return found
+            self._require_unused_addresses(None)
             devices = configuration.changed_devices(None, self.wanted)
             return replace(found, new_services=self.services_missing_in(None), new_devices=devices)
         # A new machine may be running the one-node cluster of Debian's packages.
@@ -198,7 +197,10 @@ class Planner:
         conf = next(file for file in self.files(running[0].name) if file.path == corosync.CONFIGURATION).content
         changed = [members[each.name] for each in running if corosync.CONFIGURATION in each.files]
         restarts = any(plan.needs_corosync_restart(each.corosync, conf.decode()) for each in changed)
+        self._require_unused_addresses(live)
         target = self.target(live)
+        # The check would lack a password that only the CIB has.
+        untestable = configuration.changed_devices(target, self.wanted)
         changes = differences(
             normalize(configuration.without_hold(live)), normalize(configuration.without_hold(target))
         )
@@ -209,7 +211,7 @@ class Planner:
             restarts_corosync=restarts or found.owes(plan.RESTART_COROSYNC),
             reloads_corosync=(bool(changed) or found.owes(plan.RELOAD_COROSYNC)) and not restarts,
             new_services=self.services_missing_in(live),
-            new_devices=configuration.changed_devices(live, self.wanted),
+            new_devices=tuple(name for name in configuration.changed_devices(live, target) if name not in untestable),
             cib=tuple(map(_describe, changes)),
         )
         found = replace(
@@ -224,7 +226,11 @@ class Planner:
                 catalog = identity.Identity(ours, self.site, self.secrets)
                 found = replace(found, catalog=tuple(catalog.register(applies=False, may_bypass=True)))
         moves_front_end = any("haproxy" in each.restarts for each in running)
-        if moves_front_end and identity.moves_internal_endpoint(found.catalog):
+        dropped = configuration.addresses(live) - configuration.addresses(target)
+        if moves_front_end and any(
+            (old.scheme, old.netloc.rpartition(":")[2]) != (new.scheme, str(new.port)) or old.hostname in dropped
+            for old, new in identity.internal_moves(found.catalog)
+        ):
             found = replace(found, outages={**self._users_of_catalog(live), **found.outages})
         if found.steps():
             preflight.require_managed(status, self.cluster.nodes)

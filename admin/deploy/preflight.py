@@ -11,6 +11,7 @@ from quorate.admin.doctor.model import ERROR
 from quorate.admin.doctor.node import Request
 from quorate.admin.doctor.resources import QUORATE, REMOTE, Resource
 from quorate.agents.sentinel.isolation import LIST_BLOCKS, blocks_in_force
+from quorate.cib import duration
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.model import FencingDevice, Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
@@ -104,7 +105,7 @@ def check_fencing(cluster: Cluster, names: Collection[str]) -> list[str]:
     The cluster would otherwise run its services without being able to recover from the loss of a node.
     Raises Failed if every device of some node has failed everywhere.
     """
-    devices, warnings, broken = cluster.topology.fencing, [], {}
+    devices, warnings, broken = cluster.topology.fencing, [], set()
     for device in (each for each in devices if each.name in names):
         is_stopped = dict(device.meta).get("target-role", "").lower() == "stopped"
         if is_stopped or device.agent in _NEED_A_CLUSTER or not device.agent.startswith("fence_"):
@@ -116,13 +117,11 @@ def check_fencing(cluster: Cluster, names: Collection[str]) -> list[str]:
         ]
         warnings += [f"warning: fencing: {fault}" for fault in faults]
         if faults and len(faults) == len(users):
-            broken[device.name] = faults[0]
-    for node in cluster.nodes:
-        own = [device.name for device in devices if node in device.nodes]
-        if own and broken.keys() >= set(own):
-            raise Failed(
-                f"fencing: {broken[own[0]]}\n  Correct the device or its parameters, and run this command again"
-            )
+            broken.add(device.name)
+            # Fail at once, because each further device that does not answer takes minutes.
+            if any(all(each.name in broken for each in devices if node in each.nodes) for node in device.nodes):
+                advice = "Correct the device or its parameters, and run this command again"
+                raise Failed(f"fencing: {faults[0]}\n  {advice}")
     return warnings
 
 
@@ -134,10 +133,12 @@ def _monitor(cluster: Cluster, device: FencingDevice, node: str) -> str:
     stdin = "".join(f"{name}={value}\n" for name, value in options.items())
     # With this variable, the agents turn their own short timeouts off, as they do under Pacemaker.
     argv = ["env", "PCMK_service=pacemaker-fenced", device.agent]
+    limits = (duration.milliseconds(each.timeout) or 0 for each in device.operations if each.name == "monitor")
+    seconds = max(_FENCE_TIMEOUT, max(limits, default=0) / 1000)
     try:
-        result = cluster.exec(node, argv, stdin=stdin, timeout=_FENCE_TIMEOUT, check=False)
+        result = cluster.exec(node, argv, stdin=stdin, timeout=seconds, check=False)
     except TimedOut:
-        return f"the device {device.name} does not answer {node} within {_FENCE_TIMEOUT:.0f} s"
+        return f"the device {device.name} does not answer {node} within {seconds:.0f} s"
     # The agents end with the cause and a hint about --help. The cause can quote a command with the password.
     lines = [line for line in redact(result.err or result.out).splitlines() if line.strip()]
     cause = printable(" ".join(lines[-2:]))[-300:] or f"exit code {result.rc}"

@@ -96,14 +96,24 @@ class Rollout:
         backwards = [node for node in reversed(self._cluster.nodes) if node in nodes]
         return sorted(backwards, key=lambda node: not (node in failed and working.count(node) < most))
 
-    def restart(self, node: str, services: Collection[str], while_stopped: Callable[[], None] = lambda: None) -> None:
-        """Restart those of *services* that are in the CIB on *node*, and wait until they are ready."""
+    def restart(
+        self,
+        node: str,
+        services: Collection[str],
+        while_stopped: Callable[[], None] = lambda: None,
+        *,
+        may_repair: bool = False,
+    ) -> None:
+        """Restart those of *services* that are in the CIB on *node*, and wait until they are ready.
+
+        If the change *may_repair* them, an OpenStack service that fails on *node* does not wait for its peers.
+        """
         live = self._pacemaker.cib()
         resources = {configuration.primitive_of(live, name) for name in services} - {""}
         if not resources:
             while_stopped()
             return
-        self._require_peers(node, resources)
+        self._require_peers(node, resources, may_repair=may_repair)
         try:
             # The services of a node reach the database only through its HAProxy.
             with self._drained(node, self._site.services if "haproxy" in services else services):
@@ -171,7 +181,7 @@ class Rollout:
     def _resources_on(self, node: str) -> set[str]:
         return {each.resource for each in self._pacemaker.status().instances if each.node == node and each.clone}
 
-    def _require_peers(self, node: str, resources: Collection[str]) -> None:
+    def _require_peers(self, node: str, resources: Collection[str], *, may_repair: bool = False) -> None:
         """Wait until the other nodes can do without those of *resources* that run on *node*."""
         running = self._resources_on(node).intersection(resources)
         peers = set(self._cluster.nodes) - {node}
@@ -188,7 +198,7 @@ class Rollout:
 
         def is_useless(row: Row) -> bool:
             """Such an instance needs no replacement. If all have failed, waiting would prevent their repair."""
-            return row.resource in stateless and row.node == node
+            return may_repair and row.resource in stateless and row.node == node
 
         if running:
             what = f"the other nodes to be ready to replace {node}"

@@ -115,3 +115,15 @@ def test_service_is_found_under_another_id_or_agent() -> None:
     cib = adding(cib, resources='<primitive id="placement" class="ocf" provider="other" type="api"/>')
     names = ("galera", "memcached", "placement", "heat-api")
     assert [configuration.primitive_of(cib, name) for name in names] == ["galera", "cache", "placement", ""]
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "expected"), [("ip", "a", ()), ("ip", "b", ("power",)), ("pcmk_host_list", "n1 n2", ())]
+)
+def test_only_a_device_whose_agent_gets_other_settings_is_changed(name: str, value: str, expected: object) -> None:
+    def with_device(**parameters: str) -> etree._Element:
+        pairs = "".join(f'<nvpair name="{key}" value="{text}"/>' for key, text in parameters.items())
+        device = f'<primitive id="power" class="stonith"><instance_attributes>{pairs}</instance_attributes></primitive>'
+        return etree.fromstring(f"<cib><configuration><resources>{device}</resources></configuration></cib>")
+
+    assert configuration.changed_devices(with_device(ip="a"), with_device(**{"ip": "a", name: value})) == expected
