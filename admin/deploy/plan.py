@@ -100,8 +100,9 @@ class Plan:
     def require_permission(self, allow_outage: bool) -> None:
         """Raise Problem if the plan has an outage that the operator has not allowed."""
         if self.outages and not allow_outage:
-            name, cause = next(iter(self.outages.items()))
-            name = "the whole cluster" if self.restarts_corosync else name
+            cause = next(iter(self.outages.values()))
+            stopped = ", ".join(name for name, reason in self.outages.items() if reason == cause)
+            name = "the whole cluster" if self.restarts_corosync else stopped
             raise Problem(
                 f"this change needs an outage of {name}, because {cause}. Nothing was changed. "
                 "To accept that, add --allow-outage"

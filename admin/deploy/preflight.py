@@ -129,7 +129,9 @@ def _monitor(cluster: Cluster, device: FencingDevice, node: str) -> str:
     """Return why the monitor fails, or "". See doc/FenceAgentAPI.md in https://github.com/ClusterLabs/fence-agents."""
     parameters = dict(device.parameters)
     options = {name: value for name, value in parameters.items() if not name.startswith("pcmk_")}
-    options["action"] = parameters.get("pcmk_monitor_action", "monitor")
+    # A mistake in this parameter must not switch anything off.
+    action = parameters.get("pcmk_monitor_action", "")
+    options["action"] = action if action in ("list", "metadata", "status") else "monitor"
     stdin = "".join(f"{name}={value}\n" for name, value in options.items())
     # With this variable, the agents turn their own short timeouts off, as they do under Pacemaker.
     argv = ["env", "PCMK_service=pacemaker-fenced", device.agent]

@@ -393,8 +393,8 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
     elif cause := _last_reason(view, resource, node):
         step = f"if Pacemaker does not restart it, {_CLEAN_UP}"
         if instance.agent.startswith("stonith:"):
-            step = "a lost node may not be fenced, which blocks all recovery; see the errors of pacemaker-fenced in "
-            step += f"pacemaker.log, {_CLEAN_UP}"
+            step = "without this device, the loss of a node can block all recovery; read the errors of "
+            step += f"pacemaker-fenced in pacemaker.log, {_CLEAN_UP}"
     else:
         cause = "Not started, without a failure of its own"
         step = "it may wait for another resource; on a workstation, with any --ssh option that you need, run: "
