@@ -68,7 +68,7 @@ def test_mirrored_queues_become_quorum_queues(tmp_path: Path) -> None:
         on_n1("rabbitmqctl clear_policy short")
 
         machines.describe(TOPOLOGY + setting)
-        assert "outage of rabbitmq, because the type of" in machines.run("deploy", *refused, rc=2)
+        assert re.search("outage of rabbitmq,.* because the type of", machines.run("deploy", *refused, rc=2))
         assert "\nOK: " in machines.run("deploy", *migrate)
         types = call(machines)
         assert (types["compute"], types["compute.hv1"]) == ("quorum", "quorum")
