@@ -202,6 +202,11 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
             yield cluster_row(problem[0], Verdict.WARNING, f"The node is {problem[0]}", problem[1], node.name)
     if not view.instances:
         yield cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
+    # Without a device, the operator has chosen `fencing: none`, about which the generator warns.
+    has_device = any(each.agent.startswith("stonith:") for each in view.instances)
+    if has_device and view.options.get("stonith-enabled") == "false":
+        cause = "Fencing is disabled, so a hung or partitioned node can cause a split brain"
+        yield cluster_row("unfenced", Verdict.WARNING, cause, "crm_attribute --name stonith-enabled --update true")
     explained = {"", *(node.name for node in view.nodes if node.maintenance)}
     if unmanaged := [each for each in view.instances if not each.managed and each.node not in explained]:
         cause = f"Pacemaker does not manage or recover {', '.join(sorted({each.resource for each in unmanaged}))}"

@@ -447,3 +447,14 @@ def test_the_command_that_ends_a_maintenance_is_complete(mode: str, command: str
     view = crm_mon().replace('id="db"', 'id="db" managed="false"')
     view = view.replace("</summary>", f'<cluster_options maintenance-mode="{mode}"/></summary>')
     assert next_steps(report(view)) == [f"end the maintenance with: {command}"]
+
+
+def test_disabled_fencing_is_a_warning_unless_there_is_no_device() -> None:
+    view = crm_mon().replace("</summary>", '<cluster_options stonith-enabled="false"/></summary>')
+    assert report(view).verdict is Verdict.OK
+    device = '<resource id="power" resource_agent="stonith:fence_ipmilan" role="Started"><node name="n1"/></resource>'
+    found = report(view.replace("</resources>", f"{device}</resources>"))
+    assert (found.verdict, next_steps(found)) == (
+        Verdict.WARNING,
+        ["crm_attribute --name stonith-enabled --update true"],
+    )
