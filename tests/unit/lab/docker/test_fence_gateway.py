@@ -186,7 +186,7 @@ def test_the_agent_with_a_wrong_secret_is_refused(
         ({"plug": ""}, "needs a node"),
         ({"ipport": "1"}, "no answer from the gateway"),
         ({"ipport": "x"}, "no answer from the gateway"),
-        ({"secret_file": "/nowhere"}, "cannot read the secret"),
+        ({"secret_file": "/nowhere"}, "cannot read secret_file"),
         ({"action": "validate-all", "ipport": "x"}, "must be a number"),
     ],
 )
