@@ -98,6 +98,18 @@ class Accounts:
             change_accounts(self._cluster, node, scripts[database.ACCOUNTS] + scripts.get(database.DURABLE_COMMIT, b""))
         return []
 
+    def allow_plain_logins(self) -> None:
+        """Undo the ``REQUIRE SSL`` of ``tls: all``. accounts.sql does not, because an operator may have set it."""
+        users = map(self._secrets.account, database.databases(self._site))
+        statements = "".join(f"ALTER USER IF EXISTS '{each}'@'%' REQUIRE NONE;" for each in users)
+
+        def alter() -> list[str]:
+            for node in self._independent_servers():
+                change_accounts(self._cluster, node, statements)
+            return []
+
+        self._pacemaker.wait("the database to accept the accounts", alter)
+
     def clients_of_old(self) -> list[str]:
         """Return the addresses that are still connected with an account from before the last rotation."""
         found = set()

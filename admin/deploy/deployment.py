@@ -94,7 +94,7 @@ class Deployment:
             self._rollout.undrain(self.cluster.nodes)
             self._pacemaker.release()
             return
-        # If possible, this precedes the markers, which would make the next run insist on this plan's outages.
+        # If the agents are there already, a broken device is refused before anything has changed.
         lacks_packages = any(node.packages for node in found.nodes)
         if not lacks_packages:
             self._check_fencing(found)
@@ -132,12 +132,11 @@ class Deployment:
             plan.PREPARE: node.is_new,
             plan.PASSWORDS: self._planner.rotates_passwords,
             plan.OLD_ACCOUNTS: self._planner.rotates_passwords,
+            plan.PLAIN_LOGINS: self._ends_tls(found),
             plan.RELOAD_COROSYNC: found.reloads_corosync,
-            plan.RESTART_COROSYNC: found.restarts_corosync,
             plan.RESTART + SENTINEL: node.needs_agents and node.is_running,
         }
-        stops = {plan.STOP_EVERYWHERE + name for name in found.outages}
-        return {name for name, is_owed in flags.items() if is_owed} | stops
+        return {name for name, is_owed in flags.items() if is_owed}
 
     def _prepare_machines(self, found: Plan, agents: bytes) -> None:
         def install(node: NodePlan) -> None:
@@ -200,14 +199,8 @@ class Deployment:
             # The HAProxy of a new node needs an account for its health check.
             with self._step("creating accounts"):
                 self._accounts().create()
-        if found.outages and identity.internal_moves(found.catalog):
-            # This is the last chance: a service that starts with the old catalog never becomes ready.
-            with self._step("moving the endpoints in Keystone"):
-                self.identity.register(applies=True, may_bypass=True)
-        if found.outages:
-            with self._step(f"stopping {', '.join(found.outages)} on all nodes"):
-                self._pacemaker.hold(found.outages)
         if found.outages or found.restarts_corosync:
+            self._begin_outage(found)
             call_each(self._planner.install, running)
         if found.cib:
             with self._step("changing the CIB"):
@@ -226,6 +219,34 @@ class Deployment:
         for name in found.leaving:
             self._pacemaker.forget(name)
         self._unmark(self.cluster.nodes, [plan.RELOAD_COROSYNC, plan.RESTART_COROSYNC])
+
+    def _begin_outage(self, found: Plan) -> None:
+        """Change what the services will need at their start, and stop them on all nodes."""
+        # These make the next run insist on the outage, so they follow every check that can refuse the plan.
+        owed = [plan.STOP_EVERYWHERE + name for name in found.outages]
+        owed += [plan.RESTART_COROSYNC] * found.restarts_corosync
+        call_each(lambda node: machines.mark(self.cluster, node, owed), self.cluster.nodes)
+        if not found.outages:
+            return
+        # An interrupted run may have stopped the database already.
+        if not any(name.startswith(plan.STOP_EVERYWHERE) for node in found.nodes for name in node.pending):
+            self._allow_plain_logins(found)
+        if identity.internal_moves(found.catalog):
+            # This is the last chance: a service that starts with the old catalog never becomes ready.
+            with self._step("moving the endpoints in Keystone"):
+                self.identity.register(applies=True, may_bypass=True)
+        with self._step(f"stopping {', '.join(found.outages)} on all nodes"):
+            self._pacemaker.hold(found.outages)
+
+    def _ends_tls(self, found: Plan) -> bool:
+        members = (self._planner.facts[node.name] for node in found.nodes if not node.is_new)
+        had_tls = found.owes(plan.PLAIN_LOGINS) or any(each.tls_everywhere for each in members)
+        return had_tls and not self.site.tls_everywhere
+
+    def _allow_plain_logins(self, found: Plan) -> None:
+        if self._ends_tls(found):
+            with self._step("letting the database's accounts log in without TLS"):
+                self._accounts().allow_plain_logins()
 
     def _remove_nodes(self, found: Plan) -> None:
         """Do all that depends on the leaving nodes now: once Pacemaker forgets them, the next run cannot know them."""
@@ -320,6 +341,8 @@ class Deployment:
             self._pacemaker.clean_up()
         self._pacemaker.release()
         self._unmark(self.cluster.nodes, [plan.STOP_EVERYWHERE + name for name in found.outages])
+        # The database may have been down until now.
+        self._allow_plain_logins(found)
         present = configuration.primitives(self._pacemaker.cib())
         if stopped := found.outages.keys() & present:
             with self._step(f"starting {', '.join(sorted(stopped))}"):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -17,8 +17,9 @@ from quorate.admin.cluster import Cluster
 from quorate.admin.deploy import identity_program, projects
 from quorate.cib.nodeconfig import openstack
 from quorate.cib.nodeconfig.secrets import Secrets
-from quorate.cib.nodeconfig.site import Site
+from quorate.cib.nodeconfig.site import Location, Site
 from quorate.cib.topology.model import Node
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.addresses import bracketed
 
@@ -69,9 +70,9 @@ class Identity:
         try:
             return run()
         except Failed:
-            for node in self._nodes() if may_bypass else ():
+            for instance in self._instances() if may_bypass else ():
                 with suppress(Failed):
-                    return run(node)
+                    return run(instance)
             raise
 
     def disable_old_users(self) -> None:
@@ -87,14 +88,23 @@ class Identity:
         hosts = self._site.services["keystone"].hosts
         return [each for each in self._site.topology.nodes if each.name in hosts and each.name in self._cluster.nodes]
 
-    def _run(self, instance: Node | None = None, **request: Any) -> list[str]:
-        """Send *request* through the front end, or to the *instance* on that node."""
-        keystone = self._site.services["keystone"]
-        node = instance or (*self._nodes(), self._site.topology.nodes[0])[0]
-        location = keystone.location(bracketed(node.address)) if instance else self._site.endpoint(keystone, node)
+    def _instances(self) -> Iterator[tuple[Node, Location]]:
+        """Yield each node with its own Keystone, which has the other protocol until `tls: all` has been switched.
+
+        The password stays on that node, so trying plain HTTP does not reveal it.
+        """
+        for node in self._nodes():
+            wanted = self._site.services["keystone"].location(bracketed(node.address))
+            yield node, wanted
+            yield node, Location(wanted.server) if wanted.tls else Location(wanted.server, True, CA_FILE)
+
+    def _run(self, instance: tuple[Node, Location] | None = None, **request: Any) -> list[str]:
+        """Send *request* through the front end, or from a node to its own *instance*."""
+        first = (*self._nodes(), self._site.topology.nodes[0])[0]
+        node, location = instance or (first, self._site.endpoint(self._site.services["keystone"], first))
         request |= {
             "url": f"{location.url}/v3",
-            "ca_file": projects.ca_file(self._site),
+            "ca_file": location.ca_file if instance else projects.ca_file(self._site),
             "password": self._secrets.password(ADMIN_PASSWORD),
             "region": projects.REGION,
         }

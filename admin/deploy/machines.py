@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from quorate.admin.cluster import Cluster, File
 from quorate.admin.installer import contents, snapshots
-from quorate.cib.nodeconfig import corosync
+from quorate.cib.nodeconfig import corosync, database
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.lib.errors import Failed
 
@@ -44,7 +44,8 @@ ip -4 route list scope link | sed -n 's|^\\([0-9.]*/[0-9]*\\) .*|subnet \\1|p'
 for name in $(ls {PENDING}); do echo "pending $name"; done
 [ -z "$(pidof pacemakerd)" ] || echo "running pacemaker"
 sed 's/#.*//; s/^/corosync /' {corosync.CONFIGURATION}
-! grep -q -e '-proto_dist inet6\\?_tls' /etc/rabbitmq/rabbitmq-env.conf || echo "erlang tls"
+! grep -q -e '-proto_dist inet6\\?_tls' /etc/rabbitmq/rabbitmq-env.conf || echo "tls broker"
+! grep -q 'REQUIRE SSL;$' {database.ACCOUNTS} || echo "tls database"
 (cd /{snapshots.LINK} && find . -type f ! -path '*__pycache__*' | LC_ALL=C sort | xargs sha256sum | sha256sum |
     sed 's/^/agents /; s/ *-$//')
 dpkg-query -W -f '${{db:Status-Status}} ${{Package}}\\n' "$@" | grep '^installed '
@@ -171,7 +172,7 @@ class Facts:
         subnets: The IPv4 networks on its links, such as ``192.0.2.0/24``. Empty if it has no ``ip`` command yet.
         pending: The names in :data:`PENDING`.
         corosync: The text of corosync.conf, without comments.
-        erlang_tls: Whether the broker is configured to use TLS towards its peers.
+        tls_everywhere: Whether its broker or its database's accounts have the settings of ``tls: all``.
         broker_version: The version of the installed package rabbitmq-server, or "".
         queue_options: The options that match :data:`QUEUE_OPTION` in each existing OpenStack fragment, by path.
         agents: The :func:`agents_digest` of the installed agents, or "".
@@ -189,7 +190,7 @@ class Facts:
     pending: frozenset[str] = frozenset()
     runs_pacemaker: bool = False
     corosync: str = ""
-    erlang_tls: bool = False
+    tls_everywhere: bool = False
     broker_version: str = ""
     queue_options: Mapping[str, frozenset[str]] = field(default_factory=dict)
     agents: str = ""
@@ -239,7 +240,7 @@ def survey(
         pending=frozenset(found["pending"]),
         runs_pacemaker=bool(found["running"]),
         corosync="\n".join(found["corosync"]),
-        erlang_tls=bool(found["erlang"]),
+        tls_everywhere=bool(found["tls"]),
         broker_version="".join(each.partition(" ")[2] for each in found["broker"] if each.startswith("installed ")),
         queue_options={words[0]: frozenset(words[1:]) for words in map(str.split, found["queues"]) if words},
         agents="".join(found["agents"]),

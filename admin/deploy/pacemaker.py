@@ -291,7 +291,7 @@ def _is_chosen(row: Row, instances: Collection[Instance]) -> bool:
     is_steered = {f"{QUORATE}haproxy", QUORATE + SENTINEL} <= {each.agent for each in instances}
     return (
         any(each.resource == row.resource and each.disabled for each in instances)
-        or row.pacemaker == "unreplicated"
+        or row.pacemaker in ("unfenced", "unreplicated")
         or (row.pacemaker == "misrouted" and not row.node and not is_steered)
         or (bool(row.answers) and row.cause.endswith("set parameter credentials_file"))
     )

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 
 from quorate.admin.deploy import projects
 from quorate.admin.deploy.machines import Facts, fingerprint, is_repository
-from quorate.cib.nodeconfig import corosync
+from quorate.cib.nodeconfig import corosync, database
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.model import SENTINEL, Node, Topology
@@ -31,13 +31,17 @@ PASSWORDS = "passwords"
 """The site's passwords are newer than the node's."""
 OLD_ACCOUNTS = "old-accounts"
 """The accounts from before a rotation still exist."""
+PLAIN_LOGINS = "plain-logins"
+"""The database's accounts may still require TLS, although ``tls: all`` is off."""
 RELOAD_COROSYNC, RESTART_COROSYNC = "reload-corosync", "restart-corosync"
 RESTART, STOP_EVERYWHERE = "restart.", "stop-everywhere."
 """Prefixes for a service's name, and for a primitive's id."""
 
 MOVE = "an endpoint in Keystone's catalog moves"
-"""The cause of an outage."""
+TLS = "`tls: all` is switched on or off"
+"""Causes of an outage."""
 
+_BACKUP_NOTE = "This also undoes edits by hand. Each node keeps its old files in /var/backups."
 _FIXED_IN_COROSYNC = r"^\s*(cluster_name|transport|ip_version|crypto_\w+|secauth|link_mode):\s*(\S+)"
 
 
@@ -140,7 +144,7 @@ class Plan:
             yield "\n".join(["Change the CIB:", *(f"  {line}" for line in (*self.cib[:12], *more))])
         running = [each for each in self.nodes if each.is_running]
         for files, names in _grouped({each.name: each.files for each in running}):
-            yield "\n".join([f"Replace on {names}:", *(f"  {path}" for path in files)])
+            yield "\n".join([f"Replace on {names}:", *(f"  {path}" for path in files), f"  {_BACKUP_NOTE}"])
         restarts = {each.name: each.restarts.difference(self.outages) for each in running}
         for services, names in _grouped({name: tuple(sorted(each - {"haproxy"})) for name, each in restarts.items()}):
             yield f"Restart {', '.join(services)} on {names}, one node at a time."
@@ -288,13 +292,20 @@ def _differs(file: ConfigFile, files: Sequence[ConfigFile], facts: Facts) -> boo
     return facts.keys.get(file.key_store.rpartition("/")[2]) != keys
 
 
-def broker_outage(site: Site, node: NodePlan, facts: Facts) -> str:
-    """Return why the broker on a running *node* could not rejoin its peers after a restart, or ""."""
-    if any(path.endswith("/.erlang.cookie") and path in facts.files for path in node.files):
-        return "the Erlang cookie changes"
-    if "rabbitmq" in node.restarts and facts.erlang_tls != site.tls_everywhere:
-        return "brokers with and without TLS cannot form a cluster"
-    return ""
+def incompatible_services(site: Site, nodes: Collection[NodePlan], facts: Mapping[str, Facts]) -> dict[str, str]:
+    """Return the services that the running *nodes* could not restart beside unchanged peers, each with the cause."""
+    restarts = {name for node in nodes for name in node.restarts} - {SENTINEL}
+    had_tls = any(facts[node.name].tls_everywhere for node in nodes)
+    # Only the files of these services show that TLS is off.
+    witnesses = {"rabbitmq", *([site.database.name] if site.database and database.databases(site) else ())}
+    if had_tls != site.tls_everywhere and restarts & witnesses:
+        # Brokers with and without TLS cannot form a cluster, and every other service is a server or a client of TLS.
+        return dict.fromkeys(sorted(restarts), TLS)
+    if any(
+        path.endswith("/.erlang.cookie") and path in facts[each.name].files for each in nodes for path in each.files
+    ):
+        return {"rabbitmq": "the Erlang cookie changes"}
+    return {}
 
 
 def require_quorum(site: Site, members: Collection[str]) -> None:

@@ -28,7 +28,7 @@ from quorate.cib.nodeconfig import corosync, output, rabbitmq
 from quorate.cib.nodeconfig.installer import install_script
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.openstack import KEY_REPOSITORIES
-from quorate.cib.nodeconfig.render import Rendered, render, require_deployable
+from quorate.cib.nodeconfig.render import HYPERVISORS, Rendered, render, require_deployable
 from quorate.cib.nodeconfig.secrets import NODE_IDS, Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.cib.plan import history_workarounds, push
@@ -44,6 +44,10 @@ from quorate.lib.errors import Failed, Problem
 
 DEPLOYED_CIB, CLOUDS = "deployed-cib.xml", "clouds.yaml"
 """Files in the site directory. The first tells the next run which objects of the live CIB came from the topology."""
+_UNKNOWN_CATALOG = (
+    "Keystone does not answer, so this plan cannot tell whether an endpoint moves. "
+    "If you have changed an address or a port of the front end, repair Keystone first"
+)
 
 
 class Planner:
@@ -217,26 +221,39 @@ class Planner:
         found = replace(
             found, outages=self._queue_outages(running, live, status) | self._outages(pacemaker, found, live, target)
         )
-        keystone = configuration.primitive_of(live, "keystone")
-        if "keystone" in self.site.services and any(
-            each.resource == keystone and each.healthy for each in status.instances
-        ):
-            # A Keystone that does not work must not prevent the change that repairs it.
-            with suppress(Failed):
-                catalog = identity.Identity(ours, self.site, self.secrets)
-                found = replace(found, catalog=tuple(catalog.register(applies=False, may_bypass=True)))
-        moves_front_end = any("haproxy" in each.restarts for each in running)
-        dropped = configuration.addresses(live) - configuration.addresses(target)
-        if moves_front_end and any(
-            (old.scheme, old.netloc.rpartition(":")[2]) != (new.scheme, str(new.port)) or old.hostname in dropped
-            for old, new in identity.internal_moves(found.catalog)
-        ):
-            found = replace(found, outages={**self._users_of_catalog(live), **found.outages})
+        found = self._with_catalog(found, ours, live, status)
+        if {plan.TLS, plan.MOVE}.intersection(found.outages.values()) and HYPERVISORS in self.rendered.files:
+            advice = f"hypervisors and other clients need the new settings, as in {self.directory}/nodes/{HYPERVISORS}"
+            found = replace(found, warnings=(*found.warnings, f"after this change, {advice}"))
         if found.steps():
             preflight.require_managed(status, self.cluster.nodes)
             staying = configuration.with_members(configuration.without_hold(live), (), found.leaving)
             final = self.target(configuration.with_members(staying, found.adding, ()))
             found = replace(found, warnings=(*found.warnings, *check_change(staying, final, allowed)))
+        return found
+
+    def _with_catalog(self, found: Plan, ours: Cluster, live: etree._Element, status: ClusterStatus) -> Plan:
+        """Return *found* with the changes in Keystone, and with the outage that a move of the front end needs."""
+        keystone = configuration.primitive_of(live, "keystone")
+        if not keystone or "keystone" not in self.site.services:
+            return found
+        changes = None
+        if any(each.resource == keystone and each.healthy for each in status.instances):
+            # A Keystone that does not work must not prevent the change that repairs it.
+            with suppress(Failed):
+                changes = identity.Identity(ours, self.site, self.secrets).register(applies=False, may_bypass=True)
+        found = replace(found, catalog=tuple(changes or ()))
+        if not any(each.is_running and "haproxy" in each.restarts for each in found.nodes):
+            return found
+        if changes is None:
+            # If Keystone stops anyway, such as after an interrupted move, there is no outage to miss.
+            return found if keystone in found.outages else replace(found, warnings=(*found.warnings, _UNKNOWN_CATALOG))
+        dropped = configuration.addresses(live) - configuration.addresses(self.target(live))
+        if any(
+            (old.scheme, old.netloc.rpartition(":")[2]) != (new.scheme, str(new.port)) or old.hostname in dropped
+            for old, new in identity.internal_moves(changes)
+        ):
+            return replace(found, outages={**self._users_of_catalog(live), **found.outages})
         return found
 
     def _users_of_catalog(self, live: etree._Element) -> dict[str, str]:
@@ -292,11 +309,11 @@ class Planner:
             for marker in node.pending:
                 if marker.startswith(plan.STOP_EVERYWHERE):
                     causes[marker.removeprefix(plan.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"
-            if cause := plan.broker_outage(self.site, node, self.facts[node.name]):
-                causes[configuration.primitive_of(live, "rabbitmq")] = cause
             for name in node.restarts & self.site.services.keys() - {SENTINEL}:
                 if len(self.site.services[name].hosts) == 1:
                     causes[configuration.primitive_of(live, name)] = "it runs on only one node"
+        for name, cause in plan.incompatible_services(self.site, running, self.facts).items():
+            causes[configuration.primitive_of(live, name)] = cause
         return {name: cause for name, cause in causes.items() if name in present}
 
     def services_missing_in(self, live: etree._Element | None) -> tuple[str, ...]:

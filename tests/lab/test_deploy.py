@@ -130,6 +130,13 @@ class TestCloud:
         machines.deploy(guide_topology())
         assert_clean(machines)
 
+    def test_disabled_fencing_is_reported_and_corrected(self, machines: Machines) -> None:
+        machines.lab.exec("n1", ["crm_attribute", "--name", "stonith-enabled", "--update", "false"])
+        status = machines.lab.exec("n1", ["quorate-status", "--timeout=60"], timeout=90, check=False)
+        assert (status.rc, "Fencing is disabled" in status.out) == (1, True), status.out
+        machines.run("deploy", "--yes")
+        assert_clean(machines)
+
     def test_a_move_of_the_front_end_needs_an_outage_and_finishes(self, machines: Machines) -> None:
         moved = guide_topology().replace("keystone: 5000", "keystone: 5050").replace(f"{NETWORK}10/", f"{NETWORK}20/")
         for topology, url in ((moved, f"{NETWORK}20:5050/v3"), (guide_topology(), f"{NETWORK}10:5000/v3")):
@@ -242,6 +249,16 @@ class TestCloud:
         assert sql(machines, "n3", "SELECT name FROM placement.resource_providers") == "compute1"
         assert [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")] == others
         assert_clean(machines)
+
+    def test_tls_is_switched_on_and_off_in_one_outage_each(self, machines: Machines) -> None:
+        plain = (machines.directory / "topology.yaml").read_text()
+        for topology, scheme, required in ((f"{plain}tls: all\n", "https", "ANY"), (plain, "http", "")):
+            machines.describe(topology)
+            assert "`tls: all` is switched on or off" in machines.run("deploy", "--yes", rc=2)
+            assert f"\n  {scheme}://{NETWORK}10:8774/v2.1" in machines.run("deploy", "--yes", "--allow-outage")
+            assert sql(machines, "n1", "SELECT ssl_type FROM mysql.user WHERE user LIKE 'nova%'") == required
+            assert list(ApiClient(machines.site / "clouds.yaml").connect().compute.servers()) == []
+            assert_clean(machines)
 
 
 class TestMembership:

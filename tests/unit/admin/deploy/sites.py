@@ -64,7 +64,7 @@ class Built:
             addresses=frozenset(each.address for each in self.site.topology.nodes if each.name == node),
             runs_pacemaker=True,
             corosync=self.text(corosync.CONFIGURATION, node),
-            erlang_tls=self.site.tls_everywhere,
+            tls_everywhere=self.site.tls_everywhere,
             agents=AGENTS,
             installed=frozenset(projects.packages(self.site, node)),
             data=("/var/lib/mysql/grastate.dat",),

@@ -165,14 +165,27 @@ def test_outage_needs_permission_and_is_in_the_plan() -> None:
         found.require_permission(False)
 
 
-def test_brokers_stop_together_only_if_they_could_not_rejoin() -> None:
-    def outage(new: Built) -> str:
-        return plan.broker_outage(new.site, new.plan(BASE.facts()), BASE.facts())
+def test_services_stop_together_only_if_they_could_not_work_beside_unchanged_peers() -> None:
+    def outage(new: Built) -> dict[str, str]:
+        return plan.incompatible_services(new.site, [new.plan(BASE.facts())], {"n1": BASE.facts()})
 
-    assert outage(build(BASE.secrets, config="{rabbitmq: {net_ticktime: 20}}")) == ""
-    assert "cookie" in outage(build(BASE.secrets | {"erlang-cookie": b"another"}))
+    assert outage(build(BASE.secrets, config="{rabbitmq: {net_ticktime: 20}}")) == {}
+    assert outage(build(BASE.secrets | {"erlang-cookie": b"another"})) == {"rabbitmq": "the Erlang cookie changes"}
     without_certificates = {name: value for name, value in BASE.secrets.items() if "-tls/" not in name}
-    assert "TLS" in outage(build(without_certificates, tls="all"))
+    stopped = {"dashboard", "galera", "haproxy", "keystone", "nova-api", "nova-conductor", "rabbitmq"}
+    assert outage(build(without_certificates, tls="all")) == dict.fromkeys(stopped, plan.TLS)
+
+
+@pytest.mark.parametrize("services", [SERVICES, "{galera: {}, keystone: {}}"])
+def test_only_a_switch_of_tls_stops_the_database_and_keystone(services: str) -> None:
+    def stopped(old: Built, **sections: str) -> set[str]:
+        new = build(encrypted.secrets, services=services, **sections)
+        return set(plan.incompatible_services(new.site, [new.plan(old.facts())], {"n1": old.facts()}))
+
+    encrypted = build(services=services, tls="all")
+    plain = build(encrypted.secrets, services=services)
+    assert stopped(plain, tls="all") & stopped(encrypted) >= {"galera", "keystone"}
+    assert not stopped(encrypted, tls="all", config="{galera: {table_open_cache: 1234}}")
 
 
 @pytest.mark.parametrize(
