@@ -95,27 +95,29 @@ def data(evidence: Evidence) -> Assessment:
     positions = {state.before for state in states.values()} | {state.after for state in states.values()}
     problems: list[str] = []
     if len(positions) <= 1:
-        problems = different
+        problems = list(different.values())
     else:
         # Checksums taken at different seqnos are not comparable, unless they are unchanged since the last round.
-        lasting = {message for message in diverging_tables(before) if message in different}
-        problems = [*lagging_nodes(states, before), *(message for message in different if message in lasting)]
-        # The readiness checks always advance the seqno, so equal checksums must be enough.
-        if len(lasting) < len(different):
-            unknowns.append("the databases are being written to")
+        previous = diverging_tables(before)
+        lasting = {name: message for name, message in different.items() if previous.get(name) == message}
+        problems = [*lagging_nodes(states, before), *lasting.values()]
+        # The readiness checks always advance the seqno, so equal checksums must be enough. OpenStack's services write
+        # heartbeats all the time, so their tables may never be equal in the same round.
+        if changing := sorted(different.keys() - lasting.keys() - _once_identical(evidence.earlier)):
+            unknowns.append(f"cannot compare the tables that are being written to: {', '.join(changing)}")
     tables = max((len(state.tables) for state in states.values()), default=0)
     summary = f"{tables} identical tables on {len(states)} nodes at seqno {max(positions, default=0)}"
     return Assessment(summary, tuple(problems), tuple(unknowns))
 
 
-def diverging_tables(states: Mapping[str, State]) -> list[str]:
-    """Describe the tables whose checksums differ between nodes."""
+def diverging_tables(states: Mapping[str, State]) -> dict[str, str]:
+    """Describe the tables whose checksums differ between nodes, by table name."""
     names = sorted({name for state in states.values() for name in state.tables})
-    found = []
+    found = {}
     for name in names:
         checksums = {node: state.tables.get(name, "missing") for node, state in states.items()}
         if len(set(checksums.values())) > 1:
-            found.append(f"table {name} differs: " + ", ".join(f"{node} {value}" for node, value in checksums.items()))
+            found[name] = f"table {name} differs: " + ", ".join(f"{node} {value}" for node, value in checksums.items())
     return found
 
 
@@ -127,6 +129,16 @@ def lagging_nodes(states: Mapping[str, State], earlier: Mapping[str, State]) -> 
         for node, state in states.items()
         if state.after < reached
     ]
+
+
+def _once_identical(evidence: Evidence | None) -> set[str]:
+    """Return the tables that had the same checksum on every node, in this round or in any before it."""
+    if evidence is None:
+        return set()
+    found, states = _once_identical(evidence.earlier), _states(evidence)
+    if len(states) == len(evidence.nodes):
+        found |= {name for state in states.values() for name in state.tables} - diverging_tables(states).keys()
+    return found
 
 
 def _states(evidence: Evidence) -> dict[str, State]:

@@ -69,14 +69,13 @@ def audit(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = SETT
 def _findings(
     cluster: ClusterUnderTest, audits: Sequence[Audit], services: frozenset[str], timeout: float
 ) -> list[Finding]:
-    """Run *audits*, retrying those that are not valid for *timeout* seconds.
+    """Run *audits*, and then retry those that are not valid for *timeout* seconds.
 
-    Unless *timeout* is 0, retry at least once. On a busy host one round can exceed the timeout, and a single round
-    cannot tell transient problems from lasting ones.
+    The time counts from the end of the first round. On a busy host that round alone can exceed the timeout, and its
+    queries reach the nodes seconds apart, so it cannot tell transient problems from lasting ones.
     """
-    deadline = time.monotonic() + timeout
     found: dict[str, Finding] = {}
-    remaining, earlier, retried = list(audits), None, False
+    remaining, earlier, deadline = list(audits), None, None
     while True:
         try:
             evidence = gather(cluster, [query for check in remaining for query in check.queries], services, earlier)
@@ -87,10 +86,10 @@ def _findings(
             found |= {check.name: _evaluate(check, evidence) for check in remaining}
             earlier = evidence
         remaining = [check for check in remaining if found[check.name].value != VALID]
-        may_stop = retried or not timeout
-        if not remaining or (may_stop and time.monotonic() + _RETRY_INTERVAL > deadline):
+        if deadline is None:
+            deadline = time.monotonic() + timeout
+        if not remaining or time.monotonic() + _RETRY_INTERVAL > deadline:
             break
-        retried = True
         time.sleep(_RETRY_INTERVAL)
     return [found[check.name] for check in audits]
 

@@ -58,26 +58,26 @@ def test_crashing_audit_is_unknown() -> None:
     assert (found.value, found.detail) == ("unknown", "the audit crashed: ZeroDivisionError: by zero")
 
 
-@pytest.mark.parametrize(("timeout", "rounds"), [(10.0, 2), (0.0, 1)])
-def test_audit_is_retried_once_even_if_a_round_exceeds_the_timeout(
+@pytest.mark.parametrize(("timeout", "rounds"), [(10.0, 4), (2.0, 2), (0.0, 1)])
+def test_slow_first_round_does_not_use_up_the_time_for_retries(
     monkeypatch: pytest.MonkeyPatch, timeout: float, rounds: int
 ) -> None:
     now, calls = [0.0], []
 
     def gather(*_: object) -> Evidence:
-        now[0] += 20
+        now[0] += 2 if calls else 20
         return Evidence(NODES)
 
     def changing(_: Evidence) -> Assessment:
         calls.append(now[0])
-        return Assessment("at rest", unknowns=("it is being changed",) if len(calls) == 1 else ())
+        return Assessment("at rest", unknowns=("it is being changed",) if len(calls) < 4 else ())
 
     monkeypatch.setattr(runner, "gather", gather)
     monkeypatch.setattr(runner.time, "monotonic", lambda: now[0])
     monkeypatch.setattr(runner.time, "sleep", lambda _: None)
     (finding,) = runner._findings(fake_cluster(), [Audit("changes", changing)], frozenset(), timeout)
     assert len(calls) == rounds
-    assert finding.value == ("valid" if rounds == 2 else "unknown")
+    assert finding.value == ("valid" if rounds == 4 else "unknown")
 
 
 @pytest.mark.parametrize("audit", runner.AUDITS, ids=lambda audit: audit.name)
@@ -530,7 +530,30 @@ def test_missing_table_is_reported() -> None:
 
 def test_checksum_mismatch_during_writes_is_unknown() -> None:
     busy = galera_evidence(state(10), state(12), state(14, table="1"))
-    assert (galera.data(busy).value, galera.data(busy).detail) == ("unknown", "the databases are being written to")
+    assert galera.data(busy).value == "unknown"
+    assert galera.data(busy).detail == "cannot compare the tables that are being written to: chaos_set.numbers"
+
+
+def test_tables_with_heartbeats_may_be_identical_in_different_rounds() -> None:
+    def heartbeats(nova: str, cinder: str, earlier: Evidence | None) -> Evidence:
+        tables = (f"nova.services\t{a}\ncinder.services\t{b}\n" for a, b in zip(nova, cinder, strict=True))
+        return galera_evidence(*(state(10, 12) + text for text in tables), earlier=earlier)
+
+    second = heartbeats("223", "334", heartbeats("111", "112", None))
+    assert galera.data(second).detail == "cannot compare the tables that are being written to: cinder.services"
+    assert galera.data(heartbeats("445", "555", second)).value == "valid"
+
+
+@pytest.mark.parametrize("third", [Response("n3", error="unreachable"), Response("n3", 1, err="ERROR 2002")])
+def test_round_without_one_node_shows_no_table_to_be_identical(third: Response) -> None:
+    earlier = evidence(galera.STATE, Response("n1", out=state(10)), Response("n2", out=state(10)), third)
+    assert galera.data(galera_evidence(state(15), state(17), state(19, table="1"), earlier=earlier)).value == "unknown"
+
+
+def test_table_that_was_identical_and_stays_different_is_invalid() -> None:
+    first = galera_evidence(state(10), state(10), state(10))
+    second = galera_evidence(state(11), state(12), state(13, table="1"), earlier=first)
+    assert galera.data(galera_evidence(state(15), state(17), state(19, table="1"), earlier=second)).value == "invalid"
 
 
 def test_writes_of_the_readiness_checks_are_ignored() -> None:
