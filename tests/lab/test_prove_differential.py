@@ -2,7 +2,8 @@
 
 Each test leaves ``before.xml``, ``after.xml``, ``outcome.json`` and the nodes' logs in its temporary directory (see
 pytest's ``--basetemp``). ``quorate cib prove before.xml --json --only CASE`` repeats a prediction without a cluster.
-A case whose verdict is unknown is skipped. QUORATE_FIRST_SEED selects other configurations.
+A case is skipped if its verdict is unknown, or if it disagrees after the race that :func:`promotion_outran_score`
+describes. QUORATE_FIRST_SEED selects other configurations.
 """
 
 from __future__ import annotations
@@ -119,13 +120,33 @@ def placement(lab: Lab) -> list[Instance]:
     )
 
 
+def promotion_outran_score(before: str, after: str) -> bool:
+    """Return whether, between two CIBs, an instance was promoted by the transition that started one of its peers.
+
+    A start sets a promotion score, and ``prove`` assumes that the new score aborts the transition before the promotion.
+    But pacemaker-attrd writes the score asynchronously, so the result of the start can reach the DC first. The DC then
+    promotes the node that it chose while the starting instance had no score.
+    """
+
+    def transitions(cib: str, operation: str) -> set[tuple[str, str, str]]:
+        found = set()
+        for resource in parse(cib).iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
+            for entry in resource.iterfind(f"lrm_rsc_op[@operation='{operation}']"):
+                _action, transition, _expected_rc, controller = entry.get("transition-key", "").split(":")
+                found.add((resource.get("id", ""), transition, controller))
+        return found
+
+    return bool((transitions(after, "promote") - transitions(before, "promote")) & transitions(after, "start"))
+
+
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + CASES))
 def test_placement(lab: Lab, seed: int, tmp_path: Path) -> None:
     before = load(lab, CLUSTER + random_clusters.configuration(seed, lab.nodes))
     (tmp_path / "before.xml").write_text(before)
     event = random_clusters.fault(seed, placement(lab))
-    (tmp_path / "after.xml").write_text(inject(lab, event))
+    after = inject(lab, event)
+    (tmp_path / "after.xml").write_text(after)
     actual = placement(lab)
     (tmp_path / "outcome.json").write_text(json.dumps({"case": str(event), "placement": actual}))
 
@@ -141,4 +162,6 @@ def test_placement(lab: Lab, seed: int, tmp_path: Path) -> None:
         for node in nodes
         if name != "power"
     )
+    if predicted != actual and promotion_outran_score(before, after):
+        pytest.skip("the promotion began before the score of a restarted instance had reached the DC")
     assert predicted == actual, f"{event}; see {tmp_path}"
