@@ -92,10 +92,18 @@ def idle_cib(lab: Lab, condition: str) -> str:
 
 
 def load(lab: Lab, text: str) -> str:
-    """Replace the configuration and return the settled CIB."""
-    (configuration,) = parse_document(text, "generated.crm").root.iterfind("configuration")
+    """Replace the configuration and return the settled CIB.
+
+    Resources start only after the probes have ended and the previous configuration's history has been erased. Erasing
+    it aborts transitions. After such an abort, Pacemaker 2.1.5 once started two instances of a cloned group on one
+    node, and then waited for more than a minute for the second one's monitor.
+    """
+    stopped = parse_document(f"{text}property stop-all-resources=true\n", "generated.crm")
+    (configuration,) = stopped.root.iterfind("configuration")
     argv = ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"]
     lab.exec("n1", argv, stdin=etree.tostring(configuration))
+    idle_cib(lab, ALL_JOINED)
+    lab.exec("n1", ["crm_attribute", "--name", "stop-all-resources", "--delete"])
     return idle_cib(lab, ALL_JOINED)
 
 
