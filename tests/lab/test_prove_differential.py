@@ -96,7 +96,7 @@ def load(lab: Lab, text: str) -> str:
 
     Resources start only after the probes have ended and the previous configuration's history has been erased. Erasing
     it aborts transitions. After such an abort, Pacemaker 2.1.5 once started two instances of a cloned group on one
-    node, and then waited for more than a minute for the second one's monitor.
+    node, and that transition did not end within a minute.
     """
     stopped = parse_document(f"{text}property stop-all-resources=true\n", "generated.crm")
     (configuration,) = stopped.root.iterfind("configuration")
