@@ -31,9 +31,25 @@ def fill(lab: Lab, node: str, queue: str, count: int, kind: str = REPLICATED_TYP
     """Recreate *queue* through *node*, and publish *count* confirmed persistent messages."""
     amqp = channel(lab, node)
     amqp.queue_delete(queue)
+    amqp.connection.close()
+    if kind == "quorum":
+        await_deleted_members(lab, node, queue)
+    amqp = channel(lab, node)
     amqp.queue_declare(queue, durable=True, arguments={"x-queue-type": kind})
     amqp.connection.close()
     publish(lab, node, queue, count)
+
+
+def await_deleted_members(lab: Lab, node: str, queue: str) -> None:
+    """Wait until no broker that *node* reaches runs a member of the deleted quorum *queue*.
+
+    queue.delete returns once the leader has ended. If a follower still runs when the name is declared again, the new
+    member on its node fails with ``already_started``, and RabbitMQ creates the queue without it.
+    """
+    running = f"[N || N <- [node() | nodes()], is_pid(rpc:call(N, erlang, whereis, ['%2F_{queue}'], 2000))]."
+    deadline = time.monotonic() + 30
+    while (nodes := lab.exec(node, ["rabbitmqctl", "-q", "eval", running]).out.strip()) != "[]":
+        assert time.monotonic() < deadline, f"members of the deleted queue {queue} still run on {nodes}"
 
 
 def publish(lab: Lab, node: str, queue: str, count: int) -> None:
