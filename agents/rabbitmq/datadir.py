@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 MEMBERS = "cluster_nodes.config"
 RUNNING = "nodes_running_at_shutdown"
 SCHEMA = "schema.DAT"
+DECISIONS = "DECISION_TAB.LOG"
 # Bytes 4 to 7 of every DETS file.
 DETS_MAGIC = b"\x00\xab\xcd\xef"
 CHANGE_TIMEOUT = 20.0
@@ -108,6 +109,14 @@ class DataDirectory:
         """Whether the Mnesia schema contains the Erlang node *name* as an atom. It may be a former member's."""
         atom = name.encode()
         return bytes([len(atom) % 256]) + atom in self._read(f"{self.path}/{SCHEMA}")
+
+    def names_master_nodes(self) -> bool:
+        """Whether Mnesia's last dump of its decision table may restrict the peers from which a table is loaded."""
+        try:
+            return b"master_nodes" in self._read(f"{self.path}/{DECISIONS}")
+        except OcfError:
+            # The file may be too large for us to read, which must not fail a start.
+            return True
 
     def has_lost_schema(self) -> bool:
         """Whether the Mnesia schema of an existing database is unusable, so that RabbitMQ must not boot from it."""

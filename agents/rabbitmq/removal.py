@@ -20,6 +20,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.rabbitmq.broker import Broker
 
+# Seconds.
+CLEAR_TIMEOUT = 15.0
+_CLEAR_MASTER_NODES = "yes = mnesia:system_info(is_running), ok = mnesia:set_master_nodes([]), mnesia:dump_log()."
+
 
 def forget_absent(broker: Broker, absent: tuple[str, ...]) -> None:
     """Remove the *absent* nodes from the stopped broker's database, so that it boots without them."""
@@ -40,6 +44,24 @@ def forget_absent(broker: Broker, absent: tuple[str, ...]) -> None:
             # An earlier start removed the node, but was interrupted.
             control.text("force_boot")
         membership.record_removal(node)
+
+
+def clear_master_nodes(broker: Broker) -> None:
+    """Let the local Mnesia, which must be running, load its tables from any peer. A failure is only logged.
+
+    A broker that was down while a member was removed deletes its schema, and copies a peer's. Mnesia then makes the
+    other members the master nodes of its tables. That is meant for one boot, but is saved with the decision table:
+    see ``temp_set_master_nodes`` in https://github.com/erlang/otp/blob/OTP-25.2.3/lib/mnesia/src/mnesia_dumper.erl.
+    From then on the broker ignores members that join later, and two such brokers can wait for each other forever.
+    """
+    if not broker.data_directory().names_master_nodes():
+        return
+    try:
+        broker.control(broker.deadline().within(CLEAR_TIMEOUT)).text("eval", _CLEAR_MASTER_NODES)
+    except ControlError as error:
+        broker.log.warning(f"start: cannot clear Mnesia's master nodes: {error.reason}")
+    else:
+        broker.log.info("start: cleared Mnesia's master nodes, so that any peer can supply the tables")
 
 
 def is_member_according_to(broker: Broker, peer: str) -> bool | None:

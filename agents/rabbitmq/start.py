@@ -545,6 +545,8 @@ class Start:
             self.still_booting = action is StartAction.REJOIN and self._outlasts_transfer_wait()
             if not self.still_booting:
                 self._startup.wait_until_ready(self._deadline)
+                # This boot may have set them, and the broker can resume from a pause without another start.
+                removal.clear_master_nodes(self._broker)
         except OcfError as error:
             if action not in USES_PEER_TABLES:
                 raise
@@ -612,6 +614,7 @@ class Start:
         spawned_at = last_progress_at = clock.monotonic()
         resolver = boot.InDoubtResolver(self._me, coordinator.stopped_earlier, clock)
         khepri = self._data.uses_khepri()
+        has_waited = False
         while not self._deadline.passed() and self._startup.problem():
             log = self._boot_log()
             if boot.has_tables(log):
@@ -631,7 +634,11 @@ class Start:
                 raise OcfError(ERR_GENERIC, f"Start aborted: Mnesia table sync is blocked by unresponsive peer {hung}")
             self._check_cookie_if_slow(states, clock.monotonic() - spawned_at)
             missing: tuple[str, ...] = ()
-            if boot.is_waiting_for_peers(log, khepri=khepri) or not log:
+            waiting = boot.is_waiting_for_peers(log, khepri=khepri)
+            if waiting and not has_waited:
+                has_waited = True
+                removal.clear_master_nodes(self._broker)
+            if waiting or not log:
                 missing = election.peers_not_starting(
                     self._me, self._peers, statuses_of(states), majority_suffices=khepri
                 )

@@ -119,6 +119,11 @@ def confirm_start_of_brokers(lab: Lab) -> None:
     print(lab.exec("n1", ["quorate-recover", "rabbitmq"], stdin="yes\n", timeout=660).out)
 
 
+def master_nodes(lab: Lab, node: str) -> str:
+    """Return the only peers from which the Mnesia of *node* loads each table, as an Erlang list."""
+    return lab.exec(node, ["rabbitmqctl", "-q", "eval", "mnesia_recover:get_master_node_info()."]).out.strip()
+
+
 def remove_set_aside_data(lab: Lab) -> None:
     """Assert that the removed member moved its data directory aside, then delete that directory."""
     aside = lab.exec(ABSENT, FIND_SET_ASIDE).out.split()
@@ -236,8 +241,29 @@ def test_rabbitmq_starts_without_an_absent_member(poweroff_lab: Lab, means: str)
         assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
         remove_set_aside_data(lab)
         assert_one_broker_cluster(lab)
+        # The survivor that booted second has copied the schema, and would otherwise depend on the first for good.
+        assert [master_nodes(lab, node) for node in SURVIVORS] == ["[]", "[]"]
     finally:
         lab.exec("n1", ["crm_resource", "-r", "rabbitmq", "--delete-parameter", "absent_node_timeout"])
+
+
+@pytest.mark.timeout(600)
+def test_broker_boots_without_its_mnesia_master_node(lab: Lab) -> None:
+    """A broker that missed the removal of a member has master nodes. It must still load from any running peer."""
+    fill(lab, "n3", "replicated", MESSAGES)
+    restrict = "ok = mnesia:set_master_nodes(rabbit_vhost, [rabbit@n2]), mnesia:dump_log()."
+    lab.exec("n1", ["rabbitmqctl", "-q", "eval", restrict])
+    try:
+        lab.exec("n1", ["crm_resource", "--ban", "--resource", "rabbitmq-clone", "--node", "n2"], timeout=30)
+        lab.settle(120)
+        kill(lab, "n1", name="rabbitmq")
+        await_brokers(lab, ("n1",), 120)
+        assert master_nodes(lab, "n1") == "[]"
+    finally:
+        lab.exec("n1", ["crm_resource", "--clear", "--resource", "rabbitmq-clone"], timeout=30)
+        health.wait_serving(lab, 300)
+    assert_one_broker_cluster(lab)
+    assert message_count(lab, "n1", "replicated") == MESSAGES
 
 
 @pytest.mark.timeout(600)
