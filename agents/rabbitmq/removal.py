@@ -54,8 +54,6 @@ def clear_master_nodes(broker: Broker) -> None:
     see ``temp_set_master_nodes`` in https://github.com/erlang/otp/blob/OTP-25.2.3/lib/mnesia/src/mnesia_dumper.erl.
     From then on the broker ignores members that join later, and two such brokers can wait for each other forever.
     """
-    if not broker.data_directory().names_master_nodes():
-        return
     try:
         broker.control(broker.deadline().within(CLEAR_TIMEOUT)).text("eval", _CLEAR_MASTER_NODES)
     except ControlError as error:

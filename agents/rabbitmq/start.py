@@ -538,6 +538,7 @@ class Start:
         if self._collided:
             self._stagger_boot()
         alone = action is StartAction.FORCE_BOOT and coordinator.stopped_earlier.issuperset(self._others)
+        known_members = self._data.members()
         self._startup.spawn(self._broker.command(decision.peers if action in JOINS else (), alone=alone))
         try:
             if action in (*USES_OWN_TABLES, *USES_PEER_TABLES) and not self._wait_for_tables(action):
@@ -545,8 +546,10 @@ class Start:
             self.still_booting = action is StartAction.REJOIN and self._outlasts_transfer_wait()
             if not self.still_booting:
                 self._startup.wait_until_ready(self._deadline)
-                # This boot may have set them, and the broker can resume from a pause without another start.
-                removal.clear_master_nodes(self._broker)
+                # Do not leave them for the next start, because the broker can resume from a pause without one.
+                # If this boot has learnt of a removal, it has set master nodes that are not on disk yet.
+                if known_members - self._data.members() or self._data.names_master_nodes():
+                    removal.clear_master_nodes(self._broker)
         except OcfError as error:
             if action not in USES_PEER_TABLES:
                 raise
@@ -614,7 +617,7 @@ class Start:
         spawned_at = last_progress_at = clock.monotonic()
         resolver = boot.InDoubtResolver(self._me, coordinator.stopped_earlier, clock)
         khepri = self._data.uses_khepri()
-        has_waited = False
+        has_master_nodes = self._data.names_master_nodes()
         while not self._deadline.passed() and self._startup.problem():
             log = self._boot_log()
             if boot.has_tables(log):
@@ -635,9 +638,9 @@ class Start:
             self._check_cookie_if_slow(states, clock.monotonic() - spawned_at)
             missing: tuple[str, ...] = ()
             waiting = boot.is_waiting_for_peers(log, khepri=khepri)
-            if waiting and not has_waited:
-                has_waited = True
+            if waiting and has_master_nodes:
                 removal.clear_master_nodes(self._broker)
+                has_master_nodes = False
             if waiting or not log:
                 missing = election.peers_not_starting(
                     self._me, self._peers, statuses_of(states), majority_suffices=khepri
