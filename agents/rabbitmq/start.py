@@ -546,8 +546,8 @@ class Start:
             self.still_booting = action is StartAction.REJOIN and self._outlasts_transfer_wait()
             if not self.still_booting:
                 self._startup.wait_until_ready(self._deadline)
-                # Do not leave them for the next start, because the broker can resume from a pause without one.
-                # If this boot has learnt of a removal, it has set master nodes that are not on disk yet.
+                # Clear Mnesia's master nodes now, because the broker can resume from a pause without another start.
+                # If this boot has learnt of a removal, it has set some that are not on disk yet.
                 if known_members - self._data.members() or self._data.names_master_nodes():
                     removal.clear_master_nodes(self._broker)
         except OcfError as error:
