@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from quorate.admin.doctor.resources import QUORATE
-from quorate.admin.status.model import Row, Verdict
+from quorate.admin.status.model import CLUSTER, Row, Verdict
 from quorate.admin.status.observation import Observation
 from quorate.admin.status.observe import is_foreign_proxy
 from quorate.admin.status.traffic import DATABASES, records_by_alias, servers_in_use
@@ -46,6 +46,8 @@ def with_root_causes(
     failing = [row for row in rows if row.resource in agents and row.verdict in (Verdict.WARNING, Verdict.CRITICAL)]
     disabled = {each.resource for each in view.instances if each.disabled}
     out_of_use = {each.name for each in view.nodes if each.unclean or each.standby or not each.online}
+    in_maintenance = {each.name for each in view.nodes if each.maintenance}
+    unfenced = [row for row in rows if (row.resource, row.pacemaker) == (CLUSTER, "unclean")]
 
     def explains(other: Row, row: Row) -> bool:
         """Whether the failure of *other*, whose service *row* needs, reaches *row*."""
@@ -66,8 +68,7 @@ def with_root_causes(
     def awaited_by(row: Row) -> list[Row]:
         """The unavailable services whose failing starts cancel the first start of *row*, although it needs none."""
         name = agents[row.resource]
-        has_failed = any(each.resource == row.resource and row.node in ("", each.node) for each in view.failures)
-        if row.pacemaker != "Stopped" or has_failed or name not in registry.CLASSES:
+        if not _waits_to_start(view, row) or name not in registry.CLASSES:
             return []
         retried = {each.resource for each in view.failures}.intersection(unavailable)
         earlier = registry.load(name).starts_after
@@ -76,6 +77,9 @@ def with_root_causes(
     def root_of(row: Row) -> Row:
         if row.verdict is Verdict.CRITICAL or row.resource in disabled or row.node in out_of_use:
             return row
+        # Pacemaker starts no resource that requires fencing, which is the default, while a node is unclean.
+        if unfenced and _waits_to_start(view, row) and row.node not in in_maintenance:
+            return unfenced[0]
         if row.resource in aliases:
             targets = [each for each in aliases[row.resource].targets if each not in aliases]
             causes = [each for each in failing if each.resource in targets and each.node == row.node]
@@ -86,6 +90,12 @@ def with_root_causes(
 
     roots = {row: root_of(row) for row in failing}
     return [row if roots.get(row, row) == row else replace(row, affected_by=roots[row].label) for row in rows]
+
+
+def _waits_to_start(view: ClusterStatus, row: Row) -> bool:
+    """Return whether the instance is stopped without a failure of its own."""
+    has_failed = any(each.resource == row.resource and row.node in ("", each.node) for each in view.failures)
+    return row.pacemaker == "Stopped" and not has_failed
 
 
 def _service_of(agent: str) -> str:

@@ -35,6 +35,7 @@ _READY_BY_SENTINEL = "ready (sentinel)"
 _RESTORE_QUORUM = "restore quorum first"
 _END_MAINTENANCE = "end the maintenance, because no test write is made until then"
 _WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
+_CONFIRM_OFF = "Only if you have seen that it is off, run: stonith_admin --confirm {node}"
 _CLEAN_UP = "correct the cause, then run: quorate-recover {resource} --cleanup"
 
 
@@ -221,9 +222,12 @@ def _node_problem(view: ClusterStatus, node: NodeState) -> tuple[str, str] | Non
     fences_others = view.quorate or view.options.get("no-quorum-policy") == "ignore"
     # Without a DC, the quorum is not known yet. A partition fences its own members even without quorum.
     if node.unclean and not node.online and view.dc and not fences_others:
-        return "unclean", "bring it back. Only if you have seen that it is off, run: stonith_admin --confirm {node}"
+        return "unclean", f"bring it back. {_CONFIRM_OFF}"
+    if node.unclean and node.name in view.failed_fencing:
+        return "unclean", f"its fencing has failed, so repair the fence device or switch the node off. {_CONFIRM_OFF}"
     if node.unclean:
-        return "unclean", "wait for fencing, which blocks recovery; see stonith_admin --history {node}"
+        # Without --verbose, the history leaves out the attempts that have failed.
+        return "unclean", "wait for fencing, which blocks recovery; see stonith_admin --history {node} --verbose"
     if not node.online or node.pending:
         return "offline", "power it on, and start Pacemaker there"
     if node.standby:

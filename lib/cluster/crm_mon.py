@@ -93,6 +93,7 @@ class ClusterStatus:
     """A snapshot of the cluster status.
 
     *options* has cluster options such as ``maintenance-mode``. *pending_fencing* has (action, node) pairs.
+    *failed_fencing* has the nodes whose last finished fencing has failed.
     """
 
     dc: str
@@ -103,6 +104,7 @@ class ClusterStatus:
     options: Mapping[str, str] = field(default_factory=dict, hash=False)
     fail_counts: tuple[FailCount, ...] = ()
     pending_fencing: tuple[tuple[str, str], ...] = ()
+    failed_fencing: frozenset[str] = frozenset()
 
     @property
     def has_pending_actions(self) -> bool:
@@ -129,7 +131,14 @@ def parse(text: str) -> ClusterStatus:
             (event.get("action") or "", event.get("target") or "")
             for event in root.iterfind("fence_history/fence_event[@status='pending']")
         ),
+        failed_fencing=_failed_fencing(root),
     )
+
+
+def _failed_fencing(root: Element) -> frozenset[str]:
+    events = sorted(root.iterfind("fence_history/fence_event[@completed]"), key=lambda each: each.attrib["completed"])
+    last_status = {event.get("target") or "": event.get("status") for event in events}
+    return frozenset(node for node, status in last_status.items() if status == "failed")
 
 
 def _node(element: Element) -> NodeState:

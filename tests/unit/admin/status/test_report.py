@@ -249,6 +249,35 @@ def test_waiting_for_fencing_is_advised_only_with_quorum(quorum: bool) -> None:
     assert ("wait for fencing" in text, "stonith_admin --confirm n3" in text) == (quorum, not quorum)
 
 
+@pytest.mark.parametrize(
+    ("events", "has_failed"),
+    [
+        ([("n3", "failed", 35)], True),
+        ([("n3", "pending", None), ("n3", "failed", 35), ("n3", "success", 10)], True),
+        ([("n3", "pending", None)], False),
+        ([("n3", "success", 35), ("n3", "failed", 10)], False),
+        ([("n2", "failed", 35)], False),
+    ],
+)
+def test_a_confirmation_is_advised_after_fencing_has_failed(
+    events: list[tuple[str, str, int | None]], has_failed: bool
+) -> None:
+    root = ElementTree.fromstring(crm_mon(offline="n3").replace('online="false"', 'online="false" unclean="true"'))
+    history = ElementTree.SubElement(root, "fence_history")
+    for node, status, second in events:
+        times = {"completed": f"2026-12-31 16:13:{second}Z"} if second else {}
+        ElementTree.SubElement(history, "fence_event", times, action="reboot", target=node, status=status)
+    text = build_report([Observation("n1", ElementTree.tostring(root, "unicode"), {"db": DEAD})]).as_text()
+    assert ("stonith_admin --confirm n3" in text, "wait for fencing" in text) == (has_failed, not has_failed)
+
+
+def test_an_unclean_node_is_the_cause_of_every_start_that_waits() -> None:
+    view = crm_mon((), offline="n3").replace('online="false"', 'online="false" unclean="true"')
+    found = build_report([Observation(node, view, {"db": DEAD}) for node in ("n1", "n2")])
+    assert found.summary == "CRITICAL: n3: The node is unclean; no usable instance of db"
+    assert "Affected by it: db on n1, n2\n" in found.as_text()
+
+
 def test_minority_reports_its_quorum_instead_of_an_outage() -> None:
     found = build_report([Observation("n1", crm_mon(("n1",), quorum=False), {"db": DEAD})])
     assert found.summary.startswith("CRITICAL: cluster: No quorum")
