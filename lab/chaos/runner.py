@@ -283,12 +283,15 @@ class _Run:
         """
         started = time.monotonic()
         deadline = started + timeout
-        # In this order, Pacemaker's view is newer than the evidence that it has acted.
-        while problems := injected.outstanding() or health.health_problems(self.cluster):
-            self.progress.detail(problems[0])
+        while True:
+            # A query takes seconds on a busy host. Only problems that are seen after the last action may end the wait.
             now = time.monotonic()
             if now > deadline - BETWEEN_ACTIONS and self._has_pending_actions():
-                deadline = min(now + BETWEEN_ACTIONS, started + 2 * timeout)
+                deadline = min(time.monotonic() + BETWEEN_ACTIONS, started + 2 * timeout)
+            # In this order, Pacemaker's view is newer than the evidence that it has acted.
+            if not (problems := injected.outstanding() or health.health_problems(self.cluster)):
+                break
+            self.progress.detail(problems[0])
             if now > deadline:
                 # Raises Unavailable if Docker is unreachable, which makes the verdict unknown instead of invalid.
                 self.cluster.power.state(self.cluster.nodes[0])
