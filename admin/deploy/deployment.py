@@ -386,7 +386,9 @@ class Deployment:
             if "haproxy" in services:
                 self._rollout.reload_proxy(node.name)
 
-        with self._step(f"restarting {', '.join(restarts)} on {node.name}" if restarts else f"updating {node.name}"):
+        # An outage has replaced the files already.
+        otherwise = "finishing the change on" if found.outages else "updating"
+        with self._step(f"restarting {', '.join(restarts)} on {node.name}" if restarts else f"{otherwise} {node.name}"):
             self._rollout.restart(node.name, restarts, install, may_repair=True)
             machines.unmark(self.cluster, node.name, [plan.RESTART + name for name in (*node.restarts, SENTINEL)])
 

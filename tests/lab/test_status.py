@@ -1,11 +1,13 @@
-"""``quorate status`` and ``quorate-status`` when only some nodes allow a login."""
+"""``quorate status`` and ``quorate-status`` when some nodes allow no login, or cannot be fenced."""
 
 from __future__ import annotations
 
 import json
+from contextlib import ExitStack
 from pathlib import Path
 
-from quorate.admin.status.model import Verdict
+from quorate.admin.status.model import CLUSTER, Verdict
+from quorate.lab.cluster.config import FENCING_SECRET
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.ssh import ssh_workstation
 
@@ -45,3 +47,27 @@ def test_a_problem_that_a_peer_has_published_is_seen_without_ssh(maintenance: La
     finally:
         publish("run")
     assert [row["node"] for row in rows if row["resource"] == "rabbitmq" and "'failed'" in row["cause"]] == ["n3"]
+
+
+def test_a_node_that_cannot_be_fenced_gets_a_command_that_unblocks_the_cluster(lab: Lab) -> None:
+    def next_step() -> str:
+        done = lab.exec("n1", ["quorate-status", "--json", "--local"], timeout=180, check=False)
+        rows = json.loads(done.out)["rows"]
+        return next((row["next_step"] for row in rows if (row["resource"], row["node"]) == (CLUSTER, "n3")), "")
+
+    def await_step(text: str) -> None:
+        lab.wait_for(lambda: [] if text in (step := next_step()) else [f"the next step for n3 is {step!r}"], 120)
+
+    with ExitStack() as repairs:
+        repairs.callback(lab.cleanup)
+        repairs.callback(lab.wait_online, 180)
+        repairs.callback(lab.power.on, "n3")
+        for node in ("n1", "n2"):
+            lab.exec(node, ["mv", FENCING_SECRET, f"{FENCING_SECRET}.away"])
+            repairs.callback(lab.exec, node, ["mv", f"{FENCING_SECRET}.away", FENCING_SECRET])
+        lab.power.off("n3")
+        await_step("its fencing has failed")
+        lab.exec("n1", next_step().rpartition("run: ")[2].split())
+        await_step("power it on")
+    lab.wait_healthy(300)
+    assert from_node(lab)[0] == Verdict.OK

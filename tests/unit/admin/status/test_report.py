@@ -461,6 +461,15 @@ def next_steps(found: Report) -> list[str]:
     return [line.partition("Next step: ")[2] for line in found.as_text().splitlines() if "Next step: " in line]
 
 
+def test_a_start_without_a_node_is_advised_only_once() -> None:
+    view = crm_mon((), offline="n1", failure="n1 may have newer data. Run: quorate-recover db")
+    failure = view.partition("<failures>")[2].partition("</failures>")[0]
+    view = view.replace(failure, failure + failure.replace('"n3"', '"n2"'))
+    found = build_report([Observation(node, view, {"db": DEAD}, peers={"db": list(NODES)}) for node in ("n2", "n3")])
+    assert [row.node for row in found.rows if "bring back n1" in row.next_step] == ["n2", "n3"]
+    assert sum("bring back n1" in step for step in next_steps(found)) == 1
+
+
 def test_a_cause_on_several_nodes_has_a_command_for_each() -> None:
     found = report(crm_mon(("n1",)))
     assert [step.partition("run: ")[2] for step in next_steps(found)] == [
