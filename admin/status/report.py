@@ -144,7 +144,8 @@ def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequen
     if cause == row.cause:
         return row
     if (absent := ", ".join(sorted(peers - present))) and not is_running:
-        step = f"bring back {absent}, which is safest; if you cannot, run that command once, as root on any online node"
+        remaining = " or ".join(sorted(peers & present)) or "{node}"
+        step = f"bring back {absent}, which is safest; if you cannot, run that command once, as root on {remaining}"
         return replace(row, advice=step) if view.quorate and row.node else row
     step = "wait for Pacemaker's next attempt; if this lasts, compare the nodes: quorate-recover {resource} --dry-run"
     return replace(row, cause=f"An earlier start failed: {cause}", advice=step if view.quorate else _RESTORE_QUORUM)

@@ -467,7 +467,8 @@ def test_a_start_without_a_node_is_advised_only_once() -> None:
     view = view.replace(failure, failure + failure.replace('"n3"', '"n2"'))
     found = build_report([Observation(node, view, {"db": DEAD}, peers={"db": list(NODES)}) for node in ("n2", "n3")])
     assert [row.node for row in found.rows if "bring back n1" in row.next_step] == ["n2", "n3"]
-    assert sum("bring back n1" in step for step in next_steps(found)) == 1
+    (step,) = (step for step in next_steps(found) if "bring back n1" in step)
+    assert step.endswith("run that command once, as root on n2 or n3")
 
 
 def test_a_cause_on_several_nodes_has_a_command_for_each() -> None:
