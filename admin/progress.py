@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from quorate.lib.untrusted import printable
+
 if TYPE_CHECKING:
     from rich.console import Console
 
@@ -73,6 +75,7 @@ def _ignore_detail(text: str) -> None:
 
 
 def _escape(text: str) -> str:
+    """The text may come from a node, and must control neither the terminal nor rich."""
     from rich.markup import escape
 
-    return escape(text)
+    return escape(printable(text))

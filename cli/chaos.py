@@ -6,6 +6,7 @@ import math
 import random
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -216,7 +217,7 @@ def _run_drill(
     cluster = drill.connect(**access)
     wanted = suite.without_other_database(wanted, cluster, names)
     caretaker = Caretaker(cluster, progress)
-    with caretaker.locked():
+    with nullcontext() if dry_run else caretaker.locked():
         runs, skipped, weaknesses = drill.show_plan(cluster, wanted, allow_power=allow_power, allow_outage=allow_outage)
         if dry_run:
             return int(bool(weaknesses))

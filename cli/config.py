@@ -29,13 +29,19 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
       quorate config render topology.yaml -o site
       ssh root@n1 sh -s -- --replace-keys < site/nodes/n1/install.sh
     """
+    from quorate.admin.deploy.identification import is_for_other_nodes
+    from quorate.admin.deploy.site_directory import SiteDirectory
     from quorate.cib.nodeconfig.output import render_to
     from quorate.cib.nodeconfig.render import HYPERVISORS
     from quorate.cib.topology.reader import read_topology
+    from quorate.lib.errors import Problem
 
     if not output:
         raise click.BadParameter("must not be empty", param_hint="--output")
     parsed = read_topology(topology, overlays)
+    site = SiteDirectory(Path(output)).state()
+    if site.is_deployed and is_for_other_nodes(site, parsed):
+        raise Problem(f"{output} has the secrets of another cluster, so nothing was written. Choose another --output")
     rendered, generated = render_to(parsed, Path(output))
     for warning in (*parsed.warnings, *(f"{topology}: {each}" for each in rendered.warnings)):
         click.echo(f"warning: {warning}", err=True)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -13,26 +15,17 @@ from rich.console import Console
 from quorate.admin.access import SSH_HELP
 from quorate.admin.cluster import Cluster
 from quorate.admin.deploy import rotation
-from quorate.admin.deploy.deployment import DEFAULT_TIMEOUT, Deployment
-from quorate.admin.deploy.planner import CLOUDS
+from quorate.admin.deploy.change import DEFAULT_TIMEOUT, Change, Intent
+from quorate.admin.deploy.deployment import Deployment
+from quorate.admin.deploy.plan import Plan
 from quorate.admin.deploy.restart import Restart
+from quorate.admin.deploy.rotate import Rotation
+from quorate.admin.deploy.site_directory import CLOUDS
 from quorate.admin.progress import ConsoleProgress
 from quorate.cib.topology.reader import read_topology
 from quorate.cli.output import echo
 from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Failed, Problem
-
-_SITE = click.option(
-    "--site",
-    metavar="DIR",
-    default="site",
-    show_default=True,
-    type=click.Path(file_okay=False, path_type=Path),
-    help="The directory with the cluster's secrets. Use the same one every time.",
-)
-_ALLOW = click.option(
-    "--allow", "allowed", metavar="RULE", multiple=True, help="Accept the errors of this lint rule, or of cold-start."
-)
 
 
 def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -46,6 +39,14 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
             help="Merge FILE into the topology. Can be repeated.",
         ),
         click.option("--ssh", metavar="COMMAND", default="ssh", help=f"{SSH_HELP} It logs in to the nodes by name."),
+        click.option(
+            "--site",
+            metavar="DIR",
+            default="site",
+            show_default=True,
+            type=click.Path(file_okay=False, path_type=Path),
+            help="The directory with the cluster's secrets. Use the same one every time, and for no other cluster.",
+        ),
         click.option("--dry-run", is_flag=True, help="Show the plan, and change nothing."),
         click.option("--yes", is_flag=True, help="Do not ask before making the changes."),
         click.option("--allow-outage", is_flag=True, help="Accept a step that stops all instances of a service."),
@@ -55,7 +56,7 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
             type=click.IntRange(1, 86400),
             default=DEFAULT_TIMEOUT,
             show_default=True,
-            help="Limit for each wait, such as a boot or a state transfer.",
+            help="Limit for each wait, such as for apt, a boot or a state transfer.",
         ),
     )
     for option in reversed(options):
@@ -63,69 +64,84 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return command
 
 
-def _cluster(topology: str, overlays: Sequence[str], ssh: str) -> Cluster:
-    parsed = read_topology(topology, overlays)
-    for warning in parsed.warnings:
+@dataclass(frozen=True)
+class _Options:
+    """The values of the options that all three commands have."""
+
+    topology: str
+    overlays: Sequence[str]
+    ssh: str
+    site: Path
+    dry_run: bool
+    yes: bool
+    allow_outage: bool
+    timeout: int
+
+    def change(self, intent: Intent) -> Change:
+        topology = read_topology(self.topology, self.overlays)
+        for warning in topology.warnings:
+            echo(f"warning: {warning}", err=True)
+        nodes = [node.name for node in topology.nodes]
+        for name in intent.removes:
+            if name in nodes:
+                raise Problem(f"--remove-node {name}: first delete that node from {self.topology}")
+        cluster = Cluster(topology, SshRemote([*nodes, *intent.removes], self.ssh))
+        return Change(cluster, self.site, ConsoleProgress(Console()), self.timeout, intent)
+
+
+@contextmanager
+def _carried_out(command: Deployment | Rotation | Restart, change: Change, options: _Options) -> Iterator[Plan]:
+    """Lock, plan, confirm and apply. The block then runs while the lock is still held. A dry run exits instead."""
+    with change.locked(dry_run=options.dry_run):
+        plan = command.plan()
+        _show(change.cluster, plan)
+        if options.dry_run:
+            if plan.outages and not options.allow_outage:
+                echo("To make these changes, you must add --allow-outage.")
+            raise click.exceptions.Exit(0)
+        plan.require_permission(options.allow_outage)
+        if plan.steps() and not options.yes:
+            _confirm()
+        command.apply(plan)
+        yield plan
+
+
+def _show(cluster: Cluster, plan: Plan) -> None:
+    for warning in plan.warnings:
         echo(f"warning: {warning}", err=True)
-    return Cluster(parsed, SshRemote([node.name for node in parsed.nodes], ssh))
-
-
-def _show(cluster: Cluster, steps: Sequence[str]) -> None:
-    echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}):" if steps else "The cluster matches the topology.")
-    for number, step in enumerate(steps, 1):
+    echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}):" if plan.steps() else "The cluster matches the topology.")
+    for number, step in enumerate(plan.steps(), 1):
         echo(f"{number:3}. " + step.replace("\n", "\n     "))
 
 
-def _confirm(yes: bool) -> None:
-    if not yes and not sys.stdin.isatty():
+def _confirm() -> None:
+    if not sys.stdin.isatty():
         raise Problem("nothing was changed, because there is no terminal to confirm the plan; add --yes")
-    if not yes and not click.confirm("Make these changes?"):
+    if not click.confirm("Make these changes?"):
         raise Failed("nothing was changed")
 
 
-def _deploy(
-    rotate: Sequence[str],
-    *,
-    topology: str,
-    overlays: Sequence[str],
-    ssh: str,
-    site: Path,
-    allowed: Sequence[str],
-    dry_run: bool,
-    yes: bool,
-    allow_outage: bool,
-    timeout: int,
-) -> None:
-    cluster = _cluster(topology, overlays, ssh)
-    deployment = Deployment(cluster, site, ConsoleProgress(Console()), timeout)
-    with deployment.locked(dry_run=dry_run):
-        plan = deployment.plan(rotate, allowed)
-        for warning in plan.warnings:
-            echo(f"warning: {warning}", err=True)
-        _show(cluster, plan.steps())
-        if dry_run:
-            if plan.outages and not allow_outage:
-                echo("To make these changes, you must add --allow-outage.")
-            return
-        plan.require_permission(allow_outage)
-        _confirm(yes or not plan.steps())
-        deployment.apply(plan)
-        report, endpoints = deployment.verify()
-    echo(f"\n{report.as_text()}")
-    if endpoints:
-        echo("\n".join(["", "These endpoints have answered a request:", *(f"  {url}" for url in endpoints)]))
-        echo(f"To use them: export OS_CLIENT_CONFIG_FILE={(site / CLOUDS).absolute()} OS_CLOUD=admin")
-    if dashboard := deployment.site.services.get("dashboard"):
-        echo(f"Horizon is at {deployment.site.external_endpoint(dashboard).url}/horizon/")
-    if any(node.is_new for node in plan.nodes) or rotate:
-        echo(f"Keep a backup of {site}, which has the cluster's passwords and keys.")
+def _advise_backup(site: Path) -> None:
+    echo(f"Keep a backup of {site}, which has the cluster's passwords and keys. Earlier copies are now out of date.")
 
 
 @click.command()
 @_common_options
-@_SITE
-@_ALLOW
-def deploy(**options: Any) -> None:
+@click.option(
+    "--allow", "allowed", metavar="RULE", multiple=True, help="Accept the errors of this lint rule, or of cold-start."
+)
+@click.option(
+    "--remove-node",
+    "removes",
+    metavar="NAME",
+    multiple=True,
+    help="Remove this node, which the topology no longer has. Can be repeated.",
+)
+@click.option("--adopt", is_flag=True, help="Use a site directory that is out of date, or was made for other machines.")
+@click.option("--allow-downgrade", is_flag=True, help="Replace the nodes' agents by the older ones of this version.")
+def deploy(
+    *, allowed: tuple[str, ...], removes: tuple[str, ...], adopt: bool, allow_downgrade: bool, **common: Any
+) -> None:
     """Bring the machines in the file TOPOLOGY to the state that it describes.
 
     New machines need Debian 12 or 13, and a login as root or with sudo. They get the packages, the configuration, the
@@ -138,27 +154,42 @@ def deploy(**options: Any) -> None:
       quorate deploy topology.yaml
       quorate deploy topology.yaml --dry-run
       quorate deploy topology.yaml --ssh 'ssh -l admin' --yes
+      quorate deploy topology.yaml --remove-node n4
     """
-    _deploy((), **options)
+    options = _Options(**common)
+    change = options.change(Intent(removes, adopts=adopt, downgrades=allow_downgrade))
+    deployment = Deployment(change, allowed)
+    with _carried_out(deployment, change, options) as plan:
+        report, endpoints = deployment.verify(plan)
+    echo(f"\n{report.as_text()}")
+    if endpoints:
+        echo("\n".join(["", "These endpoints have answered a request:", *(f"  {url}" for url in endpoints)]))
+        echo(f"To use them: export OS_CLIENT_CONFIG_FILE={(options.site / CLOUDS).absolute()} OS_CLOUD=admin")
+    if dashboard := change.site.services.get("dashboard"):
+        echo(f"Horizon is at {change.site.external_endpoint(dashboard).url}/horizon/")
+    if plan.steps():
+        _advise_backup(options.site)
 
 
 @click.command()
 @_common_options
 @click.argument("kinds", nargs=-1, required=True, type=click.Choice(rotation.KINDS))
-@_SITE
-@_ALLOW
-def rotate(kinds: tuple[str, ...], **options: Any) -> None:
+def rotate(kinds: tuple[str, ...], **common: Any) -> None:
     """Replace Fernet keys, the services' passwords or the nodes' certificates, while the cluster serves.
 
-    The site directory gets the new secrets first, and the rest is a deployment. If that is interrupted, continue it
-    with `quorate deploy`. Valid tokens stay valid.
+    Nothing else is changed, even if the topology differs from the cluster. Valid tokens stay valid. The next rotation
+    of the Fernet keys finishes one that was interrupted. Finish the other kinds with `quorate deploy`.
 
     \b
     Examples:
       quorate rotate topology.yaml fernet-keys --yes
       quorate rotate topology.yaml passwords certificates
     """
-    _deploy(kinds, **options)
+    options = _Options(**common)
+    change = options.change(Intent())
+    with _carried_out(Rotation(change, kinds), change, options):
+        echo(change.pacemaker.report().summary)
+    _advise_backup(options.site)
 
 
 @click.command()
@@ -167,20 +198,7 @@ def rotate(kinds: tuple[str, ...], **options: Any) -> None:
 @click.option("--machines", is_flag=True, help="Reboot the machines instead of restarting services.")
 @click.option("--upgrade", is_flag=True, help="With --machines, upgrade each one's packages before its reboot.")
 @click.option("--node", "nodes", metavar="NAME", multiple=True, help="Only this node. Can be repeated.")
-def restart(
-    *,
-    topology: str,
-    overlays: tuple[str, ...],
-    ssh: str,
-    services: tuple[str, ...],
-    machines: bool,
-    upgrade: bool,
-    nodes: tuple[str, ...],
-    dry_run: bool,
-    yes: bool,
-    allow_outage: bool,
-    timeout: int,
-) -> int:
+def restart(*, services: tuple[str, ...], machines: bool, upgrade: bool, nodes: tuple[str, ...], **common: Any) -> int:
     """Restart SERVICES, or reboot the machines, one node at a time.
 
     A node is taken out only when the others are ready and every replicated queue can do without it. HAProxy lets its
@@ -195,13 +213,10 @@ def restart(
     """
     if machines == bool(services) or (upgrade and not machines):
         raise click.UsageError("name either services, or --machines with or without --upgrade")
-    cluster = _cluster(topology, overlays, ssh)
-    progress = ConsoleProgress(Console())
-    planned = Restart(cluster, services, nodes, progress, timeout, upgrade=upgrade, allow_outage=allow_outage)
-    _show(cluster, planned.steps())
-    if dry_run:
-        return 0
-    _confirm(yes)
-    report = planned.apply()
+    options = _Options(**common)
+    change = options.change(Intent())
+    command = Restart(change, services, nodes, upgrade=upgrade)
+    with _carried_out(command, change, options):
+        report = command.verify()
     echo(report.summary)
     return int(bool(report.verdict))

@@ -1,6 +1,7 @@
 """Bring machines to the state that a topology describes. This is ``quorate deploy``, ``restart`` and ``rotate``.
 
-:mod:`.machines` observes the nodes, :mod:`.plan` decides what differs, and :mod:`.deployment` carries that out.
+All three take the same steps: lock, identify, plan, confirm, apply to one node, check, continue. :mod:`.change` has the
+steps that they share, and :mod:`.deployment`, :mod:`.rotate` and :mod:`.restart` have one command each.
 
 Invariants:
     Every step can be repeated, and what remains to be done is recorded on the nodes before it begins.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.admin.cluster import Cluster
-from quorate.admin.deploy import configuration
+from quorate.admin.deploy import configuration, scripts
 from quorate.admin.deploy.pacemaker import Pacemaker
 from quorate.admin.rabbitmq.ctl import Ctl, text
 from quorate.cib.nodeconfig import database, rabbitmq
@@ -19,12 +19,6 @@ from quorate.lib.errors import Failed
 
 UPGRADE_TIMEOUT = 120.0
 """Seconds for a database server to finish starting. The upgrade of its system tables takes about ten."""
-# The unit starts debian-start before it becomes active, and that starts the upgrade at once. Only a young debian-start
-# counts: its last query can wait for hours, because a server that was still joining never answered it.
-_IS_UPGRADING = """
-test "$(systemctl is-active mariadb)" = activating || ps -C debian-start -o etimes= | grep -qx ' *[0-9]' ||
-    pgrep -u root -x 'mysql_upgrade|mariadb-upgrade'
-"""
 
 
 def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str) -> str:
@@ -37,23 +31,23 @@ def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str) -> 
     return result.out
 
 
-def change_accounts(cluster: Cluster, node: str, statements: str | bytes) -> None:
+def change_accounts(cluster: Cluster, node: str, statements: str | bytes, timeout: float = UPGRADE_TIMEOUT) -> None:
     """Like :func:`sql`, but first wait until no server is starting or is upgrading its system tables.
 
     An SST omits ``mysql_upgrade_info``, so Debian's unit then runs mariadb-upgrade in the background. That can deadlock
     with a replicated CREATE USER, and the joiner's flow control then stops all writes in the cluster.
 
-    Raises Failed, without having run *statements*, after UPGRADE_TIMEOUT. An SST that begins after the wait is missed.
+    Raises Failed, without having run *statements*, after *timeout* seconds. An SST that begins later is missed.
     """
 
     def is_upgrading(each: str) -> bool:
-        return cluster.exec(each, ["sh", "-c", _IS_UPGRADING], check=False).rc == 0
+        return cluster.exec(each, scripts.command("database_is_starting"), check=False).rc == 0
 
     def problems() -> list[str]:
         busy = [each for each, found in call_each(is_upgrading, cluster.running()).items() if found]
         return [f"MariaDB on {each} is starting or running mariadb-upgrade; try again afterwards" for each in busy]
 
-    cluster.wait_for(problems, UPGRADE_TIMEOUT)
+    cluster.wait_for(problems, timeout)
     sql(cluster, node, statements)
 
 
@@ -94,8 +88,8 @@ class Accounts:
 
     def _create_in_database(self) -> list[str]:
         for node in self._independent_servers():
-            scripts = {file.path: file.content for file in self._rendered.files[node]}
-            change_accounts(self._cluster, node, scripts[database.ACCOUNTS] + scripts.get(database.DURABLE_COMMIT, b""))
+            files = {file.path: file.content for file in self._rendered.files[node]}
+            self._change(node, files[database.ACCOUNTS] + files.get(database.DURABLE_COMMIT, b""))
         return []
 
     def allow_plain_logins(self) -> None:
@@ -105,7 +99,7 @@ class Accounts:
 
         def alter() -> list[str]:
             for node in self._independent_servers():
-                change_accounts(self._cluster, node, statements)
+                self._change(node, statements)
             return []
 
         self._pacemaker.wait("the database to accept the accounts", alter)
@@ -127,8 +121,7 @@ class Accounts:
     def remove_old(self) -> None:
         """Delete the accounts from before the last rotation."""
         for node in self._independent_servers():
-            change_accounts(
-                self._cluster,
+            self._change(
                 node,
                 "".join(f"DROP USER IF EXISTS '{each}'@'%';" for each in self._old_database_users()),
             )
@@ -142,7 +135,10 @@ class Accounts:
         """Delete the health check's account, which has no password, for *addresses* that have left the cluster."""
         for node in self._independent_servers() if addresses else ():
             drops = "".join(f"DROP USER IF EXISTS '{CHECK_USER}'@'{each}';" for each in addresses)
-            change_accounts(self._cluster, node, drops)
+            self._change(node, drops)
+
+    def _change(self, node: str, statements: str | bytes) -> None:
+        change_accounts(self._cluster, node, statements, min(UPGRADE_TIMEOUT, self._pacemaker.timeout))
 
     def _old_database_users(self) -> list[str]:
         return [name for project in database.databases(self._site) for name in self._secrets.old_accounts(project)]

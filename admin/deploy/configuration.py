@@ -137,6 +137,42 @@ def target(
     return update(pruned, without(wanted, postponed), implied).cib
 
 
+def reverted(live: etree._Element, before: etree._Element, after: etree._Element) -> etree._Element:
+    """Return the CIB *live* without the change that has led from *before* to *after*.
+
+    The objects that the change has not touched keep what Pacemaker or an operator has done to them since.
+    """
+    result = copy.deepcopy(live)
+    (root,) = result.findall("configuration")
+    old, new, present = _objects(before), _objects(after), _objects(result)
+    for key in new.keys() - old.keys():
+        if key in present:
+            _remove(present[key])
+    for key, element in old.items():
+        if key in new and _canonical(new[key]) == _canonical(element):
+            continue
+        section = root.find(key[0])
+        if section is None:
+            section = etree.SubElement(root, key[0])
+        if key in present:
+            section.replace(present[key], copy.deepcopy(element))
+        else:
+            section.append(copy.deepcopy(element))
+    for section in root.xpath("*[self::tags or self::alerts or self::fencing-topology][not(*)]"):
+        _remove(section)
+    return result
+
+
+def _objects(cib: etree._Element) -> dict[tuple[str, str], etree._Element]:
+    """Return the top-level objects of each section of the configuration, by the section's name and their id."""
+    sections = cib.findall("configuration/*")
+    return {(str(section.tag), child.get("id", "")): child for section in sections for child in section.findall("*")}
+
+
+def _canonical(element: etree._Element) -> list[tuple[object, dict[str, str]]]:
+    return [(descendant.tag, dict(descendant.attrib)) for descendant in element.iter("*")]
+
+
 def _remove(element: etree._Element) -> None:
     parent = element.getparent()
     assert parent is not None, "the root element is never removed"

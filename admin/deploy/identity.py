@@ -14,7 +14,7 @@ from urllib.parse import SplitResult, urlsplit
 import yaml
 
 from quorate.admin.cluster import Cluster
-from quorate.admin.deploy import identity_program, projects
+from quorate.admin.deploy import identity_program, projects, scripts
 from quorate.cib.nodeconfig import openstack
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Location, Site
@@ -22,6 +22,7 @@ from quorate.cib.topology.model import Node
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.addresses import bracketed
+from quorate.lib.untrusted import printable
 
 ADMIN_PASSWORD = "admin-password"
 """The name of the secret."""
@@ -114,17 +115,19 @@ class Identity:
             raise Problem(
                 f"Keystone refuses the user admin: put its password into secrets/{ADMIN_PASSWORD} of the site"
             )
-        try:
-            return [str(each) for each in json.loads(result.out)]
-        except (ValueError, TypeError):
-            raise Failed(f"{node.name}: {result.last_line()}") from None
+        if result.rc:
+            raise Failed(f"{node.name}: {result.last_line()}")
+        return [printable(line) for line in scripts.decode(node.name, result.out, list[str])]
 
 
 def internal_moves(changes: Sequence[str]) -> list[tuple[SplitResult, SplitResult]]:
     """Return the old and the new URL of each internal endpoint that the result of :meth:`Identity.register` moves."""
     pattern = identity_program.MOVE.format("internal", r"(\S+)", r"(\S+)")
     moves = filter(None, (re.fullmatch(pattern, change) for change in changes))
-    return [(urlsplit(move[1]), urlsplit(move[2])) for move in moves]
+    try:
+        return [(urlsplit(move[1]), urlsplit(move[2])) for move in moves]
+    except ValueError as error:
+        raise Problem(f"Keystone's catalog has an invalid internal endpoint ({error}); correct it first") from None
 
 
 def clouds_yaml(site: Site, secrets: Secrets, directory: Path) -> bytes:

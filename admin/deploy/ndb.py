@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from quorate.admin.cluster import Cluster, File
-from quorate.admin.deploy import accounts, machines
+from quorate.admin.deploy import accounts, machines, scripts
 from quorate.admin.ndb_schema.convert import Conversion, convert
 from quorate.admin.ndb_schema.loading import loadable, portable
 from quorate.admin.ndb_schema.reading import read_schema
@@ -25,26 +25,6 @@ _PORT = 3309
 _STATEMENTS = "/run/quorate-deploy.sql"
 _LOADING = "quorate_loading"
 """A table that exists only during a load. It shows that a load has failed, because DDL cannot be rolled back."""
-
-_STOP = f"""\
-pkill -KILL -f '^mariadbd --no-defaults --user=mysql --datadir={_DATADIR} '
-rm -rf {_DATADIR}
-"""
-_START = f"""{_STOP}
-set -eu
-mariadb-install-db --no-defaults --user=mysql --datadir={_DATADIR} --auth-root-authentication-method=socket \\
-  --skip-test-db >/dev/null
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
-setsid timeout 2h mariadbd --no-defaults --user=mysql --datadir={_DATADIR} {_SOCKET} --pid-file={_DATADIR}/pid \\
-  --bind-address=127.0.0.1 --port={_PORT} --innodb-flush-log-at-trx-commit=0 </dev/null >"$log" 2>&1 &
-for attempt in $(seq 300); do
-  if mariadb {_SOCKET} --execute='SELECT 1' >/dev/null 2>&1; then exit 0; fi
-  sleep 0.2
-done
-tail -n 5 "$log" >&2
-exit 1
-"""
 
 
 @dataclass(frozen=True)
@@ -63,12 +43,12 @@ def temporary_server(cluster: Cluster, node: str, databases: Collection[str]) ->
     statements += [
         f"CREATE DATABASE {name} CHARACTER SET utf8; GRANT ALL ON {name}.* TO migration" for name in databases
     ]
-    cluster.exec(node, ["sh", "-s"], stdin=_START, timeout=180)
+    scripts.run(cluster.remote, node, "temporary_database", "start", _DATADIR, str(_PORT), timeout=180)
     try:
         accounts.sql(cluster, node, ";".join(statements), _SOCKET)
         yield f"mysql+pymysql://migration:{password}@127.0.0.1:{_PORT}/"
     finally:
-        cluster.exec(node, ["sh", "-s"], stdin=_STOP, timeout=60)
+        scripts.run(cluster.remote, node, "temporary_database", "stop", _DATADIR)
 
 
 def read(cluster: Cluster, node: str, database: str) -> Tables:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import math
+import threading
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import UTC, datetime
+from typing import TypeVar
 
 from lxml import etree
 from lxml.builder import E
@@ -30,15 +33,19 @@ from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, INFINITY, ClusterStatus, F
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 
-_HOLD_LIFETIME = "20 minutes"
+_HOLD_LIFETIME = 20 * 60
 _POLL_INTERVAL = 1.0
 # The checks of a status take turns only while there is time. Otherwise they overload a small node, and then time out.
 _STATUS_TIMEOUT = 180
+_SHORTEST_STATUS_TIMEOUT = 20
+_SETTLE_TIMEOUT = 60.0
 _LOAD_ATTEMPTS = 5
+_CLEANUP_ROUNDS = 3
+_Result = TypeVar("_Result")
 
 
-class StartFailed(Failed):
-    """An instance does not start, so waiting longer would not help."""
+class Hopeless(Failed):
+    """Waiting longer would not help. Any other Failed only counts as a reason to keep waiting."""
 
 
 class Pacemaker:
@@ -51,6 +58,7 @@ class Pacemaker:
         self.cluster = cluster
         self.progress = progress
         self.timeout = timeout
+        self._waiting = threading.local()
 
     def gateway(self) -> Gateway:
         """Return a node that is online. Just after the election of a DC, all nodes may still be joining."""
@@ -61,7 +69,7 @@ class Pacemaker:
             nodes[:] = [node for node in self.cluster.nodes if node in online]
             return [] if nodes else [f"no node of {self.cluster} is online; see crm_mon"]
 
-        self.wait("a node to join", problems, min(self.timeout, 60))
+        self.wait("a node to join", problems, 60)
         return Gateway(self.cluster.remote, nodes[0])
 
     def status(self) -> ClusterStatus:
@@ -72,7 +80,7 @@ class Pacemaker:
             found[:] = [self.cluster.health(timeout=30)]
             return [] if found[0].dc else ["no DC"]
 
-        self.wait("Pacemaker to elect a DC", problems, min(self.timeout, 120))
+        self.wait("Pacemaker to elect a DC", problems, 120)
         return found[0]
 
     def run(self, *argv: str) -> str:
@@ -129,7 +137,7 @@ class Pacemaker:
     def hold(self, resources: Collection[str], node: str = "") -> None:
         """Stop *resources* on *node*, or everywhere, and keep them stopped until :meth:`release`."""
         tops = configuration.primitives(self.cib())
-        end = self.run("date", "--utc", f"--date={_HOLD_LIFETIME}", "+%Y-%m-%d %H:%M:%SZ").strip()
+        end = datetime.fromtimestamp(self._clock() + _HOLD_LIFETIME, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
         rule = E.rule(
             E.date_expression(id=f"{HOLD}-end", operation="lt", end=end), id=f"{HOLD}-rule", score="-INFINITY"
         )
@@ -145,6 +153,13 @@ class Pacemaker:
 
         self.load(change)
         self.wait(f"{', '.join(sorted(resources))} to stop", lambda: self._active(resources, node))
+
+    def _clock(self) -> int:
+        """Return the time on the nodes, in seconds since 1970. The workstation's clock may differ."""
+        answer = self.run("date", "+%s").strip()
+        if not answer.isdecimal() or len(answer) > 11:
+            raise Failed(f"a node has sent the invalid time {answer[:40]!r}")
+        return int(answer)
 
     def _active(self, resources: Collection[str], node: str) -> list[str]:
         instances = [each for each in self.status().instances if each.resource in resources and _is_active(each)]
@@ -170,7 +185,26 @@ class Pacemaker:
 
     def clean_up(self) -> None:
         """Erase all failures, so that Pacemaker tries again what it has given up."""
-        self.run("quorate-recover", "--cleanup", "--timeout=150")
+        self.run("quorate-recover", "--cleanup", f"--timeout={math.ceil(min(150, self.timeout))}")
+
+    def settle(self) -> None:
+        """Give Pacemaker some time to finish its transition. The caller's next check reports what is still missing."""
+        with suppress(Failed):
+            self.cluster.settle(min(_SETTLE_TIMEOUT, self.timeout))
+
+    def clear_failures(self) -> None:
+        """Wait until every instance is ready, and erase what they have recorded while their peers were away."""
+        with self.progress.step("waiting until every instance is ready"):
+            # A cleanup starts the monitors again, and a busy node can make one of them report a warning again.
+            for remaining in range(_CLEANUP_ROUNDS, -1, -1):
+                # Their first results arrive before the transition ends.
+                self.settle()
+                self.wait_ready("the cluster to be ready", lambda row: True)
+                if not (failures := self.status().failures):
+                    return
+                if remaining:
+                    self.clean_up()
+            self.progress.note(f"warning: every instance is ready, but crm_mon keeps reporting {failures[0]}")
 
     def wait_online(self, nodes: Iterable[str]) -> None:
         """Wait until *nodes* are members that can run resources."""
@@ -179,7 +213,7 @@ class Pacemaker:
     def wait_started(self, resources: Collection[str], node: str = "", attempts: int = 0) -> None:
         """Wait until Pacemaker has started *resources* on *node*, or everywhere.
 
-        Raises StartFailed, with the agent's reason, as soon as the start of an instance has failed *attempts* times.
+        Raises Hopeless, with the agent's reason, as soon as the start of an instance has failed *attempts* times.
         By default that is half of its migration-threshold, which is high for the agents of Galera and RabbitMQ, because
         they fail a start on purpose while they wait for a peer.
         """
@@ -196,9 +230,9 @@ class Pacemaker:
             ]
             for failure in failed_starts(status, attempts):
                 if failure.resource in {each.resource for each in waiting} and node in ("", failure.node):
-                    raise StartFailed(
-                        f"{failure.resource} does not start on {failure.node}: {failure.reason or failure}"
-                    )
+                    raise Hopeless(f"{failure.resource} does not start on {failure.node}: {failure.reason or failure}")
+            if waiting:
+                self._require_no_standby(status)
             unknown = set(resources) - {each.resource for each in status.instances}
             return [*map(_state, waiting), *(f"{name} is not configured" for name in sorted(unknown))]
 
@@ -206,7 +240,12 @@ class Pacemaker:
 
     def report(self, timeout: int = _STATUS_TIMEOUT) -> Report:
         """Return what ``quorate status`` prints, within *timeout* seconds."""
+        timeout = min(timeout, max(_SHORTEST_STATUS_TIMEOUT, math.ceil(self._remaining())))
         return collect(self.cluster.remote, None, timeout)
+
+    def wait_node_ready(self, node: str, resources: Collection[str], timeout: float = 0) -> None:
+        """Wait until the instances of *resources* on *node* are ready for clients."""
+        self.wait_ready(f"{node} to be ready", lambda row: row.resource in resources and row.node == node, timeout)
 
     def wait_ready(
         self,
@@ -231,21 +270,56 @@ class Pacemaker:
             failing = (row for row in reports[0].problems if row.verdict in (Verdict.WARNING, Verdict.CRITICAL))
             excused = {row.resource for row in failing if excuses(row)}
             rows = [row for row in found if matters(row) and row.resource not in excused]
-            instances = self.status().instances if rows else ()
-            return [f"{row.label}: {row.cause}" for row in rows if not _is_chosen(row, instances)]
+            if not rows:
+                return []
+            status = self.status()
+            self._require_no_standby(status)
+            return [f"{row.label}: {row.cause}" for row in rows if not is_chosen(row, status.instances)]
 
         self.wait(what, problems, timeout)
         return reports[0]
 
+    def _require_no_standby(self, status: ClusterStatus) -> None:
+        for node in status.nodes:
+            if node.standby and node.name in self.cluster.nodes:
+                raise Hopeless(f"{node.name} is in standby. End that with: crm node online {node.name}")
+
     def wait(self, what: str, problems: Callable[[], Sequence[str]], timeout: float = 0) -> None:
-        """Wait for *what*, which has happened when there are no *problems*. Their Failed counts as a problem."""
-        seconds = timeout or self.timeout
+        """Wait for *what*, which has happened when there are no *problems*. Their Failed counts as a problem.
+
+        A *timeout* in seconds can only shorten the wait.
+        """
+        seconds = min(timeout or self.timeout, self._remaining())
+        outer = getattr(self._waiting, "deadline", math.inf)
+        self._waiting.deadline = time.monotonic() + seconds
+        try:
+            self._poll(what, problems, seconds)
+        finally:
+            self._waiting.deadline = outer
+
+    def retry(self, what: str, action: Callable[[], _Result], timeout: float = 0) -> _Result:
+        """Repeat *action* until it does not raise Failed, and return its result. See :meth:`wait`."""
+        results: list[_Result] = []
+
+        def problems() -> list[str]:
+            results.append(action())
+            return []
+
+        self.wait(what, problems, timeout)
+        return results[0]
+
+    def _remaining(self) -> float:
+        """Return the seconds for a wait that begins now. One within another ends with it."""
+        deadline: float = getattr(self._waiting, "deadline", math.inf)
+        return max(0.0, min(self.timeout, deadline - time.monotonic()))
+
+    def _poll(self, what: str, problems: Callable[[], Sequence[str]], seconds: float) -> None:
         deadline = time.monotonic() + seconds
         while True:
             asked = time.monotonic()
             try:
                 remaining = problems()
-            except StartFailed:
+            except Hopeless:
                 raise
             except Failed as failure:
                 remaining = [str(failure)]
@@ -286,7 +360,7 @@ def _has_started(instance: Instance) -> bool:
     )
 
 
-def _is_chosen(row: Row, instances: Collection[Instance]) -> bool:
+def is_chosen(row: Row, instances: Collection[Instance]) -> bool:
     """Return whether the problem in *row* follows from the configuration, so that no wait would end it."""
     is_steered = {f"{QUORATE}haproxy", QUORATE + SENTINEL} <= {each.agent for each in instances}
     return (

@@ -2,48 +2,50 @@
 
 from __future__ import annotations
 
-import os
-import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
 from lxml import etree
 
 from quorate.admin.cluster import Cluster
-from quorate.admin.deploy import configuration, identity, machines, plan, preflight, projects, queues, rotation
-from quorate.admin.deploy.machines import Facts
+from quorate.admin.deploy import configuration, identity, keys, machines, markers, preflight, projects, queues
+from quorate.admin.deploy.change import Change
+from quorate.admin.deploy.configuration_files import ConfigurationFiles
 from quorate.admin.deploy.pacemaker import Pacemaker
-from quorate.admin.deploy.plan import NodePlan, Plan
-from quorate.admin.deploy.rollout import two_broker_outage
-from quorate.admin.progress import Progress
+from quorate.admin.deploy.plan import (
+    MOVE,
+    TLS,
+    NodePlan,
+    Plan,
+    incompatible_services,
+    needs_corosync_restart,
+    plan_node,
+    require_quorum,
+    require_subnets,
+)
+from quorate.admin.deploy.rollout import restart_outages
+from quorate.admin.deploy.site_directory import DEPLOYED_CIB
+from quorate.admin.deploy.survey import CorosyncConf, Questions
 from quorate.admin.rabbitmq.ctl import Ctl
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.check import check_change
-from quorate.cib.files import write_atomically
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.nodeconfig import corosync, output, rabbitmq
-from quorate.cib.nodeconfig.installer import install_script
-from quorate.cib.nodeconfig.model import ConfigFile
-from quorate.cib.nodeconfig.openstack import KEY_REPOSITORIES
-from quorate.cib.nodeconfig.render import HYPERVISORS, Rendered, render, require_deployable
-from quorate.cib.nodeconfig.secrets import NODE_IDS, Secrets
-from quorate.cib.nodeconfig.site import Site
-from quorate.cib.plan import history_workarounds, push
-from quorate.cib.plan.diff import REMOVED, Change, differences
+from quorate.cib.nodeconfig import corosync, rabbitmq
+from quorate.cib.nodeconfig.openstack import FRAGMENT, KEY_REPOSITORIES
+from quorate.cib.nodeconfig.render import HYPERVISORS, require_deployable
+from quorate.cib.nodeconfig.secrets import NODE_IDS
+from quorate.cib.plan import diff, history_workarounds, push
 from quorate.cib.plan.plan import outages
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.build import build
-from quorate.cib.topology.model import SENTINEL
+from quorate.cib.topology.model import Node
 from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed, Problem
 
-DEPLOYED_CIB, CLOUDS = "deployed-cib.xml", "clouds.yaml"
-"""Files in the site directory. The first tells the next run which objects of the live CIB came from the topology."""
 _UNKNOWN_CATALOG = (
     "Keystone does not answer, so this plan cannot tell whether an endpoint moves. "
     "If you have changed an address or a port of the front end, repair Keystone first"
@@ -51,210 +53,184 @@ _UNKNOWN_CATALOG = (
 
 
 class Planner:
-    """What the topology of *cluster* and the site *directory* ask for, and how the machines differ from it.
+    """What the topology and the site directory of *change* ask for, and how the machines differ from it.
+
+    It renders *files*. *allowed* names the lint rules whose errors the operator accepts.
 
     Attributes:
         wanted: The topology's CIB.
-        secrets, rendered: The secrets and files to install. Like *facts*, they are set by :meth:`plan`.
-        facts: What each machine had when it was examined.
-        rotates_passwords: Whether this run has replaced the services' passwords.
     """
 
-    def __init__(self, cluster: Cluster, directory: Path, progress: Progress, timeout: float) -> None:
-        self.cluster = cluster
-        self.directory = directory
-        self.site = Site(cluster.topology)
-        self.wanted = parse(render_cib(build(cluster.topology)))
-        self.secrets = Secrets({})
-        self.rendered = Rendered({}, ())
-        self.facts: dict[str, Facts] = {}
-        self.rotates_passwords = False
+    def __init__(self, change: Change, files: ConfigurationFiles, allowed: Collection[str]) -> None:
+        self._change = change
+        self._cluster = change.cluster
+        self._site = change.site
+        self._files = files
+        self._allowed = allowed
         self._deployed: etree._Element | None = None
-        self._progress = progress
-        self._timeout = timeout
+        self.wanted = parse(render_cib(build(change.cluster.topology)))
 
-    def plan(self, rotate: Collection[str] = (), allowed: Collection[str] = ()) -> Plan:
-        """Compare the machines with the topology, after replacing the kinds of secret in *rotate*. Changes nothing.
-
-        *allowed* names the lint rules whose errors the operator accepts.
-        """
+    def plan(self) -> Plan:
+        """Identify the machines, and compare them with the topology. Changes nothing. Raises Problem."""
+        change = self._change
         push.require_tools()
-        require_deployable(self.site)
-        with self._progress.step("examining the machines"):
-            files = self._read_site()
-            self._render({name: value for name, value in files.items() if not _is_reissued(name, files, rotate)})
-            self.facts = call_each(self._survey, self.cluster.nodes)
-            for node in self.cluster.topology.nodes:
-                plan.require_usable(node, self.facts[node.name], self.rendered.files[node.name])
-            plan.require_subnets(self.cluster.topology, self.facts.values())
-            members = {name: each for name, each in self.facts.items() if plan.is_member(each, self.files(name))}
-            files = queues.with_broker_version(self.site, self._with_members_state(files, members), self.facts)
-            rotated = self._rotate(files, rotate, members)
-            self._render(files)
-            agents = machines.agents_digest()
-            nodes = tuple(
-                plan.plan_node(self.site, node, self.facts[node.name], self.files(node.name), agents)
-                for node in self.cluster.topology.nodes
+        require_deployable(self._site)
+        with change.progress.step("examining the machines"):
+            self._deployed = change.directory.deployed_cib()
+            stored = change.directory.secrets()
+            self._files.render(stored)
+            change.identify(self._questions)
+            require_subnets(self._cluster.topology, change.facts.values())
+            secrets = self._with_keys_in_use(self._with_node_ids(stored))
+            rendered = self._files.render(queues.with_broker_version(self._site, secrets, change.facts))
+            plan = Plan(
+                tuple(call_each(self._plan_node, self._cluster.topology.nodes).values()),
+                adopts=bool(change.members) and not change.is_recorded,
+                warnings=(*rendered.warnings, *preflight.advice(self._site)),
             )
-            warnings = (*self.rendered.warnings, *preflight.advice(self.site))
-            found = self._plan_cluster(Plan(nodes, rotation=rotated, warnings=warnings), members, allowed)
-            if found.outages and self.rotates_passwords:
-                raise Problem("the topology has a change that needs an outage: deploy that before you rotate passwords")
+            plan = self._plan_running_cluster(plan) if plan.running else self._plan_start(plan)
+            # A removal that has finished may be repeated. The site remembers the id of every node that it has had.
+            for name in change.intent.removes:
+                if name not in plan.leaving and f"{NODE_IDS}/{name}" not in secrets:
+                    raise Problem(f"--remove-node: {self._cluster} has no node {name!r}, so nothing was changed")
             # The files of a new service belong to an account that comes with its package.
-            changed = [each for each in nodes if each.name in members and each.files and not each.packages]
-            call_each(partial(self._rehearse, found), changed)
-        return found
+            changed = [node for node in plan.nodes if node.files and not node.is_new and not node.packages]
+            call_each(partial(self._files.rehearse, before_outage=bool(plan.outages)), changed)
+        return plan
+
+    def _questions(self, node: str) -> Questions:
+        files = self._files.of(node)
+        return Questions(
+            files,
+            packages=projects.packages(self._site, node),
+            programs=sorted({device.agent for device in self._cluster.topology.fencing}),
+            options=[file.path for file in files if b"[oslo_messaging_rabbit]" in file.content],
+        )
+
+    def _plan_node(self, node: Node) -> NodePlan:
+        change, files = self._change, self._files.of(node.name)
+        is_member = node.name in change.members
+        needs = plan_node(self._site, node, change.facts[node.name], files, change.agents, is_member=is_member)
+        return replace(needs, corrections=machines.adapt(self._cluster, node.name, dry_run=True))
+
+    def _with_node_ids(self, secrets: Mapping[str, bytes]) -> dict[str, bytes]:
+        """Return the site's *secrets* with the Corosync ids that are in use and that it does not know yet."""
+        result = dict(secrets)
+        for facts in self._change.members.values():
+            for name in (*self._cluster.nodes, *self._change.intent.removes):
+                if name in facts.corosync.nodes and facts.corosync.nodes[name].id:
+                    result.setdefault(f"{NODE_IDS}/{name}", b"%d\n" % facts.corosync.nodes[name].id)
+        return result
+
+    def _with_keys_in_use(self, secrets: dict[str, bytes]) -> dict[str, bytes]:
+        """Return the site's *secrets* with any keys that were rotated on the nodes."""
+        keystone = self._site.services.get("keystone")
+        if keystone is None:
+            return secrets
+        fragment = f"{keystone.parameters['config']}.d/{FRAGMENT}"
+        hosts = {node: facts for node, facts in self._change.members.items() if node in keystone.hosts}
+        for name in KEY_REPOSITORIES.values():
+            own = keys.repository(secrets, name)
+            # Keystone's package creates random keys, which an interrupted run has not replaced yet.
+            installed = {
+                node: facts.keys.get(name, {})
+                for node, facts in hosts.items()
+                if fragment in facts.files or not (own and markers.RUN in facts.pending)
+            }
+            secrets = keys.with_repository(secrets, name, keys.choose(name, own, installed))
+        return secrets
 
     def _require_unused_addresses(self, live: etree._Element | None) -> None:
         """Raise Problem if another host has a floating address that is new to the cluster."""
-        known = (*map(configuration.addresses, (live, self._deployed)), *(f.addresses for f in self.facts.values()))
-        preflight.require_unused(self.cluster, configuration.addresses(self.wanted).difference(*known))
+        known = configuration.addresses(live) | configuration.addresses(self._deployed)
+        for facts in self._change.facts.values():
+            known |= facts.addresses
+        preflight.require_unused(self._cluster, configuration.addresses(self.wanted) - known)
 
-    def _rehearse(self, found: Plan, node: NodePlan) -> None:
-        """Let install.sh refuse other passwords, or TLS that would separate *node*, before anything has stopped."""
-        try:
-            self.install(node, dry_run=True)
-        except Failed as refusal:
-            # This is the script's last check, and the outage will have stopped the broker.
-            if not (found.outages and "RabbitMQ is running" in str(refusal)):
-                raise
+    def _plan_start(self, plan: Plan) -> Plan:
+        """Complete *plan* for a cluster that is new, or that is down."""
+        for facts in self._change.members.values():
+            if facts.corosync.nodes.keys() != set(self._cluster.nodes):
+                raise Problem("nodes: the cluster is down, so its members cannot change. Start it, and try again")
+        check_change(None, self.wanted, self._allowed)
+        if self._change.members:
+            return plan
+        self._require_unused_addresses(None)
+        devices = configuration.changed_devices(None, self.wanted)
+        return replace(plan, new_services=self.services_missing_in(None), new_devices=devices)
 
-    def _read_site(self) -> dict[str, bytes]:
-        path = self.directory / DEPLOYED_CIB
-        try:
-            if path.exists():
-                self._deployed = parse(path.read_text(encoding="utf-8", errors="replace"))
-            return output.read_secrets(self.directory / "secrets")
-        except Problem as problem:
-            raise Problem(f"{path}: {problem}. Restore that file, or delete it") from None
-        except OSError as error:
-            raise Problem(f"cannot use {error.filename or self.directory} ({error.strerror})") from None
-
-    def _render(self, files: dict[str, bytes]) -> None:
-        self.secrets = Secrets(files, str(self.directory / "secrets"))
-        self.rendered = render(self.cluster.topology, self.secrets)
-        if "keystone" in self.site.services:
-            self.secrets.password(identity.ADMIN_PASSWORD)
-
-    def files(self, node: str) -> Sequence[ConfigFile]:
-        """Return the rendered files of *node*."""
-        return self.rendered.files[node]
-
-    def _survey(self, node: str) -> Facts:
-        agents = {each.agent for each in self.cluster.topology.fencing}
-        return machines.survey(self.cluster, node, self.files(node), projects.packages(self.site, node), agents)
-
-    def _with_members_state(self, files: dict[str, bytes], members: dict[str, Facts]) -> dict[str, bytes]:
-        """Return the site's *files* with the node ids in use, and with any keys that were rotated on a node."""
-        for facts in members.values():
-            for name, settings in plan.corosync_nodes(facts.corosync).items():
-                if name in self.cluster.nodes and settings.get("nodeid", "").isdecimal():
-                    files.setdefault(f"{NODE_IDS}/{name}", f"{settings['nodeid']}\n".encode())
-        for name in KEY_REPOSITORIES.values():
-            own = {index: files.pop(f"{name}/{index}") for index in Secrets(files).names_in(name)}
-            theirs = {node: facts.keys[name] for node, facts in members.items() if facts.keys.get(name)}
-            files |= {f"{name}/{index}": key for index, key in plan.newest_keys(name, own, theirs).items()}
-        return files
-
-    def _rotate(self, files: dict[str, bytes], kinds: Collection[str], members: dict[str, Facts]) -> tuple[str, ...]:
-        if kinds and not members:
-            raise Problem("there is nothing to rotate yet: run `quorate deploy` first")
-        described = []
-        if rotation.FERNET_KEYS in kinds:
-            versions = [facts.keys[rotation.FERNET_KEYS] for facts in members.values() if facts.keys]
-            staged = files.get(f"{rotation.FERNET_KEYS}/0", b"").strip()
-            if any(keys.get("0") != staged for keys in versions):
-                raise Problem(
-                    "a node lacks the staged Fernet key, and would reject new tokens: run `quorate deploy` first"
-                )
-            paths = {name: self.directory / "secrets" / name for name in files}
-            ages = {name: time.time() - path.stat().st_mtime for name, path in paths.items() if path.exists()}
-            described.append(rotation.rotate_fernet_keys(self.site, files, ages))
-        if rotation.PASSWORDS in kinds:
-            self.rotates_passwords = True
-            described.append(rotation.rotate_passwords(files))
-        if rotation.CERTIFICATES in kinds:
-            described.append(rotation.rotate_certificates(files))
-        return tuple(described)
-
-    def _plan_cluster(self, found: Plan, members: dict[str, Facts], allowed: Collection[str]) -> Plan:
+    def _plan_running_cluster(self, plan: Plan) -> Plan:
         """Add what concerns the whole cluster to the plans of its nodes."""
-        running = [each for each in found.nodes if each.is_running]
-        if not running:
-            for facts in members.values():
-                if plan.corosync_nodes(facts.corosync).keys() != set(self.cluster.nodes):
-                    raise Problem("nodes: the cluster is down, so its members cannot change. Start it, and try again")
-            check_change(None, self.wanted, allowed)
-            if members:
-                return found
-            self._require_unused_addresses(None)
-            devices = configuration.changed_devices(None, self.wanted)
-            return replace(found, new_services=self.services_missing_in(None), new_devices=devices)
-        # A new machine may be running the one-node cluster of Debian's packages.
-        nodes = tuple(node for node in self.cluster.topology.nodes if any(each.name == node.name for each in running))
-        ours = Cluster(replace(self.cluster.topology, nodes=nodes), self.cluster.remote, self.cluster.name)
-        pacemaker = Pacemaker(ours, self._progress, self._timeout)
+        pacemaker = self._change.running_pacemaker()
         live, status = pacemaker.cib(), pacemaker.status()
-        known = [each.name for each in status.nodes if not each.remote]
+        preflight.require_managed(status, self._cluster.nodes)
+        known = [node.name for node in status.nodes if not node.remote]
         if configuration.primitives(live):
-            plan.require_quorum(self.site, known)
-        conf = next(file for file in self.files(running[0].name) if file.path == corosync.CONFIGURATION).content
-        changed = [members[each.name] for each in running if corosync.CONFIGURATION in each.files]
-        restarts = any(plan.needs_corosync_restart(each.corosync, conf.decode()) for each in changed)
+            require_quorum(self._site, known)
         self._require_unused_addresses(live)
         target = self.target(live)
         # The check would lack a password that only the CIB has.
         untestable = configuration.changed_devices(target, self.wanted)
-        changes = differences(
-            normalize(configuration.without_hold(live)), normalize(configuration.without_hold(target))
-        )
-        found = replace(
-            found,
-            adding=tuple(name for name in self.cluster.nodes if name not in known),
-            leaving=tuple(name for name in known if name not in self.cluster.nodes),
-            restarts_corosync=restarts or found.owes(plan.RESTART_COROSYNC),
-            reloads_corosync=(bool(changed) or found.owes(plan.RELOAD_COROSYNC)) and not restarts,
+        before, after = configuration.without_hold(live), configuration.without_hold(target)
+        plan = replace(
+            plan,
+            adding=tuple(name for name in self._cluster.nodes if name not in known),
+            leaving=tuple(name for name in self._change.intent.removes if name in known),
             new_services=self.services_missing_in(live),
             new_devices=tuple(name for name in configuration.changed_devices(live, target) if name not in untestable),
-            cib=tuple(map(_describe, changes)),
+            cib=tuple(map(_describe, diff.differences(normalize(before), normalize(after)))),
         )
-        found = replace(
-            found, outages=self._queue_outages(running, live, status) | self._outages(pacemaker, found, live, target)
-        )
-        found = self._with_catalog(found, ours, live, status)
-        if {plan.TLS, plan.MOVE}.intersection(found.outages.values()) and HYPERVISORS in self.rendered.files:
-            advice = f"hypervisors and other clients need the new settings, as in {self.directory}/nodes/{HYPERVISORS}"
-            found = replace(found, warnings=(*found.warnings, f"after this change, {advice}"))
-        if found.steps():
-            preflight.require_managed(status, self.cluster.nodes)
-            staying = configuration.with_members(configuration.without_hold(live), (), found.leaving)
-            final = self.target(configuration.with_members(staying, found.adding, ()))
-            found = replace(found, warnings=(*found.warnings, *check_change(staying, final, allowed)))
-        return found
+        plan = self._with_corosync(plan)
+        causes = self._queue_outages(plan.running, live, status) | self._outages(pacemaker, plan, live, target)
+        plan = self._with_catalog(replace(plan, outages=causes), pacemaker.cluster, live, status)
+        warnings = list(plan.warnings)
+        if {TLS, MOVE}.intersection(plan.outages.values()) and HYPERVISORS in self._files.rendered.files:
+            path = f"{self._change.directory.path}/nodes/{HYPERVISORS}"
+            warnings.append(f"after this change, hypervisors and other clients need the new settings, as in {path}")
+        if plan.has_work:
+            staying = configuration.with_members(before, (), plan.leaving)
+            final = self.target(configuration.with_members(staying, plan.adding, ()))
+            warnings += check_change(staying, final, self._allowed)
+        return replace(plan, warnings=tuple(warnings))
 
-    def _with_catalog(self, found: Plan, ours: Cluster, live: etree._Element, status: ClusterStatus) -> Plan:
-        """Return *found* with the changes in Keystone, and with the outage that a move of the front end needs."""
+    def _with_corosync(self, plan: Plan) -> Plan:
+        file = next(file for file in self._files.of(plan.running[0].name) if file.path == corosync.CONFIGURATION)
+        wanted = CorosyncConf.parse(file.content.decode())
+        changed = [self._change.facts[node.name].corosync for node in plan.running if file.path in node.files]
+        if any(needs_corosync_restart(old, wanted) for old in changed) or plan.is_pending(markers.RESTART_COROSYNC):
+            return replace(plan, restarts_corosync=True)
+        if plan.adding and any(old.totem != wanted.totem for old in changed):
+            raise Problem(
+                "config.corosync: a change of these options cannot be undone once a node has joined, so nothing was "
+                "changed. Deploy the options first, and then the new nodes"
+            )
+        return replace(plan, reloads_corosync=bool(changed) or plan.is_pending(markers.RELOAD_COROSYNC))
+
+    def _with_catalog(self, plan: Plan, ours: Cluster, live: etree._Element, status: ClusterStatus) -> Plan:
+        """Return *plan* with the changes in Keystone, and with the outage that a move of the front end needs."""
         keystone = configuration.primitive_of(live, "keystone")
-        if not keystone or "keystone" not in self.site.services:
-            return found
+        if not keystone or "keystone" not in self._site.services:
+            return plan
         changes = None
         if any(each.resource == keystone and each.healthy for each in status.instances):
             # A Keystone that does not work must not prevent the change that repairs it.
             with suppress(Failed):
-                changes = identity.Identity(ours, self.site, self.secrets).register(applies=False, may_bypass=True)
-        found = replace(found, catalog=tuple(changes or ()))
-        if not any(each.is_running and "haproxy" in each.restarts for each in found.nodes):
-            return found
+                changes = identity.Identity(ours, self._site, self._change.secrets).register(
+                    applies=False, may_bypass=True
+                )
+        plan = replace(plan, catalog=tuple(changes or ()))
+        if not any(each.is_running and "haproxy" in each.restarts for each in plan.nodes):
+            return plan
         if changes is None:
             # If Keystone stops anyway, such as after an interrupted move, there is no outage to miss.
-            return found if keystone in found.outages else replace(found, warnings=(*found.warnings, _UNKNOWN_CATALOG))
+            return plan if keystone in plan.outages else replace(plan, warnings=(*plan.warnings, _UNKNOWN_CATALOG))
         dropped = configuration.addresses(live) - configuration.addresses(self.target(live))
         if any(
             (old.scheme, old.netloc.rpartition(":")[2]) != (new.scheme, str(new.port)) or old.hostname in dropped
             for old, new in identity.internal_moves(changes)
         ):
-            return replace(found, outages={**self._users_of_catalog(live), **found.outages})
-        return found
+            return replace(plan, outages={**self._users_of_catalog(live), **plan.outages})
+        return plan
 
     def _users_of_catalog(self, live: etree._Element) -> dict[str, str]:
         """Return the outages for a move of the front end.
@@ -262,33 +238,35 @@ class Planner:
         The services find each other in Keystone's catalog, which has one URL for all nodes. While only some proxies
         have moved, that URL is wrong for the others, so a restart of one node at a time could never finish.
         """
-        names = ["haproxy", *(each.name for each in self.site.services.values() if each.project or each.is_http)]
-        return dict.fromkeys(filter(None, (configuration.primitive_of(live, name) for name in names)), plan.MOVE)
+        names = ["haproxy", *(each.name for each in self._site.services.values() if each.project or each.is_http)]
+        return dict.fromkeys(filter(None, (configuration.primitive_of(live, name) for name in names)), MOVE)
 
     def _queue_outages(
         self, running: Sequence[NodePlan], live: etree._Element, status: ClusterStatus
     ) -> dict[str, str]:
         """Return the brokers and their clients if the type of the queues changes. See :mod:`.queues`."""
         files = [
-            file for node in running for file in queues.changed_files(self.facts[node.name], self.files(node.name))
+            file
+            for node in running
+            for file in queues.changed_files(self._change.facts[node.name], self._files.of(node.name))
         ]
         if not files:
             return {}
         broker, vhost = (
             configuration.primitive_of(live, "rabbitmq"),
-            rabbitmq.services_vhost(self.site.services["rabbitmq"]),
+            rabbitmq.services_vhost(self._site.services["rabbitmq"]),
         )
         for node in [each.node for each in status.instances if each.resource == broker and each.healthy][:1]:
-            ctl = Ctl(Gateway(self.cluster.remote, node))
+            ctl = Ctl(Gateway(self._cluster.remote, node))
             queues.require_no_obstacle(ctl.rows("list_queues", "--vhost", vhost, "name", "type", "durable"), files[0])
         clients = sorted({configuration.primitive_of(live, name) for file in files for name in file.read_by})
         return dict.fromkeys(filter(None, (broker, *clients)), queues.CAUSE)
 
     def _outages(
-        self, pacemaker: Pacemaker, found: Plan, live: etree._Element, target: etree._Element
+        self, pacemaker: Pacemaker, plan: Plan, live: etree._Element, target: etree._Element
     ) -> dict[str, str]:
         present = configuration.primitives(live)
-        if found.restarts_corosync:
+        if plan.restarts_corosync:
             devices = live.xpath("configuration/resources//primitive[@class='stonith']/@id")
             return {name: "Corosync must restart" for name in present if name not in devices}
         # apply() avoids the restarts that only a probe record would cause, and moves the resources of leaving nodes.
@@ -302,82 +280,37 @@ class Planner:
             for name, risk in outages(before, after).items()
             if not configuration.is_address(live, name)
         }
-        running = [each for each in found.nodes if each.is_running]
-        if any("rabbitmq" in node.restarts for node in running) and (cause := two_broker_outage(pacemaker, self.site)):
-            causes[configuration.primitive_of(live, "rabbitmq")] = cause
-        for node in running:
-            for marker in node.pending:
-                if marker.startswith(plan.STOP_EVERYWHERE):
-                    causes[marker.removeprefix(plan.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"
-            for name in node.restarts & self.site.services.keys() - {SENTINEL}:
-                if len(self.site.services[name].hosts) == 1:
-                    causes[configuration.primitive_of(live, name)] = "it runs on only one node"
-        for name, cause in plan.incompatible_services(self.site, running, self.facts).items():
+        for marker in sorted({marker for node in plan.running for marker in node.pending}):
+            if marker.startswith(markers.STOP_EVERYWHERE):
+                causes[marker.removeprefix(markers.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"
+        causes |= restart_outages(pacemaker, self._site, {name for node in plan.running for name in node.restarts})
+        for name, cause in incompatible_services(self._site, plan.running, self._change.facts).items():
             causes[configuration.primitive_of(live, name)] = cause
         return {name: cause for name, cause in causes.items() if name in present}
 
     def services_missing_in(self, live: etree._Element | None) -> tuple[str, ...]:
         """Return the names of the topology's services that the CIB *live* lacks, which is all without one."""
-        wanted = (name for name in self.site.services if configuration.primitive_of(self.wanted, name))
+        wanted = (name for name in self._site.services if configuration.primitive_of(self.wanted, name))
         return tuple(name for name in wanted if live is None or not configuration.primitive_of(live, name))
 
     def target(self, live: etree._Element, postponed: Collection[str] = ()) -> etree._Element:
         """Return the CIB *live* with what the topology states, except for the top-level resources in *postponed*."""
-        return configuration.target(live, self.wanted, self._deployed, self.cluster.topology.implied, postponed)
-
-    def install(self, node: NodePlan, *, dry_run: bool = False) -> None:
-        """Install the files of *node*. Its restarts are recorded first, so that an interruption cannot lose them."""
-        # A machine that has not been serving may have old passwords. On any other, they show that the site is outdated.
-        has_newer_passwords = self.rotates_passwords or plan.PASSWORDS in node.pending or self._is_joining(node)
-        options = ["--replace-keys"] * (node.replaces_keys or node.is_new)
-        options += ["--replace-passwords"] * has_newer_passwords
-        script = install_script(node.name, self.files(node.name))
-        if dry_run:
-            machines.install_files(self.cluster, node.name, script, [*options, "--dry-run"])
-            return
-        if node.restarts and node.is_running:
-            machines.mark(self.cluster, node.name, [plan.RESTART + name for name in node.restarts])
-        machines.install_files(self.cluster, node.name, script, options)
-        if node.replaces_keys and (indexes := self.secrets.names_in(rotation.FERNET_KEYS)):
-            # The primary key's age tells a rotation since when no node has issued tokens with the key before it.
-            os.utime(self.directory / "secrets" / rotation.FERNET_KEYS / max(indexes, key=int))
-        machines.unmark(self.cluster, node.name, [plan.PASSWORDS])
-        if not node.is_running or any(path.startswith("/etc/systemd/") for path in node.files):
-            # An interrupted run may have installed the files of a new node, which then shows no difference.
-            services = projects.services_on(self.site, node.name) if node.is_new else node.restarts
-            machines.reload_units(self.cluster, node.name, epmd="rabbitmq" in services)
-
-    def _is_joining(self, node: NodePlan) -> bool:
-        """Return whether *node* is new, or was once removed and is unknown to the nodes that are running."""
-        lists = [plan.corosync_nodes(each.corosync) for each in self.facts.values() if each.runs_pacemaker]
-        return node.is_new or (not node.is_running and bool(lists) and all(node.name not in each for each in lists))
-
-    def save_site(self) -> None:
-        """Write the secrets, the rendered files and clouds.yaml to the site directory."""
-        try:
-            output.replace_secrets(self.directory, self.secrets.values)
-        except OSError as error:
-            raise Problem(f"cannot use {error.filename or self.directory} ({error.strerror})") from None
-        output.render_to(self.cluster.topology, self.directory)
-        if "keystone" in self.site.services:
-            clouds = identity.clouds_yaml(self.site, self.secrets, self.directory)
-            write_atomically(self.directory / CLOUDS, clouds.decode(), private=True)
+        return configuration.target(live, self.wanted, self._deployed, self._cluster.topology.implied, postponed)
 
     def save_cib(self) -> None:
         """Record in the site directory that the CIB has been deployed."""
-        write_atomically(self.directory / DEPLOYED_CIB, etree.tostring(self.wanted, encoding="unicode"), private=True)
+        self._change.directory.write(DEPLOYED_CIB, etree.tostring(self.wanted, encoding="unicode"))
+
+    def restore_saved_cib(self) -> None:
+        """Undo :meth:`save_cib`."""
+        if self._deployed is not None:
+            self._change.directory.write(DEPLOYED_CIB, etree.tostring(self._deployed, encoding="unicode"))
 
     def is_managed(self, service: str) -> bool:
         """Return whether the topology's CIB has *service*, with any agent."""
-        return service in self.site.services and bool(configuration.primitive_of(self.wanted, service))
+        return service in self._site.services and bool(configuration.primitive_of(self.wanted, service))
 
 
-def _describe(change: Change) -> str:
-    shows_values = change.action != REMOVED and change.name and change.values
+def _describe(change: diff.Change) -> str:
+    shows_values = change.action != diff.REMOVED and change.name and change.values
     return f"{change.label} is {change.action}" + (f": {change.values}" if shows_values else "")
-
-
-def _is_reissued(name: str, files: Collection[str], rotate: Collection[str]) -> bool:
-    """Return whether *name* is a certificate that is about to be replaced, and so need not be valid."""
-    has_authority = f"{name.partition('/')[0]}/ca-key.pem" in files
-    return rotation.CERTIFICATES in rotate and has_authority and name.endswith(".crt")

@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from quorate.admin.cluster import Cluster
+from quorate.admin.deploy import scripts
 from quorate.admin.doctor.command import examine
 from quorate.admin.doctor.model import ERROR
 from quorate.admin.doctor.node import Request
@@ -22,11 +23,6 @@ from quorate.lib.redact import redact
 from quorate.lib.system.host import Result
 from quorate.lib.untrusted import printable
 
-# Both answers are needed: a cloud's ARP responder answers for a reserved address, and a local firewall can refuse.
-_OWNER = r"""
-answer=$(LC_ALL=C timeout 2 bash -c ': </dev/tcp/$1/22' bash "$1" 2>&1) || echo "$answer" | grep -q refused || exit
-ip neighbour show to "$1" | sed -n 's/.* lladdr \([^ ]*\).*/\1/p'
-"""
 _FENCE_TIMEOUT = 60.0
 _NEED_A_CLUSTER = ("fence_mpath", "fence_sbd", "fence_scsi", "fence_watchdog")
 """Their monitors pass only after Pacemaker has unfenced the node, or while the daemon sbd runs."""
@@ -92,7 +88,7 @@ def examine_nodes(cluster: Cluster, nodes: Sequence[str]) -> list[str]:
 def require_unused(cluster: Cluster, addresses: Collection[str]) -> None:
     """Raise Problem if a host on the first node's links answers at one of the new floating *addresses*."""
     for address in sorted(addresses):
-        if owner := cluster.exec(cluster.nodes[0], ["sh", "-c", _OWNER, "sh", address], check=False).out.strip():
+        if owner := cluster.exec(cluster.nodes[0], scripts.command("address_owner", address), check=False).out.strip():
             raise Problem(
                 f"the floating address {address} is in use by the host with the MAC address {printable(owner)[:60]}, "
                 "so nothing was changed. Choose another address, or remove it from that host"

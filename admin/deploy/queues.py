@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from quorate.admin.deploy.machines import QUEUE_OPTION, Facts
+from quorate.admin.deploy.survey import Facts, simple_options
 from quorate.agents.rabbitmq.cluster_status import MIRRORING_REMOVED_IN, abbreviate, is_service_queue
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.secrets import BROKER_VERSION
@@ -18,6 +18,7 @@ from quorate.lib.errors import Problem
 
 GUIDE = "the guide 'Migrate to quorum queues'"
 CAUSE = f"the type of OpenStack's queues changes (first stop the hypervisors' services, as in {GUIDE})"
+_TYPE_OPTIONS = ("rabbit_quorum_queue", "rabbit_transient_quorum_queue", "rabbit_stream_fanout")
 
 
 def with_broker_version(site: Site, secrets: Mapping[str, bytes], facts: Mapping[str, Facts]) -> dict[str, bytes]:
@@ -33,21 +34,20 @@ def with_broker_version(site: Site, secrets: Mapping[str, bytes], facts: Mapping
     return others | ({BROKER_VERSION: b"%d\n" % version} if version >= MIRRORING_REMOVED_IN[0] else {})
 
 
-def options_in(file: ConfigFile) -> frozenset[str]:
-    """Return what :attr:`Facts.queue_options` has for *file* once it is installed."""
-    lines = file.content.decode(errors="replace").splitlines()
-    return frozenset(line.partition(" ")[0] for line in lines if re.match(QUEUE_OPTION, line, re.IGNORECASE))
+def _type_options(options: Mapping[str, str]) -> set[str]:
+    return {name for name in _TYPE_OPTIONS if options.get(name) == "true"}
 
 
 def changed_files(facts: Facts, files: Sequence[ConfigFile]) -> list[ConfigFile]:
     """Return those of a machine's rendered *files* that would make its services declare another type of queue."""
-    installed = facts.queue_options
-    return [file for file in files if file.path in installed and installed[file.path] != options_in(file)]
+    installed = {path: _type_options(options) for path, options in facts.options.items()}
+    present = (file for file in files if file.path in installed)
+    return [file for file in present if installed[file.path] != _type_options(simple_options(file.content))]
 
 
 def require_no_obstacle(rows: Sequence[Mapping[str, object]], file: ConfigFile) -> None:
     """Raise Problem if the ``list_queues`` *rows* have a durable queue that the new *file* declares differently."""
-    wants_classic = "rabbit_quorum_queue" not in options_in(file)
+    wants_classic = "rabbit_quorum_queue" not in _type_options(simple_options(file.content))
     durable = [row for row in rows if row.get("durable") is True and is_service_queue(str(row.get("name")))]
     if names := sorted(str(row.get("name")) for row in durable if (row.get("type") == "classic") != wants_classic):
         raise Problem(

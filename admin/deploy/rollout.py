@@ -6,12 +6,13 @@ import csv
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 
-from quorate.admin.deploy import configuration, machines, projects
+from quorate.admin.deploy import configuration, machines, projects, scripts
 from quorate.admin.deploy.pacemaker import Pacemaker
 from quorate.admin.rabbitmq import forget
 from quorate.admin.rabbitmq.ctl import Ctl
 from quorate.admin.status.model import Row
 from quorate.cib.nodeconfig.site import Site
+from quorate.cib.topology.model import SENTINEL
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import Unreachable
@@ -22,43 +23,23 @@ PEER_TIMEOUT = 120.0
 DRAIN_TIMEOUT = 30.0
 """Seconds for the requests in progress to end. An upload or a console can last much longer."""
 
-_HAPROXY = "socat - UNIX-CONNECT:/run/haproxy/admin.sock"
-_UNDRAIN_FILE = "/run/quorate-deploy.undrain"
-# Arguments: BACKEND/SERVER... The timer does nothing if its own commands have already been sent.
-_DRAIN = f"""
-printf 'set server %s state ready;' "$@" >{_UNDRAIN_FILE}.$$; echo >>{_UNDRAIN_FILE}.$$
-setsid sh -c 'sleep 600; {_HAPROXY} <$0; rm $0' {_UNDRAIN_FILE}.$$ </dev/null >/dev/null 2>&1 &
-{{ printf 'set server %s state drain;' "$@"; echo; }} | {_HAPROXY}
-"""
-_UNDRAIN = f"""
-for file in {_UNDRAIN_FILE}.*; do
-    [ -e "$file" ] || continue
-    {_HAPROXY} <"$file"; rm -f "$file"
-done 2>/dev/null; exit 0
-"""
-# The new worker takes over the listeners, and the old one finishes its sessions. The master is found through the
-# socket, because Neutron's agents run their own HAProxy.
-_RELOAD_HAPROXY = f"""
-haproxy -c -q -f /etc/haproxy/haproxy.cfg || exec haproxy -c -f /etc/haproxy/haproxy.cfg
-worker() {{ echo 'show info' | {_HAPROXY} 2>/dev/null | sed -n 's/^Pid: //p'; }}
-old=$(worker)
-[ -n "$old" ] || exit 0
-master=$(ps -o ppid= -p "$old" | tr -d ' ')
-if [ "$(cat "/proc/$master/comm")" = haproxy ]; then kill -USR2 "$master"; else service haproxy reload; fi
-for attempt in $(seq 100); do
-    new=$(worker)
-    [ "${{new:-$old}}" = "$old" ] || exit 0
-    sleep 0.2
-done
-echo "no new worker has started; see journalctl -u haproxy" >&2; exit 1
-"""
-_AWAIT_QUORUM = 'rabbitmq-upgrade --quiet --timeout "$1" await_online_quorum_plus_one || exit\n'
-# RabbitMQ 4 has no mirrors, and answers this command with 64 (EX_USAGE).
-_AWAIT_MIRRORS = 'rabbitmq-upgrade --quiet --timeout "$1" await_online_synchronized_mirror || [ $? = 64 ]'
 _BOOT_MARKER = "/run/quorate-deploy.boot"
 
 
-def two_broker_outage(pacemaker: Pacemaker, site: Site) -> str:
+def restart_outages(pacemaker: Pacemaker, site: Site, services: Collection[str]) -> dict[str, str]:
+    """Return why those of *services* stop serving that cannot restart one node at a time, by their primitive's id."""
+    causes = {
+        name: "it runs on only one node"
+        for name, service in site.services.items()
+        if name in services and name != SENTINEL and len(service.hosts) == 1
+    }
+    if "rabbitmq" in services and (cause := _two_broker_outage(pacemaker, site)):
+        causes["rabbitmq"] = cause
+    resources = {configuration.primitive_of(pacemaker.cib(), name): cause for name, cause in causes.items()}
+    return {resource: cause for resource, cause in resources.items() if resource}
+
+
+def _two_broker_outage(pacemaker: Pacemaker, site: Site) -> str:
     """Return why the restart of one broker would also stop the only other one from serving, or ""."""
     broker = site.services.get("rabbitmq")
     if broker is None or len(broker.hosts) != 2:
@@ -70,7 +51,8 @@ def two_broker_outage(pacemaker: Pacemaker, site: Site) -> str:
         # A broker that does not work must not prevent the change that repairs it.
         with suppress(Failed):
             _, queues = forget.read_cluster(Ctl(Gateway(pacemaker.cluster.remote, node)))
-            return "quorum queues and streams need both of two brokers" * any(each.kind != "classic" for each in queues)
+            is_classic = all(queue.kind == "classic" for queue in queues)
+            return "" if is_classic else "quorum queues and streams need both of two brokers"
     return ""
 
 
@@ -82,7 +64,7 @@ class Rollout:
     """
 
     def __init__(self, pacemaker: Pacemaker, site: Site, *, keeps_quorum: bool = True) -> None:
-        self._await_replicas = _AWAIT_QUORUM * keeps_quorum + _AWAIT_MIRRORS
+        self._awaited_replicas = "all" if keeps_quorum else "mirrors"
         self._pacemaker = pacemaker
         self._cluster = pacemaker.cluster
         self._site = site
@@ -123,18 +105,17 @@ class Rollout:
         finally:
             self._pacemaker.release()
         self._pacemaker.wait_started(resources, node, attempts=1)
-        self._wait_ready(node, resources)
+        self._pacemaker.wait_node_ready(node, resources)
 
     def reload_proxy(self, node: str) -> None:
         """Make the HAProxy on *node* read its configuration again. No connection is lost."""
-        result = self._cluster.exec(node, ["sh", "-c", _RELOAD_HAPROXY], check=False)
-        if result.rc:
-            raise Failed(f"HAProxy on {node} rejects its configuration, and still runs the old one: {result.summary()}")
+        scripts.run(self._cluster.remote, node, "haproxy", "reload")
 
     def reboot(self, node: str, *, upgrade: bool) -> None:
         """Reboot *node*, and wait until its services are ready. With *upgrade*, upgrade its packages first."""
         resources = self._resources_on(node)
         self._require_peers(node, resources)
+        self._require_quorum_without(node)
         with self._drained(node, self._site.services):
             machines.systemctl(self._cluster, node, "stop", "pacemaker")
         if upgrade:
@@ -150,7 +131,7 @@ class Rollout:
         self._pacemaker.wait(f"{node} to boot", problems)
         self._pacemaker.wait_online([node])
         self._pacemaker.wait_started(resources, node)
-        self._wait_ready(node, resources)
+        self._pacemaker.wait_node_ready(node, resources)
 
     def remove(self, node: str) -> None:
         """Stop the cluster on *node* for good, and remove its broker. A dead node must have been fenced.
@@ -164,6 +145,7 @@ class Rollout:
             )
         if state.online:
             self._require_peers(node, self._resources_on(node))
+            self._require_quorum_without(node)
             with self._drained(node, self._site.services):
                 machines.systemctl(self._cluster, node, "disable", "--now", "pacemaker", "corosync")
         self._pacemaker.wait(
@@ -177,6 +159,13 @@ class Rollout:
             members = forget.parse_members(Ctl(gateway).mapping("cluster_status")).nodes
             if any(member.partition("@")[2] == node for member in members):
                 forget.remove_member(gateway, forget.check_removal(gateway, node))
+
+    def _require_quorum_without(self, node: str) -> None:
+        """Count the members that Pacemaker knows, whatever the topology lists. Two nodes have Corosync's two_node."""
+        members = [member for member in self._pacemaker.status().nodes if not member.remote]
+        votes = sum(member.online and not member.unclean for member in members if member.name != node)
+        if len(members) > 2 and 2 * votes <= len(members):
+            raise Failed(f"without {node}, only {votes} of {len(members)} nodes would be online, so it was not stopped")
 
     def _resources_on(self, node: str) -> set[str]:
         return {each.resource for each in self._pacemaker.status().instances if each.node == node and each.clone}
@@ -204,14 +193,12 @@ class Rollout:
             what = f"the other nodes to be ready to replace {node}"
             self._pacemaker.wait_ready(what, matters, PEER_TIMEOUT, is_useless)
         if configuration.primitive_of(live, "rabbitmq") in running:
-            seconds = self._pacemaker.timeout
-            argv = ["sh", "-c", self._await_replicas, "sh", f"{seconds:.0f}"]
+            # The script waits twice.
+            seconds = max(1.0, self._pacemaker.timeout * 0.4)
+            argv = scripts.command("await_replicas", f"{seconds:.0f}", self._awaited_replicas)
             result = self._cluster.remote.run(node, argv, timeout=2 * seconds + 60)
             if result.rc:
                 raise Failed(f"a queue has too few replicas to do without the broker on {node}: {result.last_line()}")
-
-    def _wait_ready(self, node: str, resources: Collection[str]) -> None:
-        self._pacemaker.wait_ready(f"{node} to be ready", lambda row: row.resource in resources and row.node == node)
 
     @contextmanager
     def _drained(self, node: str, services: Collection[str]) -> Iterator[None]:
@@ -220,8 +207,8 @@ class Rollout:
         proxies = [name for name in self._cluster.nodes if name in self._site.proxy_hosts and backends]
 
         def servers(proxy: str) -> list[dict[str, str]]:
-            with suppress(Failed):
-                text = self._cluster.exec(proxy, ["sh", "-c", _HAPROXY], stdin="show stat\n", timeout=10).out
+            with suppress(Failed, csv.Error):
+                text = scripts.run(self._cluster.remote, proxy, "haproxy", "statistics", timeout=10)
                 rows = csv.DictReader(text.splitlines())
                 return [row for row in rows if row.get("# pxname") in backends and row.get("svname") == node]
             return []
@@ -229,7 +216,7 @@ class Rollout:
         def drain(proxy: str) -> None:
             # A server that the operator has drained stays so afterwards.
             if names := [f"{row['# pxname']}/{node}" for row in servers(proxy) if str(row.get("status"))[:2] == "UP"]:
-                self._cluster.exec(proxy, ["sh", "-c", _DRAIN, "sh", *names])
+                scripts.run(self._cluster.remote, proxy, "haproxy", "drain", *names)
 
         def busy() -> list[str]:
             rows = [row for found in call_each(servers, proxies).values() for row in found]
@@ -243,11 +230,16 @@ class Rollout:
         finally:
             self.undrain(proxies)
 
+    def end_temporary_measures(self) -> None:
+        """Start the instances that an interrupted run has stopped, and return the servers that it has drained."""
+        self._pacemaker.release()
+        self.undrain(self._cluster.nodes)
+
     def undrain(self, nodes: Collection[str]) -> None:
         """Return the servers that this run or an interrupted one has drained in the HAProxy of *nodes*."""
 
         def undrain(node: str) -> None:
             with suppress(Unreachable):
-                self._cluster.exec(node, ["sh", "-c", _UNDRAIN], timeout=20)
+                scripts.run(self._cluster.remote, node, "haproxy", "undrain", timeout=20)
 
         call_each(undrain, nodes)

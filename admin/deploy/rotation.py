@@ -1,34 +1,43 @@
-"""Replace a kind of secret among the files of a site. There is no I/O here: a deployment distributes the result."""
+"""Replace a kind of secret among the files of a site. There is no I/O here: ``rotate.py`` distributes the result."""
 
 from __future__ import annotations
 
 import base64
 import secrets
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
+from quorate.admin.deploy.keys import FERNET_KEYS
 from quorate.cib.nodeconfig import openstack
 from quorate.cib.nodeconfig.secrets import GENERATION, Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.lib.errors import Problem
 
-FERNET_KEYS, PASSWORDS, CERTIFICATES = KINDS = ("fernet-keys", "passwords", "certificates")
+PASSWORDS = "passwords"
+CERTIFICATES = "certificates"
+KINDS = (FERNET_KEYS, PASSWORDS, CERTIFICATES)
 _TOKEN_DEFAULTS = {"expiration": "3600", "allow_expired_window": "172800"}
 """Keystone's defaults, in seconds. Services accept an expired token for the second of these."""
 
 
-def rotate_fernet_keys(site: Site, files: dict[str, bytes], ages: Mapping[str, float]) -> str:
+def token_lifetime(site: Site, installed: Iterable[Mapping[str, str]] = ()) -> int:
+    """Return the most seconds for which a token is accepted, by the topology or by the *installed* options."""
+    sources = [_TOKEN_DEFAULTS, site.config.options("openstack", "keystone", "token"), *installed]
+    return sum(
+        max(int(options[name]) for options in sources if options.get(name, "").isdecimal()) for name in _TOKEN_DEFAULTS
+    )
+
+
+def rotate_fernet_keys(files: dict[str, bytes], ages: Mapping[str, float], lifetime: float) -> str:
     """Make the staged key the primary, and stage a new one, in *files*. Return a description.
 
     Every node has the staged key already, so all accept each other's tokens throughout. Unlike ``keystone-manage
     fernet_rotate``, this removes an old key only when its last token has expired, however often it is run. *ages* has
-    the seconds since each file was written.
+    the seconds since each file was written, and *lifetime* is the :func:`token_lifetime`.
     See https://docs.openstack.org/keystone/latest/admin/fernet-token-faq.html.
     """
     keys = Secrets(files).names_in(FERNET_KEYS)
     if "0" not in keys:
         raise Problem("there is no staged Fernet key to promote: the topology must have keystone")
-    options = _TOKEN_DEFAULTS | site.config.options("openstack", "keystone", "token")
-    lifetime = sum(int(options[name]) for name in _TOKEN_DEFAULTS)
     indexes = sorted(map(int, keys))[1:]
     # A key stopped issuing tokens when the next one was written.
     for position, index in enumerate(indexes[:-1]):

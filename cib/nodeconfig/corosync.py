@@ -36,5 +36,6 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "token": TOKEN_MS,
     } | site.config.options("corosync")
     ids = secrets.node_ids([node.name for node in topology.nodes])
-    yield ConfigFile(CONFIGURATION, render_template("corosync.conf", topology=topology, totem=totem, ids=ids))
+    content = render_template("corosync.conf", topology=topology, totem=totem, ids=ids)
+    yield ConfigFile(CONFIGURATION, content, checker="corosync")
     yield ConfigFile(AUTHKEY, secrets.binary_key("corosync-authkey"), mode=0o400, key_store=AUTHKEY)

@@ -64,7 +64,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         uploads=_UPLOADS,
         http_services=http,
     )
-    yield ConfigFile("/etc/haproxy/haproxy.cfg", content)
+    yield ConfigFile("/etc/haproxy/haproxy.cfg", content, checker="haproxy")
     if site.certificate == PROXY_CERTIFICATE:
         yield ConfigFile(PROXY_CERTIFICATE, b"".join(tls.identity(site, host, secrets)), mode=0o600)
 

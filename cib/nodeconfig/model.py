@@ -18,7 +18,8 @@ class ConfigFile:
     *overrides* is the path of a file over whose settings these take precedence. A file with a password must not be
     readable by others, because ``install.sh`` looks for passwords in use only in such files.
 
-    *read_by* names the agents of the services that must restart to see a change of the file.
+    *read_by* names the agents of the services that must restart to see a change of the file. *checker* is
+    ``corosync`` or ``haproxy`` if that program must accept the file before anything is installed.
     """
 
     path: str
@@ -31,6 +32,7 @@ class ConfigFile:
     precondition: str = field(default="", repr=False)
     overrides: str = ""
     read_by: tuple[str, ...] = ()
+    checker: str = ""
 
 
 def read_by(services: Iterable[str], files: Iterable[ConfigFile]) -> Iterator[ConfigFile]:

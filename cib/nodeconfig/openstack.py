@@ -70,15 +70,21 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         if site.tls_everywhere:
             yield from read_by(names, _tls_files(site, host, services, secrets))
         if project == "keystone":
-            for section, name in KEY_REPOSITORIES.items():
-                directory, user = sections[section]["key_repository"].rstrip("/"), services[0].parameters["user"]
-                yield from _key_repository(directory, user, secrets.key_repository(name))
+            for section in KEY_REPOSITORIES:
+                yield from key_repository(site, section, secrets)
     if dashboard := site.on(host, "dashboard"):
         yield from read_by(["dashboard"], _dashboard_files(site, host, dashboard, secrets))
 
 
-def _key_repository(directory: str, user: str, keys: dict[str, bytes]) -> Iterator[ConfigFile]:
-    """Keystone reads these for every request. A rotation adds a higher index, which tells newer keys from older."""
+def key_repository(site: Site, section: str, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the keys for a *section* in KEY_REPOSITORIES. Keystone reads them for every request.
+
+    A rotation adds a higher index, which tells newer keys from older.
+    """
+    name, user = KEY_REPOSITORIES[section], site.services["keystone"].parameters["user"]
+    options = site.config.options("openstack", "keystone", section)
+    directory = options.get("key_repository", f"/etc/keystone/{name}").rstrip("/")
+    keys = secrets.key_repository(name)
     primary = max(keys, key=int)
     check = render_template("newer-keys.sh", directory=directory, primary=int(primary)).decode()
     for index, key in keys.items():

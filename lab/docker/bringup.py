@@ -15,10 +15,11 @@ import docker
 
 from quorate.admin.cluster import Cluster, File
 from quorate.admin.cluster_health import clones_of
+from quorate.admin.deploy.change import Change, Intent
 from quorate.admin.deploy.deployment import Deployment
 from quorate.admin.deploy.identity import User
-from quorate.admin.deploy.machines import Facts
 from quorate.admin.deploy.queues import with_broker_version
+from quorate.admin.deploy.survey import Facts
 from quorate.admin.progress import Progress
 from quorate.cib.canonical.exact import difference
 from quorate.cib.generate.xml import render_cib
@@ -289,8 +290,10 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
     Creating a lab again is about as fast as restarting its services in turn, and it leaves nothing behind.
     """
     cluster = Cluster(_deployed_topology(lab), lab.remote, lab.name)
-    deployment = Deployment(cluster, lab.folder / SITE, progress)
-    with deployment.locked():
+    # A lab follows its checkout, also back to an earlier commit.
+    change = Change(cluster, lab.folder / SITE, progress, intent=Intent(downgrades=True))
+    deployment = Deployment(change)
+    with change.locked():
         try:
             plan = deployment.plan()
         except Problem as problem:
@@ -306,7 +309,7 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
         if record.provisioned:
             health.wait_serving(lab, START_TIMEOUT)
             return True
-        deployment.verify()
+        deployment.verify(plan)
         if "keystone-clone" in lab.clones():
             deployment.identity.add_users([User(DEMO_USER, lab.secrets.demo_password, DEMO_PROJECT, ["member"])])
     if HYPERVISOR in lab.layout.servers:

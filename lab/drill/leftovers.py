@@ -7,11 +7,12 @@ from contextlib import AbstractContextManager
 from functools import partial
 
 from quorate.admin.deploy.accounts import change_accounts, sql
+from quorate.admin.deploy.lock import Lock
 from quorate.admin.progress import Progress
 from quorate.admin.rabbitmq.ctl import text
 from quorate.lab.audits.runner import audit
 from quorate.lab.checkers.base import VALID
-from quorate.lab.cluster import health, iptables, lock
+from quorate.lab.cluster import health, iptables
 from quorate.lab.drill import undo
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.healing import healed_by
@@ -40,13 +41,18 @@ class Caretaker:
     def __init__(self, cluster: RealCluster, progress: Progress) -> None:
         self._cluster = cluster
         self._progress = progress
+        self._lock = Lock(cluster)
 
     def locked(self) -> AbstractContextManager[None]:
-        """Keep another run or cleanup on this host from removing the objects of this one. Raises Failed."""
-        return lock.locked(self._cluster.folder / "drill.lock", f"{self._cluster} is being tested")
+        """Keep other drills, ``deploy``, ``rotate`` and ``restart`` away from the cluster. Raises Failed.
+
+        A node that is off must not prevent the cleanup. Those commands need every node, so one lock is enough for them.
+        """
+        return self._lock.held(needs_all=False)
 
     def restore(self, cib_before: str = "", *, audited: bool = False) -> str:
         cluster = self._cluster
+        self._lock.require()
         if cluster.switches.failure:
             raise Failed(f"no further fault is injected, because {cluster.switches.failure}")
         # *audited* is also true for scenarios that have no audit, so a real cluster is always asked.

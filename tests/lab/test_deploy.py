@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import random
 import re
+import shutil
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -123,6 +124,56 @@ class TestCloud:
         assert state() == before
         assert "belongs to a cluster whose Corosync key" in machines.run("deploy", "--site", "other", "--yes", rc=2)
 
+    def test_slips_and_a_hostile_account_do_no_harm(self, machines: Machines, client: ApiClient) -> None:
+        lab, good = machines.lab, guide_topology()
+        units = ("mariadb", "rabbitmq-server", "keystone", "nova-api", "haproxy", "corosync")
+        before = [pids(machines, unit) for unit in units]
+        shutil.copytree(machines.site, machines.directory / "stale", dirs_exist_ok=True)
+        forged = "/var/lib/rabbitmq/mnesia/x\npending "
+        lab.exec("n2", ["mkdir", "-p", f"{forged}/root/victim\n/queues/q"], user="rabbitmq")
+        for node in THREE:
+            lab.exec(node, ["touch", "/root/victim"])
+        with under_load(client):
+            machines.run("rotate", "fernet-keys", "--yes")
+            for node in THREE:
+                lab.exec(node, ["test", "-e", "/root/victim"])
+            lab.exec("n2", ["rm", "-r", forged])
+            commands = (["deploy"], ["rotate", "fernet-keys"], ["restart", "keystone"])
+            for command in commands:
+                assert "is out of date" in machines.run(*command, "--site", "stale", "--yes", rc=2)
+            (machines.directory / "stale/secrets/corosync-authkey").write_bytes(random.randbytes(256))
+            for command in commands:
+                assert "belongs to a cluster whose" in machines.run(*command, "--site", "stale", "--yes", rc=2)
+            machines.describe(good.replace("config: {", "config: {corosync: {token: 3s}, "))
+            assert "corosync rejects" in machines.run("deploy", "--yes", rc=1)
+            machines.describe(good.replace("  keystone: {}", "  keystone: {parameters: {probe_path: /helthcheck}}"))
+            assert "has been undone" in machines.run("deploy", "--yes", rc=1)
+            assert "helthcheck" not in lab.exec("n1", ["cibadmin", "--query", "--scope", "resources"]).out
+            machines.deploy(good)
+        assert [pids(machines, unit) for unit in units] == before
+        assert_clean(machines)
+
+    def test_a_harmful_reload_is_undone(self, machines: Machines, client: ApiClient) -> None:
+        # HAProxy accepts this file, but its checks then cannot read an HTTP response.
+        harmful = "config: {corosync: {token: 2000}, haproxy: {tune.http.maxhdr: 1}, "
+        machines.describe(guide_topology().replace("config: {", harmful))
+        assert "haproxy.cfg on n3 has been undone" in machines.run("deploy", "--yes", rc=1)
+        for node in THREE:
+            assert "maxhdr" not in machines.lab.exec(node, ["cat", "/etc/haproxy/haproxy.cfg"]).out
+            assert "= 2000" in machines.lab.exec(node, ["corosync-cmapctl", "-g", "totem.token"]).out
+        with under_load(client):
+            machines.deploy(guide_topology())
+        assert_clean(machines)
+
+    def test_an_outage_from_which_a_service_does_not_return_is_undone(self, machines: Machines) -> None:
+        machines.describe(
+            guide_topology().replace("  nova-api: {}", "  nova-api: {parameters: {unit: nova-apl.service}}")
+        )
+        assert "has been undone" in machines.run("deploy", "--yes", "--allow-outage", rc=1)
+        assert "0\n" not in pids(machines, "nova-api").values()
+        machines.deploy(guide_topology())
+        assert_clean(machines)
+
     def test_a_change_that_breaks_the_fence_device_is_not_loaded(self, machines: Machines) -> None:
         machines.describe(guide_topology().replace("/root/fencing.secret", "/root/missing"))
         assert "power does not work from n1: " in machines.run("deploy", "--yes", rc=1)
@@ -185,6 +236,7 @@ class TestCloud:
         cloud, old = client.connect(), {file: file.read_bytes() for file in machines.site.glob("secrets/*-tls/*")}
         old |= {file: file.read_bytes() for file in machines.site.glob("secrets/nova-*-password")}
         token = cloud.auth_token
+        primary = max(int(file.name) for file in machines.site.glob("secrets/fernet-keys/*"))
         rotate = ["keystone-manage", "fernet_rotate", "--keystone-user", "keystone", "--keystone-group", "keystone"]
         with under_load(client):
             machines.lab.exec("n2", rotate)
@@ -195,8 +247,9 @@ class TestCloud:
         assert cloud.identity.get("/auth/tokens", headers={"X-Subject-Token": token}).status_code == 200
         kept = {file.name for file, content in old.items() if file.read_bytes() == content}
         assert kept == {"ca.pem", "ca-key.pem"}
-        primary = (machines.site / "secrets/fernet-keys/5").read_text()
-        assert {machines.lab.exec(node, ["cat", "/etc/keystone/fernet-keys/5"]).out for node in THREE} == {primary}
+        name = f"fernet-keys/{primary + 4}"
+        installed = {machines.lab.exec(node, ["cat", f"/etc/keystone/{name}"]).out for node in THREE}
+        assert installed == {(machines.site / "secrets" / name).read_text()}
         assert sql(machines, "n1", "SELECT user FROM mysql.user WHERE user LIKE 'nova%'") == "nova_2"
         assert_clean(machines)
 
@@ -315,7 +368,9 @@ class TestMembership:
         with under_load(database, queue):
             machines.deploy(self.topology(FIVE))
             self.assert_members(machines, queue.name, FIVE)
-            machines.deploy(self.topology(ODD))
+            machines.describe(self.topology(ODD))
+            assert "omits n2, n4" in machines.run("deploy", "--yes", rc=2)
+            machines.run("deploy", "--yes", "--remove-node", "n2", "--remove-node", "n4")
             self.assert_members(machines, queue.name, ODD)
 
     def test_one_service_is_restarted(self, machines: Machines) -> None:
@@ -350,8 +405,9 @@ class TestMembership:
     def test_two_brokers_restart_only_with_an_outage(self, machines: Machines) -> None:
         two = (machines.directory / "topology.yaml").read_text().replace(node_list(ODD), node_list(ODD[:2]))
         machines.describe(two)
-        assert "outage of rabbitmq, because one of two brokers" in machines.run("deploy", "--yes", rc=2)
-        assert "one of two brokers" in machines.run("restart", "rabbitmq", "--yes", rc=2)
+        removal = ("deploy", "--yes", "--remove-node", ODD[2])
+        assert "outage of rabbitmq, because one of two brokers" in machines.run(*removal, rc=2)
+        assert f"omits {ODD[2]}" in machines.run("restart", "rabbitmq", "--yes", rc=2)
         # The earlier tests have left their quorum queues.
         machines.describe(two.replace("credentials_file:", "partition_handling: autoheal, credentials_file:"))
-        assert "quorum queues and streams need both" in machines.run("restart", "rabbitmq", "--yes", rc=2)
+        assert "quorum queues and streams need both" in machines.run(*removal, rc=2)

@@ -14,12 +14,13 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.cluster import File
+from quorate.admin.deploy.change import Change, Intent
 from quorate.admin.deploy.restart import Restart
 from quorate.admin.installer import deb
-from quorate.admin.progress import Progress
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID
+from quorate.lab.cluster.secrets import SITE
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
@@ -71,7 +72,11 @@ def _needs_systemd(lab: Lab) -> None:
 
 
 def restart(lab: Lab, *services: str) -> None:
-    assert not Restart(lab, services, (), Progress(), 420).apply().verdict
+    change = Change(lab, lab.folder / SITE, timeout=420, intent=Intent(downgrades=True))
+    command = Restart(change, services)
+    with change.locked():
+        command.apply(command.plan())
+        assert not command.verify().verdict
 
 
 def install(lab: Lab, package: bytes) -> None:

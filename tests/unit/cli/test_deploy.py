@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.deploy import lease
 from quorate.cli import deploy
 from quorate.cli.main import main
 from tests.support.remote import Call, FakeRemote
@@ -20,30 +19,22 @@ FILES = {
     "no-proxy.yaml": topology_text(frontend=""),
     "damaged/secrets/account-generation": "two\n",
     "damaged-cib/deployed-cib.xml": "<cib",
+    "damaged-record/revision.json": "{}",
 }
 
 
 class Workstation:
-    """A directory with FILES, and three unused machines that answer only the examination and the lock."""
+    """A directory with FILES, and three unused machines that answer only the lock."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
         self._directory, self._capsys = directory, capsys
         self.remote = FakeRemote(default=self._answer)
-        self.further_facts = ""
         for name, text in FILES.items():
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
             (directory / name).write_text(text)
 
     def _answer(self, call: Call) -> str | None:
-        if lease.FILE in call.line:
-            return call.argv[4]
-        if "/etc/os-release" in call.line:
-            return f"system debian 13\nhostname {call.node}\naddress 192.0.2.{call.node[1]}\n{self.further_facts}"
-        if "ip neighbour" in call.line:
-            return ""
-        if "getent ahosts" in call.line:
-            return "/etc/hosts\n" if call.argv[4] == "false" else None
-        return "" if "fernet-keys" in call.line or "credential-keys" in call.line else None
+        return call.argv[4] if call.argv[3] == "lock" else None
 
     def run(self, command: str) -> tuple[object, str, str]:
         """Return the exit code, standard output and standard error of a *command* that must write no file."""
@@ -81,8 +72,7 @@ def workstation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.
         ("deploy topology.yaml --site damaged-cib --yes", 2, "deployed-cib.xml"),
         ("deploy topology.yaml --ssh no-such-ssh", 3, "no-such-ssh is not installed"),
         ("deploy topology.yaml --ssh false --yes", 1, "n1: cannot log in"),
-        ("deploy topology.yaml", 2, "add --yes"),
-        ("rotate topology.yaml passwords --yes", 2, "run `quorate deploy` first"),
+        ("restart topology.yaml keystone --site damaged-record", 2, "revision.json"),
         ("restart topology.yaml keystone --node n9", 2, "no node 'n9'"),
     ],
 )
@@ -105,22 +95,3 @@ def test_bad_input_gets_one_message(workstation: Workstation, command: str, code
 def test_wrong_usage_reaches_no_machine(workstation: Workstation, command: str) -> None:
     code, _, err = workstation.run(command)
     assert (code, err.count("Error: "), workstation.remote.calls) == (2, 1, [])
-
-
-def test_machine_with_data_is_refused_even_with_yes(workstation: Workstation) -> None:
-    workstation.further_facts = "data /var/lib/mysql/shop\n"
-    assert "/var/lib/mysql/shop" in workstation.error("deploy topology.yaml --yes --allow-outage")
-
-
-def test_run_is_refused_while_another_has_the_lock(workstation: Workstation) -> None:
-    workstation.remote.on((), lambda call: "process 7 on laptop\n" if lease.FILE in call.line else None, node="n2")
-    assert "process 7 on laptop" in workstation.error("deploy topology.yaml --yes", 1)
-
-
-def test_dry_run_shows_the_plan_and_takes_no_lock(workstation: Workstation) -> None:
-    code, out, err = workstation.run("deploy topology.yaml --dry-run")
-    assert code == 0, err
-    assert "Install on n1, n2, n3: corosync, pacemaker" in out
-    assert "Correct on n1, n2, n3: /etc/hosts." in out
-    assert "Set up and start galera, rabbitmq, keystone" in out
-    assert not any(lease.FILE in line for line in workstation.remote.lines())

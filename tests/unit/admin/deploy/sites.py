@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from quorate.admin.deploy import plan, projects
-from quorate.admin.deploy.machines import Facts, fingerprint, is_repository
+from quorate.admin.deploy.survey import CorosyncConf, Facts, fingerprint, is_repository
 from quorate.cib.nodeconfig import corosync
 from quorate.cib.nodeconfig.model import ConfigFile
 from quorate.cib.nodeconfig.render import render
@@ -63,19 +63,19 @@ class Built:
             hostname=node,
             addresses=frozenset(each.address for each in self.site.topology.nodes if each.name == node),
             runs_pacemaker=True,
-            corosync=self.text(corosync.CONFIGURATION, node),
+            corosync=CorosyncConf.parse(self.text(corosync.CONFIGURATION, node)),
             tls_everywhere=self.site.tls_everywhere,
             agents=AGENTS,
             installed=frozenset(projects.packages(self.site, node)),
-            data=("/var/lib/mysql/grastate.dat",),
+            data="/var/lib/mysql/grastate.dat",
             files={file.path: fingerprint(file) for file in files if not is_repository(file)},
             keys=dict(keys),
         )
 
-    def plan(self, facts: Facts, node: str = "n1") -> plan.NodePlan:
+    def plan(self, facts: Facts, node: str = "n1", *, is_member: bool = True) -> plan.NodePlan:
         """Return what *node* needs to get from *facts* to this site."""
         (host,) = (each for each in self.site.topology.nodes if each.name == node)
-        return plan.plan_node(self.site, host, facts, list(self.files[node].values()), AGENTS)
+        return plan.plan_node(self.site, host, facts, list(self.files[node].values()), AGENTS, is_member=is_member)
 
 
 def build(existing: Mapping[str, bytes] | None = None, parsed: Topology | None = None, **sections: str) -> Built:

@@ -9,12 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
-from quorate.admin.deploy import plan, projects, rotation
-from quorate.admin.deploy.machines import Facts
+from quorate.admin.deploy import identification, markers, plan, projects, rotation
 from quorate.admin.deploy.plan import NodePlan, Plan
+from quorate.admin.deploy.site_directory import SiteState
+from quorate.admin.deploy.survey import CorosyncConf, Facts
 from quorate.cib.nodeconfig import corosync
 from quorate.cib.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT
 from quorate.cib.nodeconfig.dns import NAMED_CONF
@@ -25,22 +24,22 @@ from tests.unit.admin.deploy.sites import SERVICES, Built, build, nodes, topolog
 
 EXAMPLES = Path(__file__).parents[4] / "examples"
 BASE = build()
-FILES = list(BASE.files["n1"].values())
+SITE = SiteState(Path("site"), corosync_key="1" * 64)
 STOCK = Facts(
     system="debian 12",
     hostname="n1.example.org",
     addresses=frozenset({"192.0.2.1"}),
     # Debian's package starts a cluster of one node, with a key of its own.
     runs_pacemaker=True,
-    corosync="nodelist {\n node {\n name: node1\n nodeid: 1\n ring0_addr: 127.0.0.1\n }\n}",
-    files={corosync.AUTHKEY: f"{'0' * 64} root root 400"},
+    corosync=CorosyncConf.parse("nodelist {\n node {\n name: node1\n nodeid: 1\n ring0_addr: 127.0.0.1\n }\n}"),
+    corosync_key="0" * 64,
 )
 NOVA = {"nova-api", "nova-conductor"}
-Keys = dict[str, bytes]
 
 
 def require_usable(facts: Facts) -> None:
-    plan.require_usable(BASE.site.topology.nodes[0], facts, FILES)
+    identification.require_described(BASE.site.topology.nodes[0], facts)
+    identification.require_ours_or_unused("n1", facts, SITE)
 
 
 @pytest.mark.parametrize(
@@ -51,7 +50,7 @@ def require_usable(facts: Facts) -> None:
         ({"hostname": "n10"}, "calls itself n10"),
         ({"addresses": frozenset({"192.0.2.11"})}, "does not have the address 192.0.2.1;"),
         ({"corosync": BASE.facts().corosync}, "belongs to a cluster"),
-        ({"data": ("/var/lib/mysql/shop",)}, "data of its own in /var/lib/mysql/shop"),
+        ({"data": "/var/lib/mysql/shop"}, "data of its own in /var/lib/mysql/shop"),
     ],
 )
 def test_machine_that_is_neither_ours_nor_unused_is_refused(changes: dict[str, Any], message: str) -> None:
@@ -60,28 +59,23 @@ def test_machine_that_is_neither_ours_nor_unused_is_refused(changes: dict[str, A
         require_usable(replace(STOCK, **changes))
 
 
-def test_only_the_sites_corosync_key_makes_a_machine_ours() -> None:
-    require_usable(BASE.facts())
-    with pytest.raises(Problem, match="--site"):
-        require_usable(build().facts())
-
-
 def test_unused_machine_is_new_although_it_runs_pacemaker() -> None:
-    found = BASE.plan(STOCK)
+    found = BASE.plan(STOCK, is_member=identification.is_member(STOCK, SITE))
     assert (found.is_new, found.is_running, found.needs_agents) == (True, False, True)
     assert {"pacemaker", "mariadb-server", "haproxy", "nova-conductor"} <= set(found.packages)
 
 
 def test_machine_stays_new_until_it_has_joined() -> None:
-    facts = replace(BASE.facts(), pending=frozenset({plan.RUN, plan.PREPARE}))
-    require_usable(facts)
-    assert (BASE.plan(facts).is_new, BASE.plan(facts).is_running) == (True, False)
+    facts = Facts(corosync_key=SITE.corosync_key, has_proxy=True, pending=frozenset({markers.PREPARE}))
+    assert not identification.is_member(facts, SITE)
+    assert identification.is_member(replace(facts, runs_pacemaker=True), SITE)
+    assert identification.is_member(replace(facts, pending=frozenset()), SITE)
 
 
 def test_second_run_has_nothing_to_do() -> None:
     again = build(BASE.secrets)
     found = tuple(again.plan(BASE.facts(name), name) for name in ("n1", "n2", "n3"))
-    assert found == (NodePlan("n1"), NodePlan("n2"), NodePlan("n3"))
+    assert found == tuple(NodePlan(name, is_complete=True) for name in ("n1", "n2", "n3"))
     assert Plan(found).steps() == []
 
 
@@ -115,12 +109,14 @@ def test_service_restarts_only_on_the_nodes_that_run_it() -> None:
 
 def test_new_fernet_keys_restart_nothing() -> None:
     secrets = dict(BASE.secrets)
-    rotation.rotate_fernet_keys(BASE.site, secrets, {})
-    assert build(secrets).plan(BASE.facts()) == NodePlan("n1", files=("/etc/keystone/fernet-keys",), replaces_keys=True)
+    rotation.rotate_fernet_keys(secrets, {}, 0)
+    assert build(secrets).plan(BASE.facts()) == NodePlan(
+        "n1", files=("/etc/keystone/fernet-keys",), replaces_keys=True, is_complete=True
+    )
 
 
 def test_restart_that_an_interrupted_run_owes_is_made_although_the_files_are_current() -> None:
-    found = BASE.plan(replace(BASE.facts(), pending=frozenset({plan.RUN, plan.RESTART + "galera"})))
+    found = BASE.plan(replace(BASE.facts(), pending=frozenset({markers.RUN, markers.RESTART + "galera"})))
     assert (found.files, found.restarts) == ((), {"galera"})
     assert Plan((found,)).steps() == ["Restart galera on n1, one node at a time."]
     assert Plan((replace(found, restarts=frozenset()),)).steps() == ["Finish the interrupted run."]
@@ -203,13 +199,13 @@ def test_only_a_switch_of_tls_stops_the_database_and_keystone(services: str) -> 
 def test_corosync_restarts_only_for_what_it_cannot_reload(sections: dict[str, str], restarts: bool) -> None:
     old, new = (each.text(corosync.CONFIGURATION) for each in (BASE, build(BASE.secrets, None, **sections)))
     assert old != new
-    assert plan.needs_corosync_restart(old, new) == restarts
+    assert plan.needs_corosync_restart(CorosyncConf.parse(old), CorosyncConf.parse(new)) == restarts
 
 
 def test_new_node_never_gets_the_id_of_a_removed_one() -> None:
     text = build(BASE.secrets, nodes=nodes(4, 3, 1)).text(corosync.CONFIGURATION)
-    ids = {name: each["nodeid"] for name, each in plan.corosync_nodes(text).items()}
-    assert ids == {"n1": "1", "n3": "3", "n4": "4"}
+    ids = {name: node.id for name, node in CorosyncConf.parse(text).nodes.items()}
+    assert ids == {"n1": 1, "n3": 3, "n4": 4}
 
 
 @pytest.mark.parametrize(
@@ -240,47 +236,6 @@ def test_ndb_nodes_cannot_be_added() -> None:
     plan.require_quorum(site, ["ctl3", "ctl2", "ctl1"])
     with pytest.raises(Problem, match="node groups"):
         plan.require_quorum(site, ["ctl1", "ctl2"])
-
-
-def repository(primary: int, oldest: int = 1) -> Keys:
-    """Return the keys from *oldest* to *primary*, and the staged key that would be the next."""
-    return {"0": b"key %d" % (primary + 1)} | {str(index): b"key %d" % index for index in range(oldest, primary + 1)}
-
-
-# With up to 12 rotations, the order of the indexes differs from that of their names.
-VERSIONS = st.integers(1, 12).flatmap(lambda primary: st.builds(repository, st.just(primary), st.integers(1, primary)))
-
-
-@given(VERSIONS | st.just({}), st.lists(VERSIONS, max_size=4))
-def test_newer_keys_are_never_replaced_by_older_ones(own: Keys, theirs: list[Keys]) -> None:
-    by_node = {f"n{number}": keys for number, keys in enumerate(theirs)}
-    chosen = plan.newest_keys("fernet-keys", own, by_node)
-    primary = max((int(index) for keys in (own, *theirs) for index in keys), default=None)
-    if primary is None:
-        assert chosen == {}
-        return
-    assert repository(primary, primary).items() <= chosen.items() <= repository(primary).items()
-    if str(primary) not in own:
-        assert all(keys.items() <= chosen.items() for keys in theirs if str(primary) in keys)
-    # The next run must come to the same result, whichever nodes this one has reached.
-    for reached in range(len(theirs) + 1):
-        now = by_node | dict.fromkeys(list(by_node)[:reached], chosen)
-        assert plan.newest_keys("fernet-keys", chosen, now) == chosen
-
-
-def test_keys_in_use_win_over_the_sites_with_the_same_index() -> None:
-    in_use = repository(2) | {"0": b"staged on the node"}
-    assert plan.newest_keys("fernet-keys", repository(2), {"n1": repository(1), "n2": in_use}) == in_use
-
-
-def test_key_that_the_site_has_dropped_does_not_come_back() -> None:
-    assert plan.newest_keys("fernet-keys", repository(3, 2), {"n1": repository(3)}) == repository(3, 2)
-
-
-def test_separate_rotations_on_two_nodes_are_refused() -> None:
-    theirs = {"n1": repository(1), "n2": repository(2), "n3": repository(2) | {"0": b"another"}}
-    with pytest.raises(Problem, match="separately on n2 and n3"):
-        plan.newest_keys("fernet-keys", repository(1), theirs)
 
 
 @pytest.mark.parametrize(

@@ -1,21 +1,13 @@
-"""Which type of queues a deployment chooses, and when it sees a change. The survey's script really runs."""
+"""Which type of queues a deployment chooses, and what prevents a change of it."""
 
 from __future__ import annotations
 
-import shutil
-import subprocess
-from collections.abc import Sequence
-from dataclasses import replace
-from pathlib import Path
-
 import pytest
 
-from quorate.admin.cluster import Cluster
-from quorate.admin.deploy import machines, queues
-from quorate.admin.deploy.machines import Facts
+from quorate.admin.deploy import queues
+from quorate.admin.deploy.survey import Facts
 from quorate.cib.nodeconfig.secrets import BROKER_VERSION
 from quorate.lib.errors import Problem
-from quorate.lib.system.host import Result
 from tests.unit.admin.deploy.sites import Built, build
 
 NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
@@ -42,36 +34,6 @@ def test_the_brokers_version_decides(system: str, package: str, expected: Built)
 def test_mirrors_are_refused_on_rabbitmq_4() -> None:
     with pytest.raises(Problem, match="RabbitMQ 4 has no mirrored queues"):
         build(MIRRORED.secrets | {BROKER_VERSION: b"4\n"}, config="{queues: mirrored}")
-
-
-class Shell:
-    """Runs the survey on this machine, with its lock in *directory*, and the package dpkg as the broker's."""
-
-    nodes = ("n1", "n2", "n3")
-
-    def __init__(self, directory: Path) -> None:
-        self._lock = str(directory / "lock")
-
-    def run(
-        self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
-    ) -> Result:
-        argv = [
-            each.replace("/run/quorate-deploy.step", self._lock).replace("rabbitmq-server", "dpkg") for each in argv
-        ]
-        done = subprocess.run(argv, input=stdin, capture_output=True, timeout=timeout, check=False)
-        return Result(done.returncode, done.stdout.decode(), done.stderr.decode())
-
-
-@pytest.mark.parametrize(("old", "new"), [(MIRRORED, QUORUM), (QUORUM, MIRRORED)])
-def test_the_survey_finds_a_change_of_the_type(tmp_path: Path, old: Built, new: Built) -> None:
-    installed, wanted = (replace(each.files["n1"][NOVA], path=str(tmp_path / "nova.conf")) for each in (old, new))
-    cluster = Cluster(old.site.topology, Shell(tmp_path))
-    assert queues.changed_files(machines.survey(cluster, "n1", [wanted], ["dpkg"], []), [wanted]) == []
-    Path(installed.path).write_bytes(installed.content)
-    facts = machines.survey(cluster, "n1", [wanted], ["dpkg"], [])
-    assert queues.changed_files(facts, [wanted]) == [wanted]
-    assert queues.changed_files(facts, [installed]) == []
-    assert facts.broker_version.startswith("1.") or not shutil.which("dpkg-query")
 
 
 @pytest.mark.parametrize(("old_type", "new"), [("classic", QUORUM), ("quorum", MIRRORED)])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import time
 from collections.abc import Callable, Iterator
 from itertools import count
 from pathlib import Path
@@ -15,18 +14,14 @@ from cryptography.fernet import Fernet, MultiFernet
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.admin.cluster import Cluster
-from quorate.admin.deploy import plan, rotation
-from quorate.admin.deploy.planner import Planner
-from quorate.admin.progress import Progress
+from quorate.admin.deploy import rotation
+from quorate.admin.deploy.keys import choose
 from quorate.agents.openstack.fernet import compatible_nodes
 from quorate.cib.nodeconfig.database import ACCOUNTS
 from quorate.cib.nodeconfig.output import read_secrets, replace_secrets
-from quorate.cib.nodeconfig.render import render
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Site
 from quorate.lib.errors import Problem
-from tests.support.remote import FakeRemote
 from tests.unit.admin.deploy.sites import build, nodes, topology
 
 HOUR, DAY = 3600, 86400
@@ -73,11 +68,12 @@ class Cloud:
         assert compatible_nodes("n1", {node: primary_first(keys) for node, keys in self.nodes.items()}) == set(NODES)
 
     def rotate(self) -> None:
-        rotation.rotate_fernet_keys(self.site, self.files, {name: self.now - at for name, at in self.written.items()})
+        ages = {name: self.now - at for name, at in self.written.items()}
+        rotation.rotate_fernet_keys(self.files, ages, rotation.token_lifetime(self.site))
         self.written = {name: self.written.get(name, self.now) for name in self.files}
 
     def deploy(self, reached: list[str] | tuple[str, ...] = NODES) -> None:
-        keys = plan.newest_keys("fernet-keys", fernet_keys(self.files), self.nodes)
+        keys = choose("fernet-keys", fernet_keys(self.files), self.nodes)
         assert keys == fernet_keys(self.files)
         for node in reached:
             self.nodes[node] = keys
@@ -99,7 +95,7 @@ def test_tokens_stay_valid_through_any_rotations_and_interruptions(steps: list[t
 
 @pytest.mark.parametrize(
     ("token", "lifetime", "kept"),
-    [("{}", LIFETIME, 5), ("{expiration: 604800, allow_expired_window: 60}", 7 * DAY + 60, 10)],
+    [("{}", LIFETIME, 5), ("{expiration: 604800, allow_expired_window: 259200}", 10 * DAY, 13)],
 )
 def test_daily_rotation_keeps_only_the_keys_that_tokens_need(token: str, lifetime: int, kept: int) -> None:
     config = f"{{openstack: {{keystone: {{token: {token}}}}}}}"
@@ -112,26 +108,14 @@ def test_daily_rotation_keeps_only_the_keys_that_tokens_need(token: str, lifetim
     assert "fernet-keys/16" in cloud.files
 
 
-def test_old_key_ages_from_the_day_on_which_the_last_node_stopped_using_it(tmp_path: Path) -> None:
-    """A rotation is interrupted, and continued only after a week. The next one follows at once."""
-    files = dict(BASE.secrets)
-    rotation.rotate_fernet_keys(BASE.site, files, {})
-    replace_secrets(tmp_path, files)
-    paths = {name: tmp_path / "secrets" / name for name in files}
-    for path in paths.values():
-        os.utime(path, (time.time() - 7 * DAY,) * 2)
-    planner = Planner(Cluster(BASE.site.topology, FakeRemote(default="")), tmp_path, Progress(), 1)
-    planner.secrets = Secrets(files)
-    planner.rendered = render(BASE.site.topology, planner.secrets)
-    planner.install(build(files, BASE.site.topology).plan(BASE.facts()))
-    rotation.rotate_fernet_keys(BASE.site, files, {name: time.time() - paths[name].stat().st_mtime for name in paths})
-    assert fernet_keys(files).keys() == {"0", "1", "2", "3"}
+def test_tokens_that_the_nodes_issue_count_although_the_topology_has_shorter_ones() -> None:
+    assert rotation.token_lifetime(BASE.site, [{"expiration": str(7 * DAY)}, {"expiration": "1"}]) == 9 * DAY
 
 
 def test_site_without_the_secret_has_nothing_to_rotate() -> None:
     built = build(services="{rabbitmq: {}}", frontend="")
     with pytest.raises(Problem, match="keystone"):
-        rotation.rotate_fernet_keys(built.site, built.secrets, {})
+        rotation.rotate_fernet_keys(built.secrets, {}, LIFETIME)
     with pytest.raises(Problem, match="no key of a CA"):
         rotation.rotate_certificates({name: value for name, value in BASE.secrets.items() if "ca-key" not in name})
 
@@ -223,7 +207,7 @@ def interrupted(directory: Path, monkeypatch: pytest.MonkeyPatch, old: Files, ne
 def test_interrupted_rotation_leaves_a_usable_site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     old = build(nodes=nodes(1, 2), services="{galera: {}, keystone: {}}")
     files = dict(old.secrets)
-    rotation.rotate_fernet_keys(old.site, files, {})
+    rotation.rotate_fernet_keys(files, {}, LIFETIME)
     rotation.rotate_passwords(files)
     rotation.rotate_certificates(files)
     # The certificate of a node that has left is removed, and that node may come back.
@@ -231,7 +215,7 @@ def test_interrupted_rotation_leaves_a_usable_site(tmp_path: Path, monkeypatch: 
     in_use = fernet_keys(old.secrets)
     for left in interrupted(tmp_path, monkeypatch, old.secrets, new.secrets):
         build(left, old.site.topology)
-        keys = plan.newest_keys("fernet-keys", fernet_keys(left), {"n1": in_use})
+        keys = choose("fernet-keys", fernet_keys(left), {"n1": in_use})
         assert keystone(in_use).decrypt(keystone(keys).encrypt(b"token"))
         assert set(in_use.values()) <= set(fernet_keys(left).values())
         if Secrets(left).account("keystone") == "keystone":

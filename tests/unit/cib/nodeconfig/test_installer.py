@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import shutil
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -108,3 +110,58 @@ def test_unused_heat_gets_a_key_once(tmp_path: Path, first: str) -> None:
     assert install_heat(tmp_path, OURS, service=first) == (0, b"")
     assert install_heat(tmp_path, OURS) == (0, b"")
     assert install_heat(tmp_path, OTHER, "--dry-run")[0] == 2
+
+
+def on_this_host(root: Path, files: list[ConfigFile], *runs: str) -> subprocess.CompletedProcess[bytes]:
+    """Run the script once with each of the options *runs*, as `quorate deploy` does."""
+    for name in ("etc", "work"):
+        (root / name).mkdir(exist_ok=True)
+    (root / "install.sh").write_bytes(install_script(os.uname().nodename, files))
+    script = SANDBOX.partition("exec")[0] + "".join(f"sh install.sh --from-deploy {options}\n" for options in runs)
+    return subprocess.run(["unshare", "--mount", "sh", "-ec", script], cwd=root, capture_output=True, check=False)
+
+
+@pytest.mark.parametrize(
+    ("program", "good", "bad"), [("corosync", "token: 3000", "token: 3s"), ("haproxy", "nbthread: 1", "nbthreads: 1")]
+)
+def test_service_checks_its_file_with_the_new_keys(tmp_path: Path, program: str, good: str, bad: str) -> None:
+    if not shutil.which(program, path="/usr/sbin"):
+        pytest.skip(f"{program} is not installed")
+
+    def attempt(setting: str) -> subprocess.CompletedProcess[bytes]:
+        topology = parse_topology(
+            "nodes: [{name: a, address: 192.0.2.1}]\nfencing: none\nservices: {keystone: {}}\ntls: all\n"
+            f"frontend: {{kind: virtual-ip, addresses: {{public: 192.0.2.9/24}}}}\nconfig: {{{program}: {{{setting}}}}}"
+        )
+        files = [
+            replace(file, content=file.content.replace(b"192.0.2.1", b"127.0.0.1"))
+            for file in render(topology, Secrets({})).files["a"]
+            if file.path.startswith((f"/etc/{program}/", "/etc/quorate/"))
+        ]
+        return on_this_host(tmp_path, files, "--replace-keys")
+
+    refusal = attempt(bad).stderr.decode()
+    assert f"{program} rejects the new /etc/{program}/" in refusal
+    assert bad.partition(":")[0] in refusal
+    assert not list((tmp_path / "etc").iterdir())
+    assert attempt(good).stderr == b""
+
+
+def test_replaced_file_is_restored(tmp_path: Path) -> None:
+    old = ConfigFile("/etc/example.conf", b"old", mode=0o640)
+    on_this_host(tmp_path, [old], "")
+    new = replace(old, content=b"new", mode=0o644)
+    done = on_this_host(tmp_path, [new], "--backup=/var/backups/run", "--restore=/var/backups/run")
+    assert (done.returncode, done.stdout) == (0, b"installed /etc/example.conf\n")
+    path = tmp_path / "etc/example.conf"
+    assert (path.read_bytes(), path.stat().st_mode & 0o777) == (b"old", 0o640)
+
+
+def test_deploy_is_not_advised_to_use_the_options_of_the_script(tmp_path: Path) -> None:
+    old = ConfigFile("/etc/example.conf", b"password = old\n", mode=0o640)
+    on_this_host(tmp_path, [old], "")
+    new = replace(old, content=b"password = new\n")
+    assert b"--replace-passwords" in run_script(tmp_path, [new]).stderr
+    refusal = on_this_host(tmp_path, [new], "").stderr
+    assert b"has another password" in refusal
+    assert b"--" not in refusal

@@ -1,4 +1,4 @@
-"""A lock on every node, so that two runs cannot overlap even if they come from different workstations."""
+"""A lock on every node, so that changes and drills cannot overlap even if they come from different workstations."""
 
 from __future__ import annotations
 
@@ -11,26 +11,17 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from quorate.admin.cluster import Cluster
+from quorate.admin.deploy import scripts
 from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed
+from quorate.lib.untrusted import printable
 
-FILE = "/run/quorate-deploy.lock"
 LIFETIME, RENEWAL = 60, 10.0
 """Seconds after which the lock of a killed run ends, and between two renewals."""
 
-# Arguments: OWNER STALE_OWNER LIFETIME. Prints the owner afterwards. A lifetime of 0 releases the lock.
-_CLAIM = f"""
-umask 077; exec 9>>{FILE}; flock 9
-read -r until owner <{FILE}
-if [ "${{until:-0}}" -le "$(date +%s)" ] || [ "$owner" = "$1" ] || [ "$owner" = "$2" ]; then
-    owner=$1
-    echo "$(($(date +%s) + $3)) $owner" >{FILE}
-fi
-echo "$owner"
-"""
 
-
-class Lease:
+class Lock:
     """The lock on the nodes of *cluster*. A reboot removes it from one node, until the next renewal."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -39,14 +30,19 @@ class Lease:
         self._rival = ""
 
     @contextmanager
-    def held(self) -> Iterator[None]:
-        """Hold the lock. Raises Failed if another run has it, and Unreachable if a node cannot be reached."""
+    def held(self, *, needs_all: bool = True) -> Iterator[None]:
+        """Hold the lock. Raises Failed if another run has it, or if it *needs_all* nodes and cannot reach one."""
         done, claimed = threading.Event(), []
         renewal = threading.Thread(target=self._renew, args=(done,), daemon=True)
         try:
             # In a fixed order, so that one of two simultaneous runs succeeds.
             for node in sorted(self._cluster.nodes):
-                owner = self._claim(node, LIFETIME)
+                try:
+                    owner = self._claim(node, LIFETIME)
+                except Unreachable:
+                    if needs_all:
+                        raise
+                    continue
                 if _has_ended(owner):
                     owner = self._claim(node, LIFETIME, owner)
                 if owner != self._owner:
@@ -69,8 +65,9 @@ class Lease:
             raise Failed(f"{self._rival[:100]} has taken over {self._cluster}, so this run has stopped")
 
     def _claim(self, node: str, lifetime: int, stale: str = "") -> str:
-        argv = ["sh", "-c", _CLAIM, "sh", self._owner, stale or self._owner, str(lifetime)]
-        return self._cluster.exec(node, argv, timeout=20).out.strip()
+        arguments = (self._owner, stale or self._owner, str(lifetime))
+        owner = scripts.run(self._cluster.remote, node, "lock", *arguments, timeout=20).strip()
+        return printable(owner[:400]) or "an unknown process"
 
     def _try(self, node: str, lifetime: int) -> None:
         with suppress(Failed):
@@ -84,5 +81,5 @@ class Lease:
 
 def _has_ended(owner: str) -> bool:
     """Return whether *owner* was a process on this machine that no longer exists."""
-    match = re.fullmatch(r"process (\d+) on (.*)", owner)
+    match = re.fullmatch(r"process ([0-9]{1,10}) on (.*)", owner)
     return match is not None and match[2] == socket.gethostname() and not os.path.exists(f"/proc/{match[1]}")

@@ -13,8 +13,10 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.cluster import Cluster
-from quorate.admin.deploy import lease
-from quorate.admin.deploy.lease import Lease
+from quorate.admin.deploy import lock
+from quorate.admin.deploy.lock import Lock
+from quorate.admin.progress import Progress
+from quorate.lab.drill.leftovers import Caretaker
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed
@@ -32,18 +34,18 @@ class Nodes:
         self.cluster = Cluster(topology(), self.remote)
 
     def _run(self, call: Call) -> Result:
-        argv = [word.replace(lease.FILE, str(self.directory / call.node)) for word in call.argv]
+        argv = [word.replace("/run/quorate-deploy.lock", str(self.directory / call.node)) for word in call.argv]
         done = subprocess.run(argv, capture_output=True, text=True, check=False)
         return Result(done.returncode, done.stdout, done.stderr)
 
-    def lease(self, workstation: str, pid: int | None = None) -> Lease:
+    def lock(self, workstation: str, pid: int | None = None) -> Lock:
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(socket, "gethostname", lambda: workstation)
             if pid:
                 patch.setattr(os, "getpid", lambda: pid)
-            return Lease(self.cluster)
+            return Lock(self.cluster)
 
-    def kill(self, run: Lease) -> None:
+    def kill(self, run: Lock) -> None:
         """Leave the files as they are while *run* holds the lock."""
         with run.held():
             files = {path: path.read_text() for path in self.directory.iterdir()}
@@ -69,7 +71,7 @@ def eventually(condition: Callable[[], object]) -> None:
         time.sleep(0.02)
 
 
-def is_refused(run: Lease) -> bool:
+def is_refused(run: Lock) -> bool:
     try:
         with run.held():
             return False
@@ -78,15 +80,15 @@ def is_refused(run: Lease) -> bool:
 
 
 def test_second_run_is_refused_until_the_first_has_ended(nodes: Nodes) -> None:
-    with nodes.lease("desk").held():
-        with pytest.raises(Failed, match=r"changed by process \d+ on desk"), nodes.lease("laptop").held():
+    with nodes.lock("desk").held():
+        with pytest.raises(Failed, match=r"changed by process \d+ on desk"), nodes.lock("laptop").held():
             pass
-        assert is_refused(nodes.lease("laptop"))
-    assert not is_refused(nodes.lease("laptop"))
+        assert is_refused(nodes.lock("laptop"))
+    assert not is_refused(nodes.lock("laptop"))
 
 
 def test_exactly_one_of_several_simultaneous_runs_gets_the_lock(nodes: Nodes) -> None:
-    def attempt(run: Lease) -> bool:
+    def attempt(run: Lock) -> bool:
         try:
             held.enter_context(run.held())
         except Failed:
@@ -94,45 +96,45 @@ def test_exactly_one_of_several_simultaneous_runs_gets_the_lock(nodes: Nodes) ->
         return True
 
     with ExitStack() as held:
-        assert sum(call_each(attempt, [nodes.lease(f"desk{number}") for number in range(5)]).values()) == 1
+        assert sum(call_each(attempt, [nodes.lock(f"desk{number}") for number in range(5)]).values()) == 1
 
 
 def test_reboot_of_one_node_lets_no_other_run_in(nodes: Nodes) -> None:
-    with nodes.lease("desk").held():
+    with nodes.lock("desk").held():
         (nodes.directory / "n1").unlink()
-        assert is_refused(nodes.lease("laptop"))
+        assert is_refused(nodes.lock("laptop"))
     # The refused run has given n1 back.
-    assert not is_refused(nodes.lease("third"))
+    assert not is_refused(nodes.lock("third"))
 
 
 def test_lock_is_released_after_a_failure(nodes: Nodes) -> None:
-    with pytest.raises(KeyboardInterrupt), nodes.lease("desk").held():
+    with pytest.raises(KeyboardInterrupt), nodes.lock("desk").held():
         raise KeyboardInterrupt
     nodes.remote.unreachable.add("n3")
-    with pytest.raises(Unreachable), nodes.lease("laptop").held():
+    with pytest.raises(Unreachable), nodes.lock("laptop").held():
         pass
     nodes.remote.unreachable.clear()
-    assert not is_refused(nodes.lease("third"))
+    assert not is_refused(nodes.lock("third"))
 
 
 def test_lock_of_a_killed_run_ends_by_itself(nodes: Nodes) -> None:
-    nodes.kill(nodes.lease("desk"))
-    assert is_refused(nodes.lease("laptop"))
-    nodes.advance(lease.LIFETIME)
-    assert not is_refused(nodes.lease("laptop"))
+    nodes.kill(nodes.lock("desk"))
+    assert is_refused(nodes.lock("laptop"))
+    nodes.advance(lock.LIFETIME)
+    assert not is_refused(nodes.lock("laptop"))
 
 
 def test_same_workstation_takes_over_as_soon_as_the_process_is_gone(nodes: Nodes) -> None:
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as process:
-        nodes.kill(nodes.lease(socket.gethostname(), process.pid))
-        assert is_refused(Lease(nodes.cluster))
+        nodes.kill(nodes.lock(socket.gethostname(), process.pid))
+        assert is_refused(Lock(nodes.cluster))
         process.kill()
-    assert not is_refused(Lease(nodes.cluster))
+    assert not is_refused(Lock(nodes.cluster))
 
 
 def test_process_of_another_workstation_is_not_looked_for_here(nodes: Nodes) -> None:
-    nodes.kill(nodes.lease("another-workstation", 2**22 + 1))
-    assert is_refused(Lease(nodes.cluster))
+    nodes.kill(nodes.lock("another-workstation", 2**22 + 1))
+    assert is_refused(Lock(nodes.cluster))
 
 
 def test_renewal_restores_the_lock_and_notices_a_takeover(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -143,8 +145,8 @@ def test_renewal_restores_the_lock_and_notices_a_takeover(nodes: Nodes, monkeypa
             return "process 7 on laptop has taken over" in str(error)
         return False
 
-    monkeypatch.setattr(lease, "RENEWAL", 0.02)
-    run, file, rival = nodes.lease("desk"), nodes.directory / "n2", f"{2**40} process 7 on laptop\n"
+    monkeypatch.setattr(lock, "RENEWAL", 0.02)
+    run, file, rival = nodes.lock("desk"), nodes.directory / "n2", f"{2**40} process 7 on laptop\n"
     with run.held():
         file.unlink()
         eventually(lambda: file.exists() and "on desk" in file.read_text())
@@ -152,3 +154,13 @@ def test_renewal_restores_the_lock_and_notices_a_takeover(nodes: Nodes, monkeypa
         subprocess.run(["flock", file, "sh", "-c", 'printf %s "$1" >"$0"', file, rival], check=True)
         eventually(has_stopped)
     assert file.read_text() == rival
+
+
+def test_drill_takes_the_same_lock_even_if_a_node_is_off(nodes: Nodes) -> None:
+    drill = Caretaker(nodes.cluster, Progress())
+    with nodes.lock("desk").held(), pytest.raises(Failed, match="on desk"), drill.locked():
+        pass
+    nodes.remote.unreachable.add("n1")
+    with drill.locked():
+        nodes.remote.unreachable.clear()
+        assert is_refused(nodes.lock("desk"))

@@ -1,0 +1,66 @@
+"""The identity and the revision of a site, as its directory and its nodes record them. There is no I/O here.
+
+The prior art is the lineage and the serial of Terraform's state. A serial alone cannot tell two copies apart that
+have each made one change, so every revision also has a random id.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Collection
+from typing import Annotated
+
+import msgspec
+
+_Id = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{12}\Z")]
+_Number = Annotated[int, msgspec.Meta(ge=1, le=10**12)]
+
+
+class NodeRecord(msgspec.Struct, frozen=True):
+    """What a node keeps in /var/lib/quorate-site.json: its *site*, and the last revision that has reached it."""
+
+    site: _Id
+    revision: _Number
+    revision_id: _Id
+
+
+class SiteRecord(msgspec.Struct, frozen=True):
+    """What a site directory keeps.
+
+    Attributes:
+        site: Its random id, which never changes.
+        revision: How many changes have begun.
+        addresses: Those of its nodes, as of the last change.
+        history: The ids of its revisions, with the newest last.
+        agents: The digests of the agents that its nodes have had, with the newest last.
+    """
+
+    site: _Id
+    revision: _Number
+    addresses: tuple[str, ...]
+    history: Annotated[tuple[_Id, ...], msgspec.Meta(min_length=1)]
+    agents: tuple[str, ...] = ()
+
+    def for_nodes(self) -> NodeRecord:
+        """Return what each node records about this revision."""
+        return NodeRecord(self.site, self.revision, self.history[-1])
+
+
+def next_revision(
+    current: SiteRecord | None, nodes: Collection[NodeRecord], addresses: Collection[str], agents: Collection[str]
+) -> SiteRecord:
+    """Return the revision that follows the *current* one, if any, and those that the *nodes* have.
+
+    *agents* are the digests of the agents that the nodes have now, followed by any that they are about to get.
+    """
+    earlier = [*nodes, current.for_nodes()] if current else list(nodes)
+    history = [*(current.history if current else ()), *(record.revision_id for record in nodes), secrets.token_hex(6)]
+    digests = [*(current.agents if current else ()), *filter(None, agents)]
+    newest_first = dict.fromkeys(reversed(digests))
+    return SiteRecord(
+        site=earlier[0].site if earlier else secrets.token_hex(6),
+        revision=max((record.revision for record in earlier), default=0) + 1,
+        addresses=tuple(sorted(addresses)),
+        history=tuple(dict.fromkeys(history)),
+        agents=tuple(reversed(newest_first)),
+    )
