@@ -24,6 +24,7 @@ from quorate.admin.deploy.site_directory import CLOUDS
 from quorate.admin.progress import ConsoleProgress
 from quorate.cib.topology.reader import read_topology
 from quorate.cli.output import echo
+from quorate.lab.interrupt import terminable
 from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Failed, Problem
 
@@ -92,7 +93,7 @@ class _Options:
 @contextmanager
 def _carried_out(command: Deployment | Rotation | Restart, change: Change, options: _Options) -> Iterator[Plan]:
     """Lock, plan, confirm and apply. The block then runs while the lock is still held. A dry run exits instead."""
-    with change.locked(dry_run=options.dry_run):
+    with terminable(), change.locked(dry_run=options.dry_run):
         plan = command.plan()
         _show(change.cluster, plan)
         if options.dry_run:

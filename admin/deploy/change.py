@@ -207,13 +207,18 @@ class Change:
         self._lock.require()
         if self.directory.state() != self._state:
             raise Problem(f"another command has changed {self.directory.path} meanwhile, so nothing was changed")
+        # The lock ends while a workstation sleeps at the prompt, and another run may have come and gone.
+        for node, facts in call_each(lambda node: self._survey(node, Questions()), self.cluster.nodes).items():
+            if facts.record != self.facts[node].record:
+                raise Problem(f"another run has changed {node} since the plan was made, so nothing was changed")
         ours = [facts for facts in self.facts.values() if identification.has_key(facts, self._state)]
-        known = self._state.record.agents if self._state.record else ()
-        agents = [facts.agents for facts in ours if facts.agents not in known]
+        # A cluster that is built anew gets a new identity, so that the site can no longer change the one before it.
+        current = self._state.record if ours else None
+        agents = current.agents if current else ()
         if installs_agents:
-            agents.append(self.agents)
+            agents = (*(digest for digest in agents if digest != self.agents), self.agents)
         addresses = [node.address for node in self.cluster.topology.nodes]
-        record = next_revision(self._state.record, [facts.record for facts in ours if facts.record], addresses, agents)
+        record = next_revision(current, [facts.record for facts in ours if facts.record], addresses, agents)
         self.directory.save_record(record)
         self._state = self.directory.state()
         encoded = msgspec.json.encode(record.for_nodes()).decode()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 
@@ -15,6 +15,7 @@ from quorate.admin.deploy.node_updates import NodeUpdates
 from quorate.admin.deploy.pacemaker import failed_starts
 from quorate.admin.deploy.plan import MOVE, TLS, NodePlan, Plan
 from quorate.admin.deploy.planner import Planner
+from quorate.admin.deploy.survey import is_repository
 from quorate.admin.deploy.trial import Trial
 from quorate.admin.installer import deb
 from quorate.admin.status.model import Report
@@ -133,8 +134,11 @@ class Deployment:
             pacemaker = self._change.running_pacemaker()
             trial = Trial(pacemaker)
             # A repeated run must not take what the new agents have broken for the normal state.
-            tried = [node.name for node in plan.running if markers.RESTART + SENTINEL in node.pending]
-            trial.require_alike([name for name in tried if all(node.name != name for node in in_turn)])
+            for node in plan.running:
+                if markers.RESTART + SENTINEL in node.pending and not node.needs_agents:
+                    # The files that are still to come may be the repair.
+                    repaired = [configuration.primitive_of(self._planner.wanted, name) for name in node.restarts]
+                    trial.require_alike(node.name, repaired)
             for node in in_turn:
                 with self._step(f"installing the agents on {node.name}"):
                     install(node)
@@ -222,30 +226,55 @@ class Deployment:
 
     def _try_cib(self, plan: Plan) -> None:
         """Load the changes to the existing resources, and take them back if a service then works less well."""
-        # A parameter may name a file that is new, and that its agent needs at once.
-        values = set(self._planner.wanted.xpath("configuration/resources//instance_attributes/nvpair/@value"))
-        for node in plan.running:
-            missing = values.intersection(node.files) - self._change.facts[node.name].files.keys()
-            self._files.install(NodePlan(node.name, files=tuple(missing)))
+        call_each(partial(self._install_unused_files, plan), plan.running)
         undo = partial(self._restore_cib, self._pacemaker.cib())
         with Trial(self._pacemaker).undone_by(undo, "the CIB"):
             self._load(self._absent())
 
+    def _install_unused_files(self, plan: Plan, node: NodePlan) -> None:
+        """Install what nothing on *node* reads yet, and what the new CIB needs at once.
+
+        That is a new file which a parameter names, and the files of a service that moves to this node.
+        """
+        wanted = self._planner.wanted
+        values = set(wanted.xpath("configuration/resources//instance_attributes/nvpair/@value"))
+        paths = values.intersection(node.files) - self._change.facts[node.name].files.keys()
+        active = {instance.resource for instance in self._pacemaker.status().instances if instance.node == node.name}
+        arriving = {name for name in node.restarts if configuration.primitive_of(wanted, name) not in {"", *active}}
+        arriving.difference_update(plan.new_services)
+        for file in self._files.changing(node):
+            readers = ("keystone",) if is_repository(file) else file.read_by
+            if readers and arriving.issuperset(readers) and markers.PASSWORDS not in node.pending:
+                paths.add(file.key_store or file.path)
+        if paths:
+            early = NodePlan(
+                node.name, files=tuple(paths), restarts=frozenset(arriving), replaces_keys=node.replaces_keys
+            )
+            self._files.install(early)
+
+    def _insist(self, action: Callable[[NodePlan], None], nodes: Collection[NodePlan]) -> None:
+        """Carry out a part of an undo on each node independently. A bad change can have got one of them fenced."""
+        call_each(
+            lambda node: self._pacemaker.retry(f"{node.name} to get its files back", partial(action, node)), nodes
+        )
+
     def _restore_cib(self, before: etree._Element) -> None:
         self._pacemaker.load(partial(configuration.reverted, before=before, after=self._planner.target(before)))
         self._planner.restore_saved_cib()
+        # A start with the bad parameters may still be running.
+        self._pacemaker.settle()
         if failed_starts(self._pacemaker.status(), attempts=1):
             self._pacemaker.clean_up()
 
     def _try_corosync(self, plan: Plan) -> None:
         nodes = [NodePlan(node.name, files=(corosync.CONFIGURATION,)) for node in plan.running]
 
-        def undo() -> None:
-            call_each(self._files.restore, nodes)
+        def restore(node: NodePlan) -> None:
+            self._files.restore(node)
             # Pacemaker may not answer, and the nodes may no longer hear each other.
-            for node in nodes:
-                self._cluster.exec(node.name, ["corosync-cfgtool", "-R"])
+            self._cluster.exec(node.name, ["corosync-cfgtool", "-R"])
 
+        undo = partial(self._insist, restore, nodes)
         # With new nodes, only the nodelist changes. Their start comes next, and shows whether that works.
         with nullcontext() if plan.adding else Trial(self._pacemaker).undone_by(undo, "corosync.conf"):
             call_each(self._files.install, nodes)
@@ -258,21 +287,26 @@ class Deployment:
         interruption, what this run replaces is no longer what has worked.
         """
         changes_state = {MOVE, TLS, queues.CAUSE}.intersection(plan.outages.values()) or plan.catalog
-        changes_members = plan.stopped or plan.leaving
+        old_nodes = (node for facts in self._change.members.values() for node in facts.corosync.nodes.values())
+        present = {address for facts in self._change.facts.values() for address in facts.addresses}
+        has_lost_address = any(node.addresses[0] not in present for node in old_nodes)
+        changes_members = plan.stopped or plan.leaving or has_lost_address
         is_resumed = plan.has_begun_outage or plan.is_pending(markers.PASSWORDS)
         if not plan.outages or changes_state or changes_members or is_resumed:
             return nullcontext()
         undo = partial(self._undo_outage, plan, self._pacemaker.cib())
-        return Trial(self._pacemaker).undone_by(undo, "the files and the CIB")
+        return Trial(self._pacemaker, self._cluster.nodes, is_outage=True).undone_by(undo, "the files and the CIB")
 
     def _undo_outage(self, plan: Plan, before: etree._Element) -> None:
         with self._step("going back to the earlier files and CIB"):
-            self._mark_outage(plan)
-            if plan.restarts_corosync:
-                stack.stop(self._cluster, plan.nodes)
-            elif present := plan.outages.keys() & configuration.primitives(self._pacemaker.cib()):
-                self._pacemaker.hold(present)
-            call_each(self._files.restore, plan.running)
+            try:
+                self._mark_outage(plan)
+                if plan.restarts_corosync:
+                    stack.stop(self._cluster, plan.nodes)
+                elif present := plan.outages.keys() & configuration.primitives(self._pacemaker.cib()):
+                    self._pacemaker.hold(present)
+            finally:
+                self._insist(self._files.restore, plan.running)
             if plan.restarts_corosync:
                 stack.start(self._pacemaker, plan.nodes)
             elif plan.reloads_corosync:

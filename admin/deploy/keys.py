@@ -42,7 +42,7 @@ def choose(name: str, own: Repository, nodes: Mapping[str, Repository]) -> dict[
     if _is_same_rotation(own, in_use) or _follows(own, in_use):
         # Only the site knows when an old key has expired.
         chosen = dict(own) if name == FERNET_KEYS else {**in_use, **own}
-    elif _primary(own) > _primary(in_use):
+    elif not _precedes(own, in_use):
         raise Problem(
             f"secrets/{name} in the site directory does not continue the keys that the nodes use, so nothing was "
             "changed. Move that directory out of the site, and the next run takes the keys from the nodes"

@@ -76,12 +76,12 @@ class NodeUpdates:
         else:
             title = f"finishing the change on {node.name}" if plan.outages else f"updating {node.name}"
         with self._step(title):
-            with nullcontext() if plan.outages else self._trial_of_reloads(node):
+            with self._trial_of_reloads(node, plan):
                 self.rollout.restart(node.name, restarts, install, may_repair=True)
             done = [markers.RESTART + name for name in (*node.restarts, SENTINEL)]
             markers.remove(self._change.cluster, [node.name], done)
 
-    def _trial_of_reloads(self, node: NodePlan) -> AbstractContextManager[None]:
+    def _trial_of_reloads(self, node: NodePlan, plan: Plan) -> AbstractContextManager[None]:
         """Put back the files that take effect without a restart, if they do harm.
 
         A restarted service that fails gets no clients, but a proxy with a bad file keeps them.
@@ -93,7 +93,7 @@ class NodeUpdates:
             # Keys are never taken back. Corosync has had its own trial, and only a deployment reads the SQL files.
             if set(file.read_by) <= proxy and not file.key_store and not file.path.endswith(("corosync.conf", ".sql"))
         )
-        if not (paths or proxy):
+        if not (paths or proxy) or "haproxy" in plan.outages:
             return nullcontext()
 
         def undo() -> None:
@@ -102,7 +102,7 @@ class NodeUpdates:
                 self.rollout.reload_proxy(node.name)
 
         subject = f"{', '.join(paths) or 'HAProxy'} on {node.name}"
-        return Trial(self._pacemaker).undone_by(undo, subject, proxy=node.name)
+        return Trial(self._pacemaker, [node.name]).undone_by(undo, subject)
 
     def update_cells(self, without: Collection[str] = ()) -> None:
         """Make Nova's cells, if there are any, follow its configuration, leaving out the brokers *without*."""

@@ -187,10 +187,13 @@ class Pacemaker:
         """Erase all failures, so that Pacemaker tries again what it has given up."""
         self.run("quorate-recover", "--cleanup", f"--timeout={math.ceil(min(150, self.timeout))}")
 
-    def settle(self) -> None:
-        """Give Pacemaker some time to finish its transition. The caller's next check reports what is still missing."""
-        with suppress(Failed):
-            self.cluster.settle(min(_SETTLE_TIMEOUT, self.timeout))
+    def settle(self, timeout: float = _SETTLE_TIMEOUT) -> bool:
+        """Give Pacemaker *timeout* seconds to finish its transition, and return whether it has."""
+        try:
+            self.cluster.settle(min(timeout, self.timeout))
+        except Failed:
+            return False
+        return True
 
     def clear_failures(self) -> None:
         """Wait until every instance is ready, and erase what they have recorded while their peers were away."""

@@ -7,13 +7,14 @@ have each made one change, so every revision also has a random id.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Annotated
 
 import msgspec
 
+_MAX_REVISION = 10**12
 _Id = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{12}\Z")]
-_Number = Annotated[int, msgspec.Meta(ge=1, le=10**12)]
+_Number = Annotated[int, msgspec.Meta(ge=1, le=_MAX_REVISION)]
 
 
 class NodeRecord(msgspec.Struct, frozen=True):
@@ -32,7 +33,7 @@ class SiteRecord(msgspec.Struct, frozen=True):
         revision: How many changes have begun.
         addresses: Those of its nodes, as of the last change.
         history: The ids of its revisions, with the newest last.
-        agents: The digests of the agents that its nodes have had, with the newest last.
+        agents: The digests of the agents that have been deployed from it, with the newest last.
     """
 
     site: _Id
@@ -47,20 +48,16 @@ class SiteRecord(msgspec.Struct, frozen=True):
 
 
 def next_revision(
-    current: SiteRecord | None, nodes: Collection[NodeRecord], addresses: Collection[str], agents: Collection[str]
+    current: SiteRecord | None, nodes: Collection[NodeRecord], addresses: Collection[str], agents: Sequence[str]
 ) -> SiteRecord:
-    """Return the revision that follows the *current* one, if any, and those that the *nodes* have.
-
-    *agents* are the digests of the agents that the nodes have now, followed by any that they are about to get.
-    """
-    earlier = [*nodes, current.for_nodes()] if current else list(nodes)
-    history = [*(current.history if current else ()), *(record.revision_id for record in nodes), secrets.token_hex(6)]
-    digests = [*(current.agents if current else ()), *filter(None, agents)]
-    newest_first = dict.fromkeys(reversed(digests))
+    """Return the revision that follows the *current* one, if any, and any that only the *nodes* know."""
+    history = current.history if current else ()
+    adopted = [record for record in nodes if record.revision_id not in history]
+    earlier = [*adopted, current.for_nodes()] if current else adopted
     return SiteRecord(
         site=earlier[0].site if earlier else secrets.token_hex(6),
-        revision=max((record.revision for record in earlier), default=0) + 1,
+        revision=min(max((record.revision for record in earlier), default=0) + 1, _MAX_REVISION),
         addresses=tuple(sorted(addresses)),
-        history=tuple(dict.fromkeys(history)),
-        agents=tuple(reversed(newest_first)),
+        history=tuple(dict.fromkeys([*history, *(record.revision_id for record in adopted), secrets.token_hex(6)])),
+        agents=tuple(agents),
     )

@@ -113,6 +113,11 @@ class Rotation:
         present, secrets = self._files.rendered, change.secrets.values
         if new := sorted(secrets.keys() - stored.keys()):
             raise _other_difference(f"the topology needs the new secret {new[0]}")
+        if renamed := rotation.renamed_certificates(stored, secrets):
+            raise Problem(
+                f"the topology lacks a name or an address of secrets/{renamed[0]}, so nothing was changed. Use the "
+                "current topology. To drop that name, delete the certificates that have it, and run `quorate deploy`"
+            )
         descriptions, pending = [], {markers.RUN}
         if rotation.CERTIFICATES in self._kinds:
             descriptions.append(rotation.rotate_certificates(secrets))

@@ -6,6 +6,8 @@ import base64
 import secrets
 from collections.abc import Iterable, Mapping
 
+from cryptography import x509
+
 from quorate.admin.deploy.keys import FERNET_KEYS
 from quorate.cib.nodeconfig import openstack
 from quorate.cib.nodeconfig.secrets import GENERATION, Secrets
@@ -70,3 +72,18 @@ def rotate_certificates(files: dict[str, bytes]) -> str:
         if name.partition("/")[0] in authorities and name.endswith((".crt", ".key")):
             del files[name]
     return f"Issue new keys and certificates from the CAs {', '.join(authorities)}."
+
+
+def renamed_certificates(old: Mapping[str, bytes], new: Mapping[str, bytes]) -> list[str]:
+    """Return the certificates among the secrets *new* that have lost a name or an address, which clients may use."""
+    return sorted(
+        name for name in old.keys() & new.keys() if name.endswith(".crt") and _names(old[name]) - _names(new[name])
+    )
+
+
+def _names(certificate: bytes) -> set[x509.GeneralName]:
+    try:
+        extensions = x509.load_pem_x509_certificate(certificate).extensions
+        return set(extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
+    except (ValueError, x509.ExtensionNotFound):
+        return set()

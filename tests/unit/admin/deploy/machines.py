@@ -37,7 +37,7 @@ READS = {
     "keystone": "/etc/keystone/keystone.conf.d/",
     "haproxy": "/etc/haproxy/",
 }
-START_TIME = 2
+START_TIME = 30
 agents_digest = cache(survey.agents_digest)
 Files = dict[str, tuple[bytes, str]]
 """The content, and the owner, group and mode, by path."""
@@ -158,7 +158,8 @@ class Machines:
         return self.state.now
 
     def sleep(self, seconds: float) -> None:
-        self.state.now += seconds
+        # Fewer, longer pauses save CPU time.
+        self.state.now += max(seconds, 15)
 
     def run(
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"

@@ -77,7 +77,10 @@ class Workstation:
             (self.site / name).write_bytes(content)
 
     def snapshot(self) -> Snapshot:
-        files = {str(path.relative_to(self.site)): path.read_bytes() for path in self.site.rglob("*") if path.is_file()}
+        # Nothing reads the other rendered files, and copying them would take most of the tests' time.
+        patterns = ("*", "*secrets/**/*", "nodes/.gitignore", "nodes/n1/files/etc/corosync/corosync.conf")
+        paths = [path for pattern in patterns for path in self.site.glob(pattern) if path.is_file()]
+        files = {str(path.relative_to(self.site)): path.read_bytes() for path in paths}
         return Snapshot(copy.deepcopy(self.machines.state), files)
 
     def run(self, command: str, topology: str = "", *, code: int = 0) -> str:
