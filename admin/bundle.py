@@ -6,6 +6,7 @@ node that was reached. That configuration is only held in memory, and nothing is
 
 from __future__ import annotations
 
+import html
 import io
 import os
 import re
@@ -68,8 +69,11 @@ CONFIGURATION = (
     "/var/lib/rabbitmq/.erlang.cookie",
     "/var/lib/openstack-dashboard/secret-key",
     "/root/.my.cnf",
+    "/var/lib/pacemaker/lrm/secrets",
 )
 """The files and directories from which the secrets are learned."""
+CIB_DIRECTORY = "/var/lib/pacemaker/cib"
+"""Has the CIB and its earlier versions, even while Pacemaker is down."""
 
 MIN_SECRET_LENGTH = 8
 """A shorter secret is redacted only by its context. It is likely to be a word, and the gaps would reveal which."""
@@ -77,6 +81,7 @@ MIN_SECRET_LENGTH = 8
 MAX_FILE, MAX_DIRECTORY = 8 << 20, 24 << 20
 _COMMAND_TIMEOUT = 20.0
 _PRIVATE_KEY = re.compile(r"PRIVATE KEY-----(.*?)-----END", re.DOTALL)
+_CONTROL_CHARACTER = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 _TSIG_SECRET = re.compile(r'\bsecret\s+"([^"]+)"')
 
 
@@ -125,6 +130,7 @@ def _collect_node(remote: Remote, node: str) -> _Collected:
         for path, text in node_files.read(remote, node, CONFIGURATION, each=MAX_FILE, follow_links=True).items():
             # The names of policy rules, such as identity:validate_token, look like those of secrets.
             found.secrets.update(() if "policy" in path else secrets_in(text))
+        found.secrets.update(stored_cib_secrets(remote, node))
     except Failed as failure:
         found.problems.append(f"nothing was collected from {node}: {failure}")
         return found
@@ -142,8 +148,21 @@ def _collect_node(remote: Remote, node: str) -> _Collected:
         except Failed as failure:
             found.problems.append(f"{part} was not collected from {node}: {failure}")
     # Fence agents log the passwords that their resources have.
-    found.secrets.update(secret for _, secret in find_secrets(found.texts.get("cib.xml", "")))
+    found.secrets.update(cib_secrets(found.texts.get("cib.xml", "")))
     return found
+
+
+def cib_secrets(xml: str) -> set[str]:
+    """Return the secrets in the text of a CIB, both as XML escapes them and as an agent receives them."""
+    escaped = {secret for _, secret in find_secrets(xml)}
+    return escaped | {html.unescape(secret) for secret in escaped}
+
+
+def stored_cib_secrets(remote: Remote, node: str) -> set[str]:
+    """Return the present and former secrets in the CIB files of *node*. Raises Failed."""
+    versions = node_files.read(remote, node, (CIB_DIRECTORY,), each=MAX_FILE, total=MAX_DIRECTORY)
+    # There are up to 100 versions, which have most lines in common.
+    return cib_secrets("\n".join({line for text in versions.values() for line in text.splitlines()}))
 
 
 def secrets_in(text: str) -> Iterator[str]:
@@ -179,7 +198,12 @@ def write_below(folder: Path, name: str, text: str) -> None:
     if is_safe_path(name):
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(text.encode(errors="replace"))
+        path.write_bytes(_file_content(text))
+
+
+def _file_content(text: str) -> bytes:
+    """Encode *text* without the characters that would control the terminal of someone who reads it with cat or grep."""
+    return _CONTROL_CHARACTER.sub(" ", text).encode(errors="replace")
 
 
 def _write(target: Path, texts: Mapping[str, str]) -> None:
@@ -194,6 +218,6 @@ def _write(target: Path, texts: Mapping[str, str]) -> None:
         tarfile.open(fileobj=stream, mode="w" if target.suffix == ".tar" else "w:gz") as archive,
     ):
         for name in filter(is_safe_path, texts):
-            content, entry = texts[name].encode(errors="replace"), tarfile.TarInfo(f"quorate-bundle/{name}")
+            content, entry = _file_content(texts[name]), tarfile.TarInfo(f"quorate-bundle/{name}")
             entry.size, entry.mtime = len(content), int(time.time())
             archive.addfile(entry, io.BytesIO(content))

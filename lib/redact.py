@@ -47,7 +47,12 @@ _ASSIGNMENTS = tuple(
         rf"""["']{_NAME}["']\s*(?::|=>)\s*""",  # JSON, Python
         r"(?<![\w./:-])(?<!using )(?P<name>[A-Za-z][\w-]*): +(?:(?:Basic|Bearer) )?",  # HTTP header, YAML
         rf"\{{{_NAME},\s*(?:<<)?",  # Erlang
-        rf'name="{_NAME}"(?: id="[^"]*")? value=',  # CIB
+        rf'name="{_NAME}"(?: id="[^"]*")? value=',  # a fragment of XML
+        # Pacemaker logs the following without quotes, so a blank does not end the value.
+        rf" doing \w+ {_NAME}(?P<rest_of_line>=)",  # Transition 7 aborted by ID doing modify name=value
+        rf"\bname={_NAME},? (?P<rest_of_line>value=)",
+        rf"\b(?:param|secret) \S+ set {_NAME}(?P<rest_of_line> )",  # crmsh
+        rf"\bcibsecret set \S+ {_NAME}(?P<rest_of_line> )",
     )
 )
 # Group 1 of each pattern is the secret.
@@ -80,10 +85,28 @@ _SYNTAXES = tuple(
         ("rabbitmqctl", rf"\b(?:add_user|change_password|authenticate_user) \S+ ({_WORD})"),
     )
 )
+# A CIB diff identifies a changed nvpair only by its id, which need not resemble its name. So every such value counts as
+# a secret, except node state and the settings with which operators stop and start things.
+_CHANGED_VALUE = re.compile(r"(?<!\[)@value=(.+)")
+_HARMLESS_CHANGE = re.compile(
+    r"\+ +/cib/status/\S+ +@value="
+    r"|-(?:maintenance-mode|maintenance|standby|is-managed|target-role)'\]: +@value=[A-Za-z]+$"
+)
+# Pacemaker does not escape the line breaks in such a value. It ends where the next log entry begins.
+_REST_OF_VALUE = re.compile(
+    r"((?:@value=| doing \w+ [\w.-]+=)\[redacted\])(?:\n+(?![A-Z][a-z]{2} +\d+ \d\d:|\d{4}-\d\d-\d\d|\(\w+\) ).+)+"
+)
+# The closing quote is missing if the log has truncated the line.
+_XML_ATTRIBUTE = re.compile(r"""\s+([\w-]+)=("[^"]*"?|'[^']*'?)""")
+_XML_PAIR = re.compile(rf"<(nvpair|change-attr)(?:{_XML_ATTRIBUTE.pattern})+")
+# The tools log their command line, and so does sudo.
+_CIB_TOOL = re.compile(r"\bcrm_(?:resource|attribute) ")
+_NAME_OPTION = re.compile(rf" (?:-[pn] ?|--(?:set-parameter|name)[ =]){_NAME}")
+_VALUE_OPTION = re.compile(r" (?:-v ?|--(?:parameter-value|update)[ =])(.+)")
 # A line with none of these cannot match. Skipping it keeps large logs fast.
 _HINT = re.compile(
     r"pass|secret|token|cookie|credential|community|key(?!stone)|sessionid|auth|pw|psk|kg|://|identified|gaaaaa"
-    r"|-p|redis-cli|curl|_user|@tcp|@unix|parseerror|unknown variable|url from"
+    r"|-p|redis-cli|curl|_user|@tcp|@unix|parseerror|unknown variable|url from|value="
 )
 
 
@@ -105,12 +128,13 @@ def is_secret(name: str, value: str) -> bool:
 
 def find_secrets(text: str) -> list[tuple[str, str]]:
     """Return ``(label, secret)`` for each secret in *text*. The label names its option or syntax."""
-    return [(label, line[start:end]) for line in text.split("\n") for start, end, label in sorted(_spans(line))]
+    return [(label, line[start:end]) for line in text.split("\n") for start, end, label in sorted({*_spans(line)})]
 
 
 def redact(text: str, known: Iterable[str] = ()) -> str:
     """Replace each recognised secret in *text*, and each of the *known* secrets, with :data:`REDACTED`."""
-    return redact_known("\n".join(map(_redact_line, text.split("\n"))), known)
+    text = "\n".join(map(_redact_line, text.split("\n")))
+    return redact_known(_REST_OF_VALUE.sub(r"\1", text), known)
 
 
 def redact_known(text: str, known: Iterable[str]) -> str:
@@ -140,6 +164,7 @@ def _spans(line: str) -> Iterator[tuple[int, int, str]]:
     """Yield start, end and label of each secret in *line*. Spans may overlap."""
     if not _HINT.search(line.lower()):
         return
+    yield from _cib_spans(line)
     for label, pattern in _SYNTAXES:
         for match in pattern.finditer(line):
             yield *_unquote(line, *match.span(1)), label
@@ -152,6 +177,23 @@ def _spans(line: str) -> Iterator[tuple[int, int, str]]:
                 if end - start > _LONGEST_HARMLESS_VALUE or is_secret(match["name"], line[start:end]):
                     covered = end
                     yield start, end, match["name"]
+
+
+def _cib_spans(line: str) -> Iterator[tuple[int, int, str]]:
+    """Like :func:`_spans`, for a CIB or a logged change of it, in which a name may be absent or follow its value."""
+    if (change := _CHANGED_VALUE.search(line)) and not _HARMLESS_CHANGE.search(line):
+        yield *change.span(1), "@value"
+    for pair in _XML_PAIR.finditer(line):
+        spans = {match[1]: _unquote(line, *match.span(2)) for match in _XML_ATTRIBUTE.finditer(line, *pair.span())}
+        values = {attribute: line[start:end] for attribute, (start, end) in spans.items()}
+        name = values.get("name", "")
+        is_unnamed = name == "value" if pair[1] == "change-attr" else not name
+        if "value" in values and (is_unnamed or is_secret(name, values["value"])):
+            yield *spans["value"], name or "value"
+    if _CIB_TOOL.search(line) and (option := _VALUE_OPTION.search(line)):
+        for name in _NAME_OPTION.findall(line):
+            if is_secret(name, "user:x"):
+                yield *option.span(1), name
 
 
 def _value_span(line: str, assignment: re.Match[str]) -> tuple[int, int]:

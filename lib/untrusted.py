@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from typing import Any
 
 
@@ -15,9 +16,14 @@ def printable(text: str, keep: str = "") -> str:
     return "".join(each if each.isprintable() or each in keep else " " for each in text)
 
 
+def is_plain_name(name: str) -> bool:
+    """Return whether the *name* of a node or a resource means nothing special as an argument, a file or shell text."""
+    return re.fullmatch(r"[\w:][\w.:@-]{0,254}", name) is not None
+
+
 def is_safe_path(path: str) -> bool:
-    """Return whether *path*, which a node supplied, stays below the directory that it is joined to."""
-    return "\0" not in path and not {"", ".", ".."} & set(path.split("/"))
+    """Return whether *path*, which a node supplied, is printable and stays below the directory it is joined to."""
+    return path.isprintable() and not {"", ".", ".."} & set(path.split("/"))
 
 
 def decode_json(text: str, shape: object) -> Any:

@@ -5,9 +5,12 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
+import subprocess
 import tarfile
 from dataclasses import replace
 from pathlib import Path
+from xml.sax.saxutils import quoteattr
 
 import pytest
 from click.testing import CliRunner
@@ -151,7 +154,7 @@ def test_unreachable_node_is_reported_and_the_rest_is_collected(
 def test_node_that_is_lost_meanwhile_is_not_asked_again(tmp_path: Path) -> None:
     remote = nodes(tmp_path, {}).on("sh", LoginFailed("down"), node="n2")
     assert len(bundle.collect(remote, tmp_path / "out")) == 1
-    assert len(remote.lines("n2")) == 2
+    assert len(remote.lines("n2")) == 3
 
 
 def test_nothing_is_collected_from_a_node_whose_secrets_are_unknown(tmp_path: Path) -> None:
@@ -177,3 +180,54 @@ def test_long_logs_keep_their_last_whole_lines_and_the_newest_come_first(tmp_pat
     found = node_files.read(FakeRemote(default=run_here), "n1", [str(tmp_path)], each=12, total=12)
     note = "(earlier lines were left out)\n"
     assert found == {str(tmp_path / "b.log"): f"{note}last\n", str(tmp_path / "a.log.1"): note}
+
+
+def fence_cib(epoch: int, password: str, feature_set: str = "3.16.2") -> str:
+    pair = f'<nvpair value={quoteattr(password)} id="x1" name="password"/>' if password else ""
+    return (
+        f'<cib crm_feature_set="{feature_set}" admin_epoch="0" epoch="{epoch}" num_updates="0"><configuration>'
+        f'<resources><primitive id="ipmi"><instance_attributes id="x">{pair}</instance_attributes></primitive>'
+        "</resources></configuration></cib>"
+    )
+
+
+@pytest.mark.skipif(not shutil.which("crm_diff"), reason="needs Pacemaker's tools")
+@pytest.mark.parametrize("feature_set", ["3.16.2", "3.0.5"], ids=["format 2", "format 1"])
+@pytest.mark.parametrize(("old", "new"), [("Xk1", "Xk2"), ("Xk1", "'Xk&Xk, @Xk\" <Xk\nXk"), ("", "Xk Xk"), ("Xk1", "")])
+def test_a_password_in_a_logged_cib_change_is_redacted_without_the_cib(old: str, new: str, feature_set: str) -> None:
+    argv = ["crm_diff", "-VVV", "-O", fence_cib(1, old, feature_set), "-N", fence_cib(2, new, feature_set)]
+    done = subprocess.run(argv, capture_output=True, text=True, check=False)
+    for text in (done.stderr, done.stdout):
+        assert "x1" in mask(text)
+        assert "Xk" not in mask(text)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "notice: Transition 4 aborted by x1 doing modify password=Xk Xk: Configuration change",
+        "notice: Invoked: crm_resource -r ipmi -p password -v Xk Xk",
+        "sudo: COMMAND=/usr/sbin/crm_resource --parameter-value=Xk --resource ipmi --set-parameter=passwd",
+        "sudo: COMMAND=/usr/sbin/crm resource param ipmi set password Xk",
+        "Set 'ipmi' option: id=x1 name=password value=Xk",
+    ],
+)
+def test_a_password_in_other_messages_about_a_change_is_redacted(line: str) -> None:
+    following = "\nJan 01 10:00:00.1 n1 info: +  /cib/configuration/nvpair[@id='nodes-1-standby']:  @value=on"
+    assert "Xk" not in mask(line)
+    assert mask(line + following).endswith(following)
+
+
+def test_former_fence_passwords_are_learned_while_pacemaker_is_down(tmp_path: Path) -> None:
+    files: dict[str, str | bytes] = {
+        "n1/var/lib/pacemaker/cib/cib-7.raw": fence_cib(1, "Xk29&fjq7Lm"),
+        "n2/var/log/pacemaker/pacemaker.log": "Sent: Xk29&fjq7Lm",
+    }
+    bundle.collect(nodes(tmp_path, files), tmp_path / "out")
+    assert (tmp_path / "out/n2/log/pacemaker/pacemaker.log").read_text() == f"Sent: {REDACTED}"
+
+
+def test_the_bundle_has_no_terminal_sequences(tmp_path: Path) -> None:
+    files: dict[str, str | bytes] = {"n1/var/log/nova/a.log": "\x1b]52;c;aWQK\x07", "n1/var/log/nova/\x1b[2J": "x"}
+    bundle.collect(nodes(tmp_path, files), tmp_path / "out")
+    assert [file.read_text() for file in (tmp_path / "out/n1/log/nova").iterdir()] == [" ]52;c;aWQK "]
