@@ -40,9 +40,9 @@ def _connect(request: dict[str, Any], host: str, port: int, username: str, passw
     if (tls := request["tls"]) is not None:
         import ssl
 
-        # Like oslo.messaging, verify the certificate only if a CA is configured, and never the name.
+        # Like oslo.messaging, verify the certificate only if a CA is configured, and the name only on request.
         context = ssl.create_default_context(cafile=tls["ca_file"] or None)
-        context.check_hostname = False
+        context.check_hostname = bool(tls["ca_file"] and tls.get("verify_name"))
         context.verify_mode = ssl.CERT_REQUIRED if tls["ca_file"] else ssl.CERT_NONE
         if tls["cert_file"]:
             context.load_cert_chain(tls["cert_file"], tls["key_file"] or None)

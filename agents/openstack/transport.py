@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 PING_PROGRAM = f"{__file__.rpartition('/')[0]}/rpc_ping.py"
 # The share of the action's remaining time for the ping. The database is checked afterwards.
 PING_SHARE = 0.7
+_TRUE = ("true", "yes", "on", "1")
 _TCP_ESTABLISHED = b"01"
 
 
@@ -61,8 +62,10 @@ def read_transport(options: Options) -> Transport:
     rabbit = {name: value for (section, name), value in options.items() if section == "oslo_messaging_rabbit"}
     rabbit.update(parse_qsl(query))
     tls = None
-    if rabbit.get("ssl", "").lower() in ("true", "yes", "on", "1"):
+    if rabbit.get("ssl", "").lower() in _TRUE:
         tls = {name: rabbit.get(f"ssl_{name}", "") for name in ("ca_file", "cert_file", "key_file")}
+        if rabbit.get("ssl_enforce_hostname_verification", "").lower() in _TRUE:
+            tls["verify_name"] = "true"
     return Transport([_broker(each) for each in hosts.split(",")], unquote(vhost) or "/", tls)
 
 

@@ -34,6 +34,11 @@ class Identity(NamedTuple):
     certificate: bytes
     key: bytes
 
+    def is_valid_for(self, names: Sequence[str]) -> bool:
+        """Return whether the certificate has all *names*, which are host names or IP addresses."""
+        certificate = x509.load_pem_x509_certificates(self.certificate)[0]
+        return all(_covers(certificate, name) for name in names)
+
 
 class Authority:
     """The CA in the *directory* of *secrets*, which is generated if that directory is empty.
@@ -58,17 +63,21 @@ class Authority:
         self._trusted = self._certificates(_CA)
         self.trusted = _encode(self._trusted)
 
-    def identity(self, holder: str, names: Sequence[str], common_name: str = "") -> Identity:
+    def identity(
+        self, holder: str, names: Sequence[str], common_name: str = "", optional: Sequence[str] = ()
+    ) -> Identity:
         """Return the certificate of *holder*, issuing it if there is none.
 
         It must be valid now, and for all *names*, which are host names or IP addresses. The common name of a new one
-        is *common_name*, or else *holder*.
+        is *common_name*, or else *holder*. A new one is also valid for the *optional* names.
         """
         file, key_file = f"{holder}.crt", f"{holder}.key"
         if self._has(file) and not self._has(key_file):
             raise self._problem(key_file, f"is missing; supply the key of {file}")
         key = self._key(key_file)
-        self._secrets.file(f"{self._directory}/{file}", lambda: self._issue(file, common_name or holder, names, key))
+        self._secrets.file(
+            f"{self._directory}/{file}", lambda: self._issue(file, common_name or holder, [*names, *optional], key)
+        )
         chain = self._certificates(file)
         if chain[0].public_key() != key.public_key():
             fault = f"does not belong to {key_file}"
@@ -119,13 +128,10 @@ class Authority:
         return f"does not lead to a root certificate in {_CA}"
 
     def _purpose_fault(self, certificate: x509.Certificate, names: Sequence[str]) -> str:
-        present: list[x509.GeneralName] = []
         for extension in certificate.extensions:
             if isinstance(extension.value, x509.ExtendedKeyUsage) and set(self._usages) - set(extension.value):
                 return f"needs the extended key usage {' and '.join(('serverAuth', 'clientAuth')[: len(self._usages)])}"
-            if isinstance(extension.value, x509.SubjectAlternativeName):
-                present = [x509.DNSName(e.value.lower()) if isinstance(e, x509.DNSName) else e for e in extension.value]
-        absent = [name for name in dict.fromkeys(names) if not _covers(present, name)]
+        absent = [name for name in dict.fromkeys(names) if not _covers(certificate, name)]
         return f"lacks the subject alternative names {', '.join(absent)}" if absent else ""
 
     def _has(self, file: str) -> bool:
@@ -223,7 +229,11 @@ def _general_name(name: str) -> x509.GeneralName:
         return x509.DNSName(name.lower())
 
 
-def _covers(present: Sequence[x509.GeneralName], name: str) -> bool:
+def _covers(certificate: x509.Certificate, name: str) -> bool:
+    present: list[x509.GeneralName] = []
+    for extension in certificate.extensions:
+        if isinstance(extension.value, x509.SubjectAlternativeName):
+            present = [x509.DNSName(e.value.lower()) if isinstance(e, x509.DNSName) else e for e in extension.value]
     wanted = _general_name(name)
     wildcard = x509.DNSName(f"*.{name.lower().partition('.')[2]}")
     return wanted in present or (isinstance(wanted, x509.DNSName) and wildcard in present)

@@ -247,6 +247,8 @@ def _messaging_sections(site: Site, secrets: Secrets) -> Sections:
         )
     if site.tls_everywhere:
         options |= {"ssl": "true", "ssl_ca_file": CA_FILE}
+        if tls.can_verify_brokers(site, secrets):
+            options["ssl_enforce_hostname_verification"] = "true"
     url = rabbitmq.transport_url(site, broker, secrets)
     return {"DEFAULT": {"transport_url": url}, "oslo_messaging_rabbit": options}
 

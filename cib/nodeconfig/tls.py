@@ -126,4 +126,25 @@ def identity(site: Site, host: Host, secrets: Secrets) -> Identity:
         names += [LOOPBACK, site.internal_address or ""]
     if not frontend.certificate:
         names += [*dict(frontend.addresses).values(), *frontend.names, *(frontend.dns.names if frontend.dns else ())]
-    return Authority(secrets, _SERVICES, mutual=False).identity(host.name, list(filter(None, names)))
+    # See can_verify_brokers().
+    broker = site.on(host, "rabbitmq")
+    peers = [peer.address for peer in broker.hosts.values()] if broker else []
+    return Authority(secrets, _SERVICES, mutual=False).identity(host.name, list(filter(None, names)), optional=peers)
+
+
+def can_verify_brokers(site: Site, secrets: Secrets) -> bool:
+    """Return whether oslo.messaging can verify the brokers' names and still fail over. If not, add a warning.
+
+    Kombu 5.2 and 5.5 expect the name of the first broker that a connection has tried from every later one, because
+    ``establish_connection`` in ``kombu/transport/pyamqp.py`` overwrites ``server_hostname``. So the certificate of each
+    broker needs the addresses of all.
+    """
+    hosts = site.services["rabbitmq"].hosts.values()
+    addresses = [host.address for host in hosts]
+    lacking = [f"{host.name}.crt" for host in hosts if not identity(site, host, secrets).is_valid_for(addresses)]
+    if lacking:
+        site.warnings.add(
+            f"tls: the services verify the brokers' CA, but not their names; for that, renew {', '.join(lacking)} in "
+            f"{_SERVICES} with the addresses of all brokers ({', '.join(addresses)})"
+        )
+    return not lacking

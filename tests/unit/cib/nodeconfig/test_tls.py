@@ -180,3 +180,17 @@ def test_what_stays_unprotected_causes_a_warning() -> None:
     assert any("glance-api: its server" in each for each in rendered(tls="all", services="{glance-api: {}}").warnings)
     ndb = "{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}"
     assert ["NDB" in str(rendered(tls=mode, services=ndb).warnings) for mode in ("replication", "all")] == [True, False]
+
+
+def test_brokers_names_are_verified_only_if_clients_can_still_fail_over() -> None:
+    def verifies(nodes: int, secrets: Secrets) -> tuple[bool, bool]:
+        listed = ", ".join(f"{{name: n{number}, address: 192.0.2.{number}}}" for number in range(1, nodes + 1))
+        text = f"nodes: [{listed}]\nfencing: none\ntls: all\nservices: {{rabbitmq: {{}}, nova-conductor: {{}}}}\n"
+        result = render(parse_topology(text), secrets)
+        enforced = any(b"ssl_enforce_hostname_verification = true" in file.content for file in result.files["n1"])
+        return enforced, any("not their names" in warning for warning in result.warnings)
+
+    secrets = Secrets({})
+    assert verifies(3, secrets) == (True, False)
+    # The existing certificates lack the addresses of the new brokers.
+    assert verifies(5, Secrets(secrets.generated)) == (False, True)
