@@ -191,7 +191,8 @@ def _check_instance(agent: Daemon) -> Check:
             return Check(False, False, f"{process.comm} (pid {process.pid}) is suspended")
         replication = agent.inspect()
         servers = agent.servers(agent.check_deadline()) if isinstance(agent, Haproxy) else []
-        return Check(True, True, replication=replication, backends=list(map(_backend, servers)))
+        ignored = redact("; ".join(agent.params.ignored))
+        return Check(True, True, ignored, replication, unverified=bool(ignored), backends=list(map(_backend, servers)))
     except LoginRefused as error:
         # Clients have their own accounts, so this says nothing about them.
         return Check(True, None, redact(error.detail))

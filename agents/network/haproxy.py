@@ -8,7 +8,7 @@ from quorate.lib.ocf import sentinel_client
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR, Action, Command, Parameter
 from quorate.lib.probes import haproxy
-from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, WrongParameterError
 from quorate.lib.rc import DEGRADED, SUCCESS, OcfError, Rc
 
 TYPE_CHECKING = False
@@ -60,7 +60,24 @@ class Haproxy(Daemon):
         self.host.files.make_dir(self.params.text("socket").rpartition("/")[0], 0o755)
 
     def check_health(self, deadline: Deadline) -> None:
-        haproxy.ask(self.host, self.params.text("socket"), "show cli level", deadline)
+        try:
+            haproxy.ask(self.host, self.params.text("socket"), "show cli level", deadline)
+        except HealthCheckError as error:
+            if error.refused and (path := self._other_socket(deadline)):
+                raise WrongParameterError(f"Parameter socket does not fit HAProxy, which answers at {path}") from None
+            raise
+
+    def _other_socket(self, deadline: Deadline) -> str:
+        """Return a configured socket that answers, if the configuration lacks the one in the parameter, or else ""."""
+        try:
+            lines = self.host.files.read(self.params.text("config")).decode(errors="replace").splitlines()
+            paths = [words[2] for words in map(str.split, lines) if words[:2] == ["stats", "socket"] and words[2:]]
+            if not paths or self.params.text("socket") in paths:
+                return ""
+            haproxy.ask(self.host, paths[0], "show cli level", deadline)
+        except (OSError, HealthCheckError):
+            return ""
+        return paths[0]
 
     def monitor(self, depth: int) -> Rc:
         rc = super().monitor(depth)

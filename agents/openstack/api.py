@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from quorate.agents.openstack import health, oslo_service, parameters
-from quorate.agents.openstack.http_service import HttpService
+from quorate.agents.openstack.http_service import ALIVE_ERRORS, HttpService
 from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR, Parameter
-from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
 from quorate.lib.system.process import PidRecord, Process
 
@@ -123,7 +123,7 @@ class ApiService(HttpService):
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         # If the workers are blocked on a dead database, a restart would only prolong the outage.
-        if not error.refused and not isinstance(error, TlsVerificationError):
+        if not error.refused and not isinstance(error, ALIVE_ERRORS):
             problem = self._backend_problem(deep=False) or self._database_rejection(error)
             if problem:
                 return OcfError(DEGRADED, f"Not restarted, because {problem}; {error.detail}")
@@ -154,10 +154,10 @@ class ApiService(HttpService):
     def inspect(self) -> str:
         try:
             return super().inspect()
-        except OcfError:
+        except OcfError as error:
             # The login needs a process of its own, so it only explains a failure.
             if problem := self._backend_problem(deep=True):
-                raise OcfError(DEGRADED, f"The API responds, but {problem}") from None
+                raise OcfError(DEGRADED, f"The API responds, but {problem}; {error.reason}") from None
             raise
 
     def deep_check(self) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.lib.probes import http
-from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
+from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError, WrongParameterError
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.addresses import (
     ANY_IPV4,
@@ -28,11 +28,15 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 MAX_REDIRECTS = 5
-STATUS_HINTS = {400: ": is the Host header allowed? See parameter host_header", 404: ": see parameter probe_path"}
+STATUS_HINTS = {400: ": is the Host header allowed? See parameter host_header"}
 
 
 class BadResponseError(HealthCheckError):
     """The server responded, but not as a working application would."""
+
+
+class UnexpectedResponseError(BadResponseError):
+    """The server has refused or redirected the request. It would do the same after a restart."""
 
 
 class HealthCheck:
@@ -66,25 +70,33 @@ class HealthCheck:
         # Whether _endpoint has passed a health check and is stored for later actions.
         self._endpoint_saved = False
 
-    def validate(self) -> None:
-        """Raise OcfError(ERR_ARGS) if a parameter of the check is invalid."""
-        given = self._params.given
+    def _malformed(self) -> dict[str, str]:
+        """Return a message for each parameter that cannot be part of a request, by its name."""
+        given, found = self._params.given, {}
         for name in given.keys() & {"bind", "host_header"}:
             address, port = split_port(given[name]) if name == "host_header" else (given[name], "")
             try:
                 parse_host(address if port.isdecimal() else given[name])
             except ValueError as error:
-                raise OcfError(ERR_ARGS, f"Parameter {name}: {error}") from None
+                found[name] = f"Parameter {name}: {error}"
         path = self._params.text("probe_path")
         if not (path.startswith("/") and path.isascii() and path.isprintable()) or " " in path:
-            raise OcfError(ERR_ARGS, "Parameter probe_path must begin with '/' and be URL-encoded")
-        if "ca_file" in given:
+            found["probe_path"] = "Parameter probe_path must begin with '/' and be URL-encoded"
+        return found
+
+    def validate(self, *, starting: bool) -> None:
+        """Raise OcfError(ERR_ARGS) for an invalid parameter. If *starting*, only for one that the server needs."""
+        given = self._params.given
+        for name, problem in self._malformed().items():
+            if name == "bind" or not starting:
+                raise OcfError(ERR_ARGS, problem)
+        if "ca_file" in given and not starting:
             if given.get("tls") == "false":
                 raise OcfError(ERR_ARGS, "Parameter ca_file cannot be combined with tls=false")
             try:
                 verifying_context(self._host, given["ca_file"], check_name=False)
             except TlsVerificationError as error:
-                raise OcfError(ERR_ARGS, error.detail) from None
+                raise OcfError(ERR_ARGS, f"{error.detail} (parameter ca_file)") from None
 
     def requires_tls(self) -> bool:
         """Return whether the operator has asked for HTTPS."""
@@ -103,7 +115,8 @@ class HealthCheck:
 
     def _discover(self, *, reread: bool = False) -> Endpoint:
         """Combine the parameters, the server's sockets and its configuration, in this order of precedence."""
-        given, configured = self._params.given, self._configured(reread)
+        configured, malformed = self._configured(reread), self._malformed()
+        given = {name: value for name, value in self._params.given.items() if name not in malformed}
         port = int(given.get("port", configured.port))
         bound = bound_addresses(self._host, self._processes.pid(), port)
         # A virtual host may be tied to one address of a wildcard socket.
@@ -118,7 +131,68 @@ class HealthCheck:
         return ascii((self._processes.pid(), self._params.given))
 
     def run(self, deadline: Deadline) -> None:
-        """Send the request, and save the endpoint at which it succeeds. Raises HealthCheckError."""
+        """Send the request, and save the endpoint at which it succeeds.
+
+        Raises:
+            WrongParameterError: A parameter is malformed, or the request succeeds only without it.
+            HealthCheckError: It has failed for another reason.
+        """
+        endpoint = self.endpoint()
+        # A server may never answer in the wrong protocol, so an unproven choice must leave time for the other one.
+        doubtful = not self._endpoint_saved and self._fixes_protocol() and endpoint.tls != self._configured(False).tls
+        try:
+            self._request(deadline.share(0.4) if doubtful else deadline)
+        except TlsVerificationError:
+            raise
+        except HealthCheckError as error:
+            if not error.refused and (names := self._wrong_parameters(error, deadline)):
+                problem = f"Parameter {' and '.join(names)} does not fit the service, which works without it"
+                # Clients that expect TLS fail too, so this is more than a fault of the check.
+                lacks_tls = self.requires_tls() and names[-1] in ("tls", "ca_file")
+                kind = UnexpectedResponseError if lacks_tls else WrongParameterError
+                raise kind(f"{problem}: {error.detail}") from None
+            raise
+        if malformed := self._malformed():
+            raise WrongParameterError("; ".join(malformed.values()))
+
+    def _fixes_protocol(self) -> bool:
+        return self.requires_tls() or self._params.text("tls") != "auto"
+
+    def _wrong_parameters(self, error: HealthCheckError, deadline: Deadline) -> tuple[str, ...]:
+        """Return the fewest parameters without which the request that failed with *error* succeeds, if any."""
+        from itertools import combinations
+
+        given = self._params.given
+        if deadline.passed() or not given.keys() & {"probe_path", "host_header", "tls", "ca_file"}:
+            return ()
+        used, configured = self.endpoint(), self._configured(False)
+        protocol = "ca_file" if "ca_file" in given else "tls"
+        has_effect = {
+            "probe_path": used.path != configured.path,
+            "host_header": used.authority != configured.authority,
+            protocol: self._fixes_protocol(),
+        }
+        suspects = [name for name in has_effect if name in given and has_effect[name]]
+        for names in (chosen for count in (1, 2, 3) for chosen in combinations(suspects, count)):
+            other = Endpoint(
+                used.bind,
+                used.port,
+                not used.tls if protocol in names else used.tls,
+                configured.authority if "host_header" in names else used.authority,
+                configured.path if "probe_path" in names else used.path,
+            )
+            try:
+                last, response = fetch(self._host, self._processes.pid(), other, deadline.share(0.5), self._text)
+                require_healthy(other, last, response, self._also_healthy)
+            except HealthCheckError:
+                continue
+            # Apache's default page must not excuse an application that has failed.
+            is_same_page = names == (protocol,)
+            if response.matched or is_same_page or isinstance(error, UnexpectedResponseError):
+                return names
+        return ()
+
+    def _request(self, deadline: Deadline) -> None:
         try:
             self._check(self.endpoint(), deadline)
         except TlsVerificationError:
@@ -146,13 +220,7 @@ class HealthCheck:
             self._check(endpoint, deadline)
         except HealthCheckError as error:
             answered = isinstance(error, BadResponseError)
-            if (
-                answered
-                or error.refused
-                or error.timed_out
-                or self.requires_tls()
-                or self._params.text("tls") != "auto"
-            ):
+            if answered or error.refused or error.timed_out or self._fixes_protocol():
                 raise
             # A server drops a connection that uses the other protocol.
             other = Endpoint(endpoint.bind, endpoint.port, not endpoint.tls, endpoint.authority, endpoint.path)
@@ -168,11 +236,13 @@ class HealthCheck:
         try:
             tls = verifying_context(self._host, ca_file, check_name=check_name) if ca_file else None
             last, response = fetch(self._host, self._processes.pid(), endpoint, deadline, self._text, tls)
-        except TlsVerificationError:
-            if ca_file:
-                # A bad certificate must not hide a failed application.
-                self._check(endpoint, deadline, verify=False)
-            raise
+        except TlsVerificationError as error:
+            if not ca_file:
+                raise
+            # A bad certificate must not hide a failed application.
+            self._check(endpoint, deadline, verify=False)
+            names = "parameters ca_file and host_header" if check_name else "parameter ca_file"
+            raise TlsVerificationError(f"{error.detail} ({names})") from None
         require_healthy(endpoint, last, response, self._also_healthy)
 
 
@@ -192,7 +262,7 @@ def verifying_context(host: Host, ca_file: str, *, check_name: bool) -> SSLConte
     try:
         return client_context(host.files.read_secret(ca_file), check_name=check_name)
     except (OSError, ValueError):
-        raise TlsVerificationError(f"{ca_file} is not a readable PEM certificate file (parameter ca_file)") from None
+        raise TlsVerificationError(f"{ca_file} is not a readable PEM certificate file") from None
 
 
 def fetch(
@@ -223,16 +293,23 @@ def fetch(
             return endpoint, response
         endpoint = _redirected(host, pid, endpoint, response.location)
         forwarded = forwarded or response.location.startswith("https:")
-    raise BadResponseError(f"Redirects do not end on this node: set probe_path. The last was to {_label(endpoint)}")
+    raise UnexpectedResponseError(
+        f"Redirects do not end on this node: set probe_path. The last was to {_label(endpoint)}"
+    )
 
 
 def require_healthy(first: Endpoint, last: Endpoint, response: http.Response, also_healthy: tuple[int, ...]) -> None:
     """Raise BadResponseError unless the result of :func:`fetch` for *first* shows a working application."""
     if not (200 <= response.status < 300 or response.status in also_healthy):
-        hint = STATUS_HINTS.get(response.status, "")
-        raise BadResponseError(f"HTTP status {response.status} from port {last.port} for {_label(last)}{hint}")
+        problem = f"HTTP status {response.status} from port {last.port} for {_label(last)}"
+        # An application that could not be loaded gives a server error until it is restarted.
+        if response.status >= 500:
+            raise BadResponseError(problem)
+        raise UnexpectedResponseError(problem + STATUS_HINTS.get(response.status, ": see parameter probe_path"))
     if last is not first and not response.matched:
-        raise BadResponseError(f"Redirected to a page that is not the application's: {_label(last)}")
+        raise UnexpectedResponseError(
+            f"Redirected to a page that is not the application's: {_label(last)}: see parameter probe_path"
+        )
 
 
 def _redirected(host: Host, pid: int, endpoint: Endpoint, location: str) -> Endpoint:
@@ -243,7 +320,7 @@ def _redirected(host: Host, pid: int, endpoint: Endpoint, location: str) -> Endp
         port = url.port or {"http": 80, "https": 443}.get(url.scheme, endpoint.port)
         (url.hostname or "").encode("idna")
     except ValueError:
-        raise BadResponseError(f"Invalid redirect for {_label(endpoint)}") from None
+        raise UnexpectedResponseError(f"Invalid redirect for {_label(endpoint)}: see parameter probe_path") from None
     path = quote((url.path or "/") + (f"?{url.query}" if url.query else ""), safe="/?&=%:+,;@")
     authority = url.netloc.rpartition("@")[2] or endpoint.authority
     # Without a port in the Host header, an application names the default port when it means its own.

@@ -7,7 +7,7 @@ from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Action, Command, Parameter, StateFile, UnitOverride
-from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
+from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError, WrongParameterError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, OcfError, Rc
 from quorate.lib.system.addresses import ANY_IPV4, connectable
 from quorate.lib.system.deadline import Deadline
@@ -27,6 +27,9 @@ BAD_RESPONSE_TIMEOUT = 3.0
 HUNG_START_TIMEOUT = 15.0
 # Seconds for a last check of such a server.
 CONFIRM_DELAY = 2.0
+
+# The server has answered. A restart changes no certificate or parameter, and these are usually wrong on all nodes.
+ALIVE_ERRORS = (TlsVerificationError, health.UnexpectedResponseError, WrongParameterError)
 
 ENDPOINT = StateFile(
     "{run}/{id}.endpoint",
@@ -140,7 +143,7 @@ class HttpService(Daemon):
         return self.server.command()
 
     def validate(self) -> None:
-        self.health.validate()
+        self.health.validate(starting=self.context.action == "start")
         if self.uses_systemd() and self.server.replaces_unit_command():
             self.unit_override = UnitOverride()
         # Not Daemon.validate(): only the server knows which program will run.
@@ -248,22 +251,36 @@ class HttpService(Daemon):
         self.health.run(deadline)
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        # A restart does not renew a certificate, and it usually expires on all nodes at once.
-        return OcfError(DEGRADED, error.detail) if isinstance(error, TlsVerificationError) else super().diagnose(error)
+        return OcfError(DEGRADED, error.detail) if isinstance(error, ALIVE_ERRORS) else super().diagnose(error)
 
     # --- readiness
 
     def check_readiness(self, deadline: Deadline) -> None:
         if not self.client_requests:
-            super().check_readiness(deadline)
+            self._require_expected_answer(deadline)
         # Another account's program must neither vouch for the service nor get a token.
         self._require_own_listener()
-        for request in self.client_requests:
-            request.require_processed(self.host, self.listens_on()[0], self.health.endpoint(), deadline)
+        try:
+            for request in self.client_requests:
+                request.require_processed(self.host, self.listens_on()[0], self.health.endpoint(), deadline)
+        except OcfError:
+            # The requests use the health check's parameters, so that check can tell whether those are the cause.
+            try:
+                self._require_expected_answer(deadline)
+            except HealthCheckError:
+                pass
+            raise
+
+    def _require_expected_answer(self, deadline: Deadline) -> None:
+        """Run the health check. Raises as :meth:`check_readiness` does, with Unverified for a wrong parameter."""
+        try:
+            super().check_readiness(deadline)
+        except health.UnexpectedResponseError as error:
+            raise OcfError(DEGRADED, error.detail) from None
 
     def inspect(self) -> str:
         # Only this check verifies the certificate.
-        self._check_health(self.check_deadline())
+        self._require_expected_answer(self.check_deadline())
         return super().inspect()
 
     def deep_check(self) -> None:

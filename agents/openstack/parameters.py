@@ -59,7 +59,7 @@ def health_check(port: int, path: str) -> tuple[Parameter, ...]:
             choices=("auto", "true", "false"),
             shortdesc="Check over HTTPS",
             longdesc="With auto, the monitor uses the protocol that the service speaks. With true, a service that "
-            "speaks plain HTTP has failed. This parameter never turns the service's own TLS on or off.",
+            "speaks plain HTTP is degraded. This parameter never turns the service's own TLS on or off.",
             reloadable=True,
         ),
         Parameter(

@@ -64,9 +64,10 @@ class Uwsgi(Server):
             return
         directory = f"/etc/{self.service.project}/ssl"
         fix = f"{user} must be able to read {directory}/private/*.pem and public/*.crt"
-        if self.service.health.requires_tls():
+        # A parameter of the check must not prevent a start. The monitor reports it.
+        if self.service.health.requires_tls() and self.service.context.action != "start":
             raise OcfError(ERR_ARGS, f"TLS is required, but uWSGI would serve plain HTTP: {fix}")
-        if self.params.text("tls") == "auto" and self._may_contain_key(f"{directory}/private"):
+        if self.params.text("tls") != "false" and self._may_contain_key(f"{directory}/private"):
             raise OcfError(
                 ERR_ARGS, f"A TLS key is installed, but uWSGI would serve plain HTTP: {fix}; or set tls=false"
             )

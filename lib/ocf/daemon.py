@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, START_FAILED, TIMEOUTS, WATCH_RECORD
 from quorate.lib.ocf.supervised import LOG_DIR, STEP_SHARE, Processes, best_effort
-from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts
+from quorate.lib.probes.tcp import Connection, HealthCheckError, WrongParameterError, accepts
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError, Rc
 from quorate.lib.system import process as processes
 from quorate.lib.system.addresses import covers
@@ -172,6 +172,8 @@ class Daemon(Agent):
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         """Convert a failed health check to an OCF result. Use DEGRADED if a restart cannot help."""
+        if isinstance(error, WrongParameterError):
+            return OcfError(DEGRADED, error.detail)
         # Overload does not count during a start, which needs a real answer, or in the sentinel's shortened checks.
         full_timeout = self.deadline.length >= self.params.seconds("check_timeout")
         if error.timed_out and full_timeout and self.context.action != "start":
@@ -199,7 +201,12 @@ class Daemon(Agent):
             HealthCheckError: The service does not answer.
             OcfError: It answers, but a client would fail. :mod:`quorate.lib.ocf.readiness` has two special cases.
         """
-        self._check_health(deadline)
+        from quorate.lib.ocf.readiness import Unverified
+
+        try:
+            self._check_health(deadline)
+        except WrongParameterError as error:
+            raise Unverified(error.detail) from None
 
     def readiness_timeout(self) -> float:
         """Return the seconds that the sentinel allows for :meth:`check_readiness`."""

@@ -35,6 +35,10 @@ class TlsVerificationError(HealthCheckError):
     """The service is running but TLS failed, for example because a certificate is missing, expired or untrusted."""
 
 
+class WrongParameterError(HealthCheckError):
+    """The service works, but a parameter of the check does not fit it. The message names that parameter."""
+
+
 class Connection:
     """A connected socket whose operations share one deadline. They raise HealthCheckError."""
 

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING
 from tests.support.lab import openstack
 from tests.support.lab.openstack import CA, CERTIFICATE_NAME, Resource, status
 from tests.support.lab.pacemaker_shell import start_pacemaker
@@ -46,7 +46,7 @@ def test_stock_horizon_is_monitored_and_its_logs_rotate(node: Sandbox) -> None:
     dashboard = Resource(node, "dashboard")
     dashboard.expect("start")
     pid = dashboard.pid()
-    assert "400" in dashboard.expect("monitor", ERR_GENERIC, host_header="127.0.0.1")
+    assert "400" in dashboard.expect("monitor", DEGRADED, host_header="127.0.0.1")
     node.sh("logrotate -f /etc/logrotate.d/apache2")
     wait_for(node, "grep -q resuming /var/log/apache2/error.log")
     dashboard.expect("monitor")

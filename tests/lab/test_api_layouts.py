@@ -30,7 +30,7 @@ def test_keystone_with_certificates_serves_https(node: Sandbox) -> None:
     keystone.expect("monitor", ca_file=CA, host_header=f"{CERTIFICATE_NAME}:5000")
     assert "mismatch" in keystone.expect("monitor", DEGRADED, ca_file=CA, host_header="other.cloud.test")
     keystone.expect("monitor", DEGRADED, ca_file="/etc/ssl/test/other.pem")
-    keystone.expect("monitor", ERR_GENERIC, ca_file="/etc/ssl/test/other.pem", probe_path="/missing")
+    keystone.expect("monitor", DEGRADED, ca_file="/etc/ssl/test/other.pem", probe_path="/missing")
     keystone.expect("stop")
     keystone.expect("monitor", NOT_RUNNING)
 
@@ -49,7 +49,7 @@ def test_nova_api_under_uwsgi_and_standalone(node: Sandbox) -> None:
     nova.expect("start")
     assert (status(node, "http://192.0.2.1:8774/"), status(node, "http://127.0.0.1:8774/")) == (200, 0)
     nova.expect("monitor")
-    nova.expect("monitor", ERR_GENERIC, tls="true", check_timeout="5")
+    nova.expect("monitor", DEGRADED, tls="true", check_timeout="5")
     nova.expect("stop")
 
     node.sh(

@@ -78,6 +78,32 @@ def test_misspelled_option_on_the_elected_node(lab: Lab) -> None:
         await_status(lab, lambda report: usable(report, "galera") == {"n2", "n3"})
 
 
+def test_mistyped_probe_path_stops_no_keystone(lab: Lab) -> None:
+    def is_reported(report: Report) -> bool:
+        named = [row for row in rows(report, "keystone").values() if row.verdict and "probe_path" in row.cause]
+        return [(row.pacemaker, row.withdrawn) for row in named] == [("Started", False)] * len(lab.nodes)
+
+    def processes() -> list[list[list[int]]]:
+        return [Processes.of(service("keystone")).find(lab, node) for node in lab.nodes]
+
+    def correct() -> None:
+        lab.exec("n1", ["crm_resource", "-r", "keystone", "-d", "probe_path"])
+
+    # After this, Pacemaker applies a changed parameter with a reload instead of a restart.
+    lab.cleanup()
+    before = processes()
+    with healed_by(lambda: health.wait_serving(lab, 240), lab.cleanup), healed_by(correct):
+        lab.exec("n1", ["crm_resource", "-r", "keystone", "-p", "probe_path", "-v", "/helthcheck"])
+        for node in lab.nodes:
+            await_reason(lab, node, "probe_path")
+        lab.settle(120)
+        # Nova's check logs in to Keystone through HAProxy.
+        await_status(lab, lambda report: is_reported(report) and usable(report, "nova-api") == set(lab.nodes))
+        assert processes() == before
+        crash(lab, "keystone", "n2")
+        await_status(lab, is_reported)
+
+
 def test_joiner_with_a_misspelled_option_requests_one_sst(lab: Lab) -> None:
     def transfers() -> int:
         return lab.exec("n3", ["cat", "/var/log/mysql/error.log"]).out.count("SST started on joiner")

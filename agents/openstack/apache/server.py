@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from fnmatch import fnmatchcase
 from functools import cached_property
+from itertools import cycle
 from posixpath import basename, normpath
 
 from quorate.agents.openstack import health
@@ -110,7 +111,9 @@ class Apache(Server):
             raise OcfError(ERR_INSTALLED, f"mod_wsgi is not loaded in {path}")
         if all(port != endpoint.port for _, port in self._config.listens):
             raise OcfError(ERR_ARGS, f"Apache has no Listen directive for port {endpoint.port} (parameter port)")
-        if service.health.requires_tls() and not self._config.uses_tls(endpoint.port):
+        lacks_tls = service.health.requires_tls() and not self._config.uses_tls(endpoint.port)
+        # A parameter of the check must not prevent a start. The monitor reports it.
+        if lacks_tls and service.context.action != "start":
             raise OcfError(ERR_ARGS, f"TLS is required, but Apache has no 'SSLEngine on' for port {endpoint.port}")
         if self._has_other_applications():
             self._validate_sharing()
@@ -238,8 +241,11 @@ class Apache(Server):
         return bool(daemons)
 
     def _rejects_requests(self, main: Process) -> bool:
-        deadline, endpoint = self.service.deadline.within(CONFIRM_TIMEOUT), self.service.health.endpoint()
+        deadline = self.service.deadline.within(CONFIRM_TIMEOUT)
+        # The first misses the application if a parameter of the check is wrong, which must not stop a shared server.
+        endpoints = cycle((self.service.health.endpoint(), self.endpoint()))
         while not deadline.passed():
+            endpoint = next(endpoints)
             attempt = self.service.deadline.within(ATTEMPT_TIMEOUT)
             try:
                 if health.fetch(self.host, main.pid, endpoint, attempt, STOPPED_MESSAGE.encode())[1].matched:

@@ -164,7 +164,7 @@ def test_start_tolerates_a_few_bad_responses() -> None:
     assert machine.act("start") == (SUCCESS, "")
 
 
-@pytest.mark.parametrize(("status", "rc"), [(200, SUCCESS), (302, ERR_GENERIC), (404, ERR_GENERIC), (500, ERR_GENERIC)])
+@pytest.mark.parametrize(("status", "rc"), [(200, SUCCESS), (302, DEGRADED), (404, DEGRADED), (500, ERR_GENERIC)])
 def test_the_dashboard_must_show_its_login_page(status: int, rc: int) -> None:
     host = FakeHost()
     for path, mode in (("/usr/sbin/apache2", 0o755), ("/etc/apache2/apache2.conf", 0), ("/etc/apache2/envvars", 0)):

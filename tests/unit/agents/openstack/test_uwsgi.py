@@ -34,7 +34,7 @@ def host_with(arguments: str | None = HTTP, ini: str = "") -> FakeHost:
 
 
 def uwsgi(host: FakeHost, given: dict[str, str] | None = None) -> Uwsgi:
-    return Uwsgi(Placement(context(host, "start"), Params(Placement.parameters, given or {})))
+    return Uwsgi(Placement(context(host, "validate-all"), Params(Placement.parameters, given or {})))
 
 
 @pytest.mark.parametrize(
