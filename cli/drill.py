@@ -45,7 +45,7 @@ access_options = _combined(
         "hosts",
         metavar="[USER@]HOST",
         multiple=True,
-        help="Use your own cluster, and reach this node over ssh. Nodes that you omit are reached by their names.",
+        help="Use your own cluster, and reach this node over ssh. Name every node, or confirm the others.",
     ),
     click.option("--ssh", metavar="COMMAND", default="ssh", help=SSH_HELP),
     click.option(
@@ -61,7 +61,9 @@ access_options = _combined(
 run_options = _combined(
     click.option("--dashboard", metavar="URL", default="", help="Also log in to Horizon at this URL."),
     click.option(plan.POWER, is_flag=True, help="Accept faults that power off a node, or make the cluster fence one."),
-    click.option(plan.OUTAGE, is_flag=True, help="Accept faults that affect several nodes, up to a total outage."),
+    click.option(
+        plan.OUTAGE, is_flag=True, help="Accept faults that affect several nodes, or that the cluster cannot survive."
+    ),
     click.option("--confirm", metavar="NAME", help="The cluster's name. With it, the command does not ask."),
     click.option("--dry-run", is_flag=True, help="Show the plan and the weak points, and change nothing."),
 )
@@ -78,7 +80,25 @@ def connect(hosts: Sequence[str], ssh: str, clouds: Path | None, cloud: str | No
     for host in remote.nodes:
         if addresses_of(host) & cluster.floating_addresses:
             raise Problem(f"--host {host}: this is a floating address, which a fault would move; name a node instead")
+    if strangers := sorted(set(cluster.remote.nodes) - set(cluster.nodes)):
+        raise Problem(f"{cluster} has no node {strangers[0]!r}, or Pacemaker does not answer there; correct --host")
+    if others := [node for node in cluster.nodes if node not in cluster.remote.nodes]:
+        return connect([*hosts, *_confirmed_hosts(hosts[0], others)], ssh, clouds, cloud, dashboard)
     return cluster
+
+
+def _confirmed_hosts(first: str, members: Sequence[str]) -> list[str]:
+    """Return *members* with the user of the host *first*, if the operator agrees to log in there. Raises Problem.
+
+    A node has supplied these names, so they could be those of any machines that accept the operator's key.
+    """
+    user, at_sign, _ = first.rpartition("@")
+    hosts = [f"{user}{at_sign}{member}" for member in members]
+    listed = f"cluster also lists {', '.join(members)}"
+    if not (sys.stdin.isatty() and click.confirm(f"The {listed}. Log in there too?")):
+        options = " ".join(f"--host {host}" for host in hosts)
+        raise Problem(f"nothing was changed, because the {listed}; if these are its nodes, add {options}")
+    return hosts
 
 
 def show_plan(

@@ -68,6 +68,23 @@ class Service:
             return f"does not answer ({error})"
 
 
+@dataclass(frozen=True)
+class Owner:
+    """What shows that a process, with its descendants, belongs to a service. Any one of these is enough.
+
+    Attributes:
+        units: It is in the control group of one of these systemd units.
+        resources: Its environment has one of these ids as ``OCF_RESOURCE_INSTANCE``.
+        pid_files: One of these files has its pid.
+        known: It is one of these (pid, start time in clock ticks).
+    """
+
+    units: tuple[str, ...] = ()
+    resources: tuple[str, ...] = ()
+    pid_files: tuple[str, ...] = ()
+    known: tuple[tuple[int, int], ...] = ()
+
+
 def client_port(port: int, ca_file: str) -> int:
     """Return the port that replaces a service's *port* if the lab has TLS, and therefore a *ca_file*."""
     return {80: 443, 5672: 5671}.get(port, port) if ca_file else port

@@ -13,7 +13,7 @@ from quorate.lab.cluster import lock
 from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, Endpoint, Login
 from quorate.lab.cluster.power import Machines, Power
 from quorate.lab.cluster.secrets import Secrets
-from quorate.lab.services import Service, service
+from quorate.lab.services import Owner, Service, service
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Unavailable
 
@@ -117,6 +117,13 @@ class ClusterUnderTest(Cluster):
     def amqp_login(self) -> tuple[str, str]:
         """Return the workloads' user in the broker, and its password."""
         return AMQP_USER, self.secrets.amqp_password
+
+    def process_owner(self, name: str) -> Owner | None:
+        """Return what tells the processes of *name* (a service, ``corosync`` or ``pacemaker``) from their namesakes.
+
+        A lab needs nothing, because its nodes run no other programs.
+        """
+        return None
 
     def undo_timer(self, nodes: Sequence[str], script: str) -> AbstractContextManager[object]:
         """Make *nodes* run the idempotent shell *script* if this program dies or loses them during the block.

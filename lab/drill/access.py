@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import socket
+import subprocess
 import threading
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import yaml
@@ -24,11 +26,15 @@ _FORWARD_TIMEOUT = 30.0
 
 
 class NamedRemote:
-    """Takes Pacemaker's node names. A node that is not among the hosts of *ssh* is reached by that name."""
+    """Takes Pacemaker's node names. It reaches only the hosts of *ssh*, and raises Problem if two have one name."""
 
     def __init__(self, ssh: SshRemote) -> None:
         self._ssh = ssh
-        self._hosts = {name: host for host, name in call_each(self._name_of, ssh.nodes).items()}
+        self._hosts: dict[str, str] = {}
+        for host, name in call_each(self._name_of, ssh.nodes).items():
+            if name in self._hosts:
+                raise Problem(f"{self._hosts[name]} and {host} both say that they are {name!r}; name each node once")
+            self._hosts[name] = host
         self._forwards: dict[tuple[str, str, int], int] = {}
         self.nodes = tuple(self._hosts)
 
@@ -62,13 +68,16 @@ class NamedRemote:
         with socket.create_server((_LOOPBACK[0], 0)) as unused:
             local: int = unused.getsockname()[1]
 
-        def keep_open() -> None:
+        start = partial(self._ssh.forward, self._hosts.get(node, node), local, host, port)
+
+        def keep_open(process: subprocess.Popen[bytes]) -> None:
             while True:
-                with self._ssh.forward(self._hosts.get(node, node), local, host, port) as process:
+                with process:
                     process.wait()
                 time.sleep(1)
+                process = start()
 
-        threading.Thread(target=keep_open, daemon=True, name="ssh-forward").start()
+        threading.Thread(target=keep_open, args=(start(),), daemon=True, name="ssh-forward").start()
         deadline = time.monotonic() + _FORWARD_TIMEOUT
         while not _accepts(_LOOPBACK[0], local):
             if time.monotonic() > deadline:

@@ -27,7 +27,7 @@ from quorate.lab.drill.access import Cloud, NamedRemote, addresses_of
 from quorate.lab.drill.discovery import Client
 from quorate.lab.drill.undo import FencingPower, UndoTimer
 from quorate.lab.report.model import Weakness
-from quorate.lab.services import Service, client_port
+from quorate.lab.services import Owner, Service, client_port
 from quorate.lab.workloads import identity
 from quorate.lab.workloads.base import Refused
 from quorate.lab.workloads.http import Http, UnexpectedStatus
@@ -35,7 +35,6 @@ from quorate.lib.cluster.gateway import Gateway, first_answering
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import run_checked
 from quorate.lib.errors import Failed
-from quorate.lib.redact import find_secrets
 from quorate.lib.untrusted import decode_json
 
 _CATALOG = {"catalog": [{"type": str, "endpoints": [{"url": str, "interface": str, "region": (str, type(None))}]}]}
@@ -58,6 +57,7 @@ class RealCluster(ClusterUnderTest):
         cmap = run_checked(remote, first, ["corosync-cmapctl"], timeout=30).out
         topology = discovery.topology_of(self.view, cmap)
         self.has_second_link = bool(re.search(r"\.ring[1-7]_addr ", cmap))
+        self.votes = discovery.votes(cmap, len(topology.nodes))
         self.floating_addresses = {value(each.parameters, "ip") for each in self.view.services}
         self.switches = FencingPower(remote, [node.name for node in topology.nodes])
         folder = paths.state() / "drills" / re.sub(r"\W", "_", topology.name)
@@ -68,7 +68,7 @@ class RealCluster(ClusterUnderTest):
         self._dashboard = dashboard
         self._clones = discovery.clones_on_all_nodes(self.view)
         self._amqp_password = secrets.token_hex(20)
-        self._known_secrets = {secret for _, secret in find_secrets(text)} | {cloud.login.password if cloud else ""}
+        self._known_secrets = bundle.cib_secrets(text) | {cloud.login.password if cloud else ""}
         self._endpoints: dict[str, Sequence[Endpoint]] = {}
         self._listeners: dict[str, set[str]] = {}
         self._policies: dict[str, Sequence[Row]] = {}
@@ -308,6 +308,9 @@ class RealCluster(ClusterUnderTest):
         return f"{self.prefix}client", self._amqp_password
 
     # -- faults and logs ----------------------------------------------------------------------------------------------
+
+    def process_owner(self, name: str) -> Owner:
+        return discovery.process_owner(self.view, name)
 
     def undo_timer(self, nodes: Sequence[str], script: str) -> AbstractContextManager[object]:
         return closing(UndoTimer(self.remote, nodes, script))

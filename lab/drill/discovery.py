@@ -10,9 +10,13 @@ from urllib.parse import parse_qs, unquote, urlsplit
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import permitted_nodes
+from quorate.cib.query.resources import Primitive
 from quorate.cib.query.values import boolean, number
 from quorate.cib.topology.model import Node, Service, Topology
-from quorate.lab.services import SERVICES
+from quorate.lab.services import SERVICES, Owner
+from quorate.lib.errors import Failed
+from quorate.lib.ocf.declare import PID_FILE
+from quorate.lib.untrusted import is_plain_name
 
 Server = tuple[str, int]
 
@@ -26,6 +30,7 @@ _NAMES = {
 }
 """The service that an agent, a systemd unit or a resource with this name manages."""
 _PROJECTS = ("keystone", "nova", "placement", "glance", "neutron", "cinder", "heat")
+_NEED_MAJORITY = ("galera", "rabbitmq")
 _WITHOUT_BROKER = ("keystone", "placement")
 
 
@@ -33,13 +38,53 @@ def _is_enabled(cib: CibView, resource: str) -> bool:
     return all((value(each.meta, "target-role") or "").lower() != "stopped" for each in cib.primitives_of(resource))
 
 
+def _service_of(primitive: Primitive) -> str:
+    names = (re.sub(r"^(p_)?(openstack-)?|\.service$", "", each) for each in (primitive.type, primitive.id))
+    return next((_NAMES[each] for each in names if each in _NAMES), "")
+
+
+def process_owner(cib: CibView, name: str) -> Owner:
+    """Return what marks the processes of *name*: a key of :func:`service_clones`, ``corosync`` or ``pacemaker``."""
+    if name in ("corosync", "pacemaker"):
+        return Owner(units=(f"{name}.service",))
+    primitive = next(each for each in cib.primitives_of(service_clones(cib)[name]) if _service_of(each) == name)
+    if primitive.standard != "ocf":
+        return Owner(units=(f"{primitive.type.removesuffix('.service')}.service",))
+    if primitive.provider == "quorate":
+        return Owner(pid_files=(PID_FILE.path(primitive.id),))
+    # A daemon inherits its agent's environment, unless the agent uses `su -`, as ocf:heartbeat:anything does.
+    pid_file = value(primitive.parameters, "pidfile", "pid") or f"/run/anything_{primitive.id}.pid"
+    return Owner(resources=(primitive.id,), pid_files=(pid_file,))
+
+
+def without_redundancy(cib: CibView) -> dict[str, str]:
+    """Map each known service that would not survive the loss of one of its nodes to the reason."""
+    found = {}
+    for primitive in cib.services:
+        name, clone = _service_of(primitive), cib.clone_of(primitive.id)
+        if not name or not _is_enabled(cib, primitive.id):
+            continue
+        hosts = len(permitted_nodes(cib, clone.id if clone else primitive.id))
+        members = min(hosts, number(value(clone.meta, "clone-max")) or hosts) if clone else 1
+        if hosts == 1:
+            found[name] = f"{name} can run on only one node"
+        elif name in _NEED_MAJORITY and members == 2:
+            found[name] = f"one of the two members of {name} is not a majority"
+    return found
+
+
+def votes(cmap: str, nodes: int) -> list[int]:
+    """Return the Corosync votes of that many *nodes*, in any order. *cmap* is the output of ``corosync-cmapctl``."""
+    stated = re.findall(r"^nodelist\.node\.\d+\.quorum_votes \(\w+\) = (\d{1,10})$", cmap, re.MULTILINE)
+    return [int(count) for count in stated] + [1] * (nodes - len(stated))
+
+
 def service_clones(cib: CibView) -> dict[str, str]:
     """Map each known service to its clone. The agent decides or, if it is a generic one, the resource's id."""
     found: dict[str, str] = {}
     for primitive in cib.services:
         clone = cib.clone_of(primitive.id)
-        names = (re.sub(r"^(p_)?(openstack-)?|\.service$", "", each) for each in (primitive.type, primitive.id))
-        name = next((_NAMES[each] for each in names if each in _NAMES), "")
+        name = _service_of(primitive)
         if name and clone is not None and clone.kind == "clone" and _is_enabled(cib, primitive.id):
             found.setdefault(name, clone.id)
     return found
@@ -58,7 +103,13 @@ def clones_on_all_nodes(cib: CibView) -> dict[str, int]:
 
 
 def topology_of(cib: CibView, cmap: str) -> Topology:
-    """Return the nodes, and the services that all of them run. *cmap* is the output of ``corosync-cmapctl``."""
+    """Return the nodes, and the services that all of them run. *cmap* is the output of ``corosync-cmapctl``.
+
+    Raises Failed for a name that is not safe in the report's paths, or in the commands for other nodes.
+    """
+    for name in (*cib.members, *(each.id for each in cib.primitives), *(each.id for each in cib.containers)):
+        if not is_plain_name(name):
+            raise Failed(f"the CIB has a node or a resource with the invalid name {name[:80]!r}")
     addresses = dict(re.findall(r"^runtime\.members\.(\d+)\.ip \(str\) = r\(\d+\) ip\(([\w.:]+)\)", cmap, re.MULTILINE))
     nodes = tuple(Node(name, addresses.get(cib.node_by_name[name].id, name)) for name in sorted(cib.members))
     everywhere = clones_on_all_nodes(cib)

@@ -16,6 +16,7 @@ from quorate.cib.topology.model import SENTINEL
 from quorate.lab import workloads
 from quorate.lab.chaos.scenario import MIRRORED, SERVER_WORKLOADS, Scenario
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
+from quorate.lab.drill import discovery
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.faults import helpers, partitions
 from quorate.lab.faults.base import Fault
@@ -67,6 +68,8 @@ def select(
         reason = _refusal(scenario.fault, needed) or adapted.unavailable_reason(cluster)
         if not reason and (missing := sorted(set(needed or ()) - set(allowed))):
             reason = f"{' and '.join(map(_EFFECTS.__getitem__, missing))}, which needs {' and '.join(missing)}"
+        if not reason and OUTAGE not in allowed and (cause := _missing_redundancy(scenario.fault, cluster)):
+            reason = f"{cause}, so it needs {OUTAGE}"
         if not reason and not loads:
             reason = f"none of its workloads can run here{'' if cluster.cloud else ' without --clouds'}"
         if not reason and isinstance(scenario.fault, Signal):
@@ -76,6 +79,19 @@ def select(
         else:
             runs.append(adapted)
     return runs, skipped
+
+
+def _missing_redundancy(fault: Fault, cluster: RealCluster) -> str:
+    """Return why *cluster* would have an outage although *fault* affects only one node at a time, or ""."""
+    if isinstance(fault, Maintenance):
+        return ""
+    fragile = discovery.without_redundancy(cluster.view)
+    if isinstance(fault, Signal | Ban | Move):
+        return fragile.get(fault.service, "")
+    # With two_node, both nodes keep quorum, but then each tries to fence the other.
+    if 2 * max(cluster.votes) >= sum(cluster.votes):
+        return "the cluster can lose its majority with one node"
+    return next(iter(fragile.values()), "")
 
 
 def _monitors(primitive: Primitive) -> list[Operation]:
@@ -147,8 +163,10 @@ def _obstacle(fault: Fault, cluster: RealCluster) -> str:
     def succeeds(*argv: str) -> bool:
         return not any(cluster.exec(node, argv, check=False).rc for node in cluster.nodes)
 
-    if isinstance(fault, Signal) and not Processes.of(target := service(fault.service)).find(cluster, cluster.nodes[0]):
-        return f"{fault.service} does not run as a process called {' or '.join(target.commands)}"
+    if isinstance(fault, Signal):
+        processes = Processes.of(service(fault.service), cluster.process_owner(fault.service))
+        if not processes.find(cluster, cluster.nodes[0]):
+            return f"no process called {' or '.join(processes.commands)} belongs to the resource of {fault.service}"
     if isinstance(fault, Ban | Move) and any(each.id.startswith("cli-") for each in view.locations):
         return "its undo could remove the cluster's own move and ban constraints"
     if isinstance(fault, Maintenance) and "maintenance-mode" in view.properties:

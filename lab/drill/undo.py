@@ -29,7 +29,7 @@ while [ $quiet -lt "$2" ]; do
     sleep 1; [ -e undo ] || exit 0
     if rm alive 2>/dev/null; then quiet=0; else quiet=$((quiet + 1)); fi
 done
-echo "undoing a fault, because quorate chaos is gone"
+echo "undoing a fault, because the drill is gone"
 for attempt in $(seq 1200); do [ -e undo ] || exit 0; sh -e undo && exec rm -r "$1"; sleep 3; done
 """
 # Arguments: DIRECTORY LEASE WATCH. As a unit of its own, the timer outlives the ssh session.

@@ -58,7 +58,8 @@ class KillDaemon:
         (node,) = helpers.choose(cluster, rng, 1)
         if self.dc:
             node = cluster.health().dc
-        processes = Processes("", (self.daemon[:_COMMAND_LENGTH],))
+        owner = cluster.process_owner(_COROSYNC if self.daemon == _COROSYNC else "pacemaker")
+        processes = Processes("", (self.daemon[:_COMMAND_LENGTH],), owner=owner)
         before = cluster.power.state(node)
         if before.status != RUNNING:
             raise NotInjected(f"cannot kill {self.daemon}: node {node} is {before.status}")

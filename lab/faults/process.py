@@ -8,14 +8,15 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by
-from quorate.lab.services import Service, service
+from quorate.lab.services import Owner, Service, service
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -26,80 +27,7 @@ _EXIT_TIMEOUT = 30.0
 """Seconds to wait for a process to exit after SIGTERM or SIGKILL."""
 _SIGSTOP_TIMEOUT = 5.0
 
-# Runs on the node. Processes are matched by user and command name, so this works with any provider's agents. A process
-# is the tuple (pid, start time, state, command name, uid).
-_SCRIPT = """
-import json, os, pwd, sys, time
-request = json.loads(sys.argv[1])
-uid = pwd.getpwnam(request["user"]).pw_uid if request["user"] else None
-
-def read_process(pid):
-    try:
-        with open(f"/proc/{pid}/stat") as file:
-            head, _, tail = file.read().rpartition(")")
-        owner = os.stat(f"/proc/{pid}").st_uid
-    except OSError:
-        return None
-    fields = tail.split()
-    # A zombie that still has threads is exiting and still holds its sockets.
-    gone = fields[0] in "Xx" or (fields[0] == "Z" and int(fields[17]) <= 1)
-    return None if gone else (int(pid), int(fields[19]), fields[0], head.partition(" (")[2], owner)
-
-def has_argument(pid):
-    try:
-        with open(f"/proc/{pid}/cmdline", "rb") as file:
-            return request["argument"].encode() in file.read()
-    except OSError:
-        return False
-
-def find():
-    processes = [read_process(pid) for pid in os.listdir("/proc") if pid.isdigit()]
-    named = [p for p in processes if p and p[3] in request["commands"] and (uid is None or p[4] == uid)]
-    return [p for p in named if not request["argument"] or has_argument(p[0])]
-
-def reread(process):
-    now = read_process(process[0])
-    return now if now and now[1] == process[1] else None
-
-def send(process, signal):
-    try:
-        os.kill(process[0], signal)
-    except ProcessLookupError:
-        pass
-"""
-_SEND = (
-    _SCRIPT
-    + """
-started, hit, signal, sent = time.monotonic(), {}, request["signal"], 0.0
-# A master process that briefly outlives its worker respawns it, so signal new processes for a short time. Any that
-# appear later belong to the recovery.
-respawn_deadline = started + request["respawn_window"]
-while True:
-    fresh = [p for p in find() if (p[0], p[1]) not in hit] if not hit or time.monotonic() < respawn_deadline else []
-    for process in fresh:
-        hit[(process[0], process[1])] = process
-        send(process, signal)
-    sent = sent or time.time()
-    left = [now for now in map(reread, hit.values()) if now]
-    confirmed = time.time()
-    done = not fresh and (all(now[2] in "Tt" for now in left) if signal == 19 else not left)
-    if done or time.monotonic() > started + request["wait"]:
-        break
-    time.sleep(0.002 if signal == 9 else 0.02)
-print(json.dumps({"hit": list(hit), "left": len(left), "done": done, "sent": sent, "confirmed": confirmed}))
-"""
-)
-_CONTINUE = (
-    _SCRIPT
-    + """
-for process in find():
-    if process[2] in "Tt":
-        send(process, 18)
-time.sleep(0.05)
-left = [p[0] for p in find() if p[2] in "Tt"]
-sys.exit(f"still stopped: {left}" if left else 0)
-"""
-)
+_PROGRAM = Path(__file__).with_name("process_program.py").read_text()
 
 
 @dataclass(frozen=True)
@@ -117,16 +45,20 @@ class SignalResult:
 
 @dataclass(frozen=True)
 class Processes:
-    """Selects the processes of *user* (any user if empty) by command name (at most 15 characters) and *argument*."""
+    """Selects the processes of *user* (any user if empty) by command name (at most 15 characters) and *argument*.
+
+    With an *owner*, only those that belong to it are selected.
+    """
 
     user: str
     commands: tuple[str, ...]
     argument: str = ""
+    owner: Owner | None = None
 
     @classmethod
-    def of(cls, target: Service) -> Processes:
+    def of(cls, target: Service, owner: Owner | None = None) -> Processes:
         """Select the processes of the service *target*."""
-        return cls(target.user, target.commands, target.argument)
+        return cls(target.user, target.commands, target.argument, owner)
 
     def send_signal(
         self, cluster: ClusterUnderTest, node: str, signal: str, *, respawn_window: float = 0.3
@@ -141,7 +73,7 @@ class Processes:
             self._run(
                 cluster,
                 node,
-                _SEND,
+                "send",
                 timeout + 10,
                 signal=SIGNALS[signal],
                 wait=timeout,
@@ -156,24 +88,24 @@ class Processes:
 
     def find(self, cluster: ClusterUnderTest, node: str) -> list[list[int]]:
         """Return [pid, start time in clock ticks] for each matching process on *node*."""
-        output = self._run(cluster, node, _SCRIPT + "print(json.dumps([p[:2] for p in find()]))", 10)
+        output = self._run(cluster, node, "find", 10)
         return list(json.loads(output))
 
     def resume(self, cluster: ClusterUnderTest, node: str) -> None:
         """Send SIGCONT to the stopped processes on *node*. Raises Failed if any stays stopped."""
-        self._run(cluster, node, _CONTINUE, 10)
+        self._run(cluster, node, "resume", 10)
 
     @property
     def resume_script(self) -> str:
         """A shell script that does what :meth:`resume` does."""
-        return shlex.join(["/usr/bin/python3", "-I", "-S", "-c", _CONTINUE, self._request()])
+        return shlex.join(["/usr/bin/python3", "-I", "-S", "-c", _PROGRAM, self._request("resume")])
 
-    def _request(self, **options: Any) -> str:
-        return json.dumps({"user": self.user, "commands": self.commands, "argument": self.argument, **options})
+    def _request(self, action: str, **options: Any) -> str:
+        return json.dumps({"action": action, **asdict(self), **options})
 
-    def _run(self, cluster: ClusterUnderTest, node: str, script: str, timeout: float, **options: Any) -> str:
-        request = self._request(**options)
-        return cluster.exec(node, ["/usr/bin/python3", "-I", "-S", "-", request], stdin=script, timeout=timeout).out
+    def _run(self, cluster: ClusterUnderTest, node: str, action: str, timeout: float, **options: Any) -> str:
+        request = self._request(action, **options)
+        return cluster.exec(node, ["/usr/bin/python3", "-I", "-S", "-", request], stdin=_PROGRAM, timeout=timeout).out
 
 
 @dataclass(frozen=True)
@@ -202,10 +134,14 @@ class Signal:
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         target = service(self.service)
-        processes = Processes.of(target)
+        processes = Processes.of(target, cluster.process_owner(self.service))
         nodes = helpers.choose(cluster, rng, self.which)
         if target.active_passive:
             nodes = tuple(node for node in cluster.nodes if processes.find(cluster, node)) or nodes
+        if processes.owner and self.signal == "STOP":
+            # The workers must also be resumed if an agent has meanwhile killed their parent or removed its pid file.
+            known = tuple((pid, start) for node in nodes for pid, start in processes.find(cluster, node))
+            processes = replace(processes, owner=replace(processes.owner, known=known))
         healing = [
             partial(helpers.retry_while_powered, cluster, node, partial(processes.resume, cluster, node))
             for node in nodes
@@ -232,8 +168,9 @@ def _missing_daemons(cluster: ClusterUnderTest, target: Service, nodes: Sequence
     if target.port:
         return []
     hosts = cluster.nodes if target.active_passive else nodes
+    processes = Processes.of(target, cluster.process_owner(target.name))
     try:
-        missing = [node for node in hosts if not Processes.of(target).find(cluster, node)]
+        missing = [node for node in hosts if not processes.find(cluster, node)]
     except Failed as failure:
         return [str(failure)]
     has_moved = target.active_passive and len(missing) < len(hosts)

@@ -37,6 +37,7 @@ _OBJECTS = """
 mariadb -NBe 'SHOW DATABASES; SELECT user, host FROM mysql.user ORDER BY 1, 2; SELECT name FROM nova_api.key_pairs'
 rabbitmqctl -q list_users | sort; rabbitmqctl -q list_queues name | grep -v ^quorate-probe- | sort
 """
+_HOSTS = ("--host=n1", "--host=n2", "--host=n3")
 _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
 
 
@@ -60,7 +61,7 @@ def finish(process: subprocess.Popen[str], rc: int) -> str:
 
 
 def chaos(machines: Machines, *arguments: str, rc: int = 0) -> str:
-    return finish(start(machines.directory, machines.ssh, *arguments, "--host", "n1"), rc)
+    return finish(start(machines.directory, machines.ssh, *arguments, *_HOSTS), rc)
 
 
 def objects(lab: Lab) -> list[str]:
@@ -144,9 +145,7 @@ class TestDeployed:
     def test_the_cluster_recovers_from_a_killed_run(self, machines: Machines, scenario: str, is_injected: str) -> None:
         lab = machines.lab
         before, began = objects(lab), int(time.time())
-        with start(
-            machines.directory, machines.ssh, "run", scenario, "--confirm", "quorate", "--host", "n1"
-        ) as process:
+        with start(machines.directory, machines.ssh, "run", scenario, "--confirm", "quorate", *_HOSTS) as process:
             try:
                 lab.wait_for(lambda: [] if nodes_where(lab, is_injected) or process.poll() else ["no fault yet"], 300)
             finally:
@@ -177,7 +176,7 @@ def test_a_cluster_with_the_heartbeat_agents_is_measured(heartbeat_lab: Lab, tmp
     options = ["--clouds", str(cloud.write_clouds_yaml(lab)), "--cloud", "demo", "--report", "out", "--seed", "1"]
     before = objects(lab)
     with ssh_workstation(lab, tmp_path):
-        options += ["--host", f"{OPERATOR}@n1", "--confirm", "quorate"]
+        options += [*(f"--host={OPERATOR}@{node}" for node in lab.nodes), "--confirm", "quorate"]
         finish(start(tmp_path, "ssh -F ssh", "run", *names, *options), 1)
     report = read_report(tmp_path / "out")
     assert [(each.name, each.error) for each in report.entries] == [(name, "") for name in names]

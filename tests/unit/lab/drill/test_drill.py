@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+import random
+import shutil
 import subprocess
 import sys
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -27,8 +30,10 @@ from quorate.lab.drill.access import Cloud, read_cloud
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.drill.discovery import Client
 from quorate.lab.faults.base import NotInjected
+from quorate.lab.faults.process import Signal
 from quorate.lab.logs import events
 from quorate.lab.services import service
+from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
 from tests.support.lab.fake_cluster import crm_mon_xml, run_here
@@ -352,3 +357,61 @@ def test_the_command_works_without_docker(arguments: str, rc: int, message: str,
     argv = [sys.executable, "-c", code, "chaos", "run", *arguments.split()]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert (done.returncode, message in done.stderr) == (rc, True), done.stderr
+
+
+def test_two_nodes_need_the_option_for_an_outage() -> None:
+    cluster, _ = real(FOREIGN.replace('<node id="5" uname="n3"/>', ""))
+    runs, skipped = select(["drill"], plan.POWER, cluster=cluster)
+    assert list(runs) == ["kill-keystone", "kill-nova-api", "hang-keystone"]
+    assert all(plan.OUTAGE in skipped[name] for name in ("kill-galera", "kill-rabbitmq", "power-off"))
+    assert "kill-galera" in select(["drill"], plan.OUTAGE, cluster=cluster)[0]
+
+
+def test_a_node_is_not_powered_off_if_a_service_cannot_lose_it() -> None:
+    cluster, _ = real(FOREIGN.replace('rsc="cl_compute"', 'rsc="cl_mq"'))
+    assert "two members of rabbitmq" in select(["power-off"], plan.POWER, cluster=cluster)[1]["power-off"]
+
+
+@pytest.mark.parametrize("mark", ["environment", "pid file"])
+def test_a_process_that_only_has_the_services_name_gets_no_signal(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mark: str
+) -> None:
+    # With the real name, a regression would kill this machine's web server.
+    name, pid_file = f"web{os.getpid()}", tmp_path / "pid"
+    monkeypatch.setattr("quorate.lab.faults.process.service", lambda _: replace(service("dashboard"), commands=(name,)))
+    apache = f"""class="ocf" provider="heartbeat" type="apache"><instance_attributes id="i">
+        <nvpair id="p" name="pidfile" value="{pid_file}"/></instance_attributes></primitive>"""
+    cluster, remote = real(FOREIGN.replace(STOPPED, "").replace('class="systemd" type="apache2"/>', apache))
+    remote.on("/usr/bin/python3", run_here)
+    argv = [shutil.copy("/bin/cat", tmp_path / name)]
+    environment = {"OCF_RESOURCE_INSTANCE": "web:0"} if mark == "environment" else {}
+    with (
+        subprocess.Popen(argv, stdin=subprocess.PIPE, env={"OCF_RESOURCE_INSTANCE": "web2"}) as unrelated,
+        subprocess.Popen(argv, stdin=subprocess.PIPE, env=environment) as own,
+    ):
+        if mark == "pid file":
+            pid_file.write_text(f"{own.pid}\n")
+        with Signal("KILL", "dashboard").inject(cluster, random.Random(0)):
+            assert (own.wait(10), unrelated.poll()) == (-9, None)
+
+
+@pytest.mark.parametrize("name", ["../../.ssh", "x&#10;EOF&#10;reboot", "--force"])
+def test_a_node_name_cannot_become_a_path_or_a_command(name: str) -> None:
+    with pytest.raises(Failed, match="invalid name"):
+        real(FOREIGN.replace('uname="n3"', f'uname="{name}"'))
+
+
+def test_other_members_are_contacted_only_if_the_operator_agrees(monkeypatch: pytest.MonkeyPatch) -> None:
+    nodes = real()[1].on("crm_node", lambda call: call.node)
+    monkeypatch.setattr(SshRemote, "run", lambda _, *args, **options: nodes.run(*args, **options))
+    monkeypatch.setattr(drill, "addresses_of", lambda host: {host})
+    monkeypatch.setattr("sys.stdin.isatty", lambda: False)
+    with pytest.raises(Problem, match="add --host admin@n2 --host admin@n3"):
+        drill.connect(["admin@n1"], "true", None, None)
+    assert {call.node for call in nodes.calls} == {"n1"}
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    monkeypatch.setattr("click.confirm", lambda question: "n2, n3" in question)
+    assert sorted(drill.connect(["n1"], "true", None, None).remote.nodes) == list(NODES)
+    nodes.on("crm_node", "n2", node="n1")
+    with pytest.raises(Problem, match="both say"):
+        drill.connect(NODES, "true", None, None)
