@@ -34,10 +34,9 @@ def status(access: Access, local: bool, as_json: bool, watch: int | None, timeou
     """Show every resource by node: Pacemaker's state, whether it answers, and its replication state.
 
     Root causes come first, each with the resources that it affects and the next step. The report also shows where
-    HAProxy and the DNS aliases send clients. Run this on a cluster node, or name one with --host.
-    The other nodes are checked over ssh from this machine if that needs no prompt. Otherwise they are judged by
-    their sentinels, Pacemaker's state, their node attributes and a connection to their ports. All need the node
-    package.
+    HAProxy and the DNS aliases send clients. On a cluster node, the other members are checked over ssh if that needs
+    no prompt. With --host, only the nodes that you name are. The rest are judged by their sentinels, Pacemaker's
+    state, their node attributes and a connection to their ports. All need the node package.
 
     Exits like a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), 2 CRITICAL (a resource has no
     usable instance, or there is no quorum), 3 UNKNOWN (something was not verified).

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 def with_notes(error: BaseException) -> str:
     """Return the message of *error*, followed by its notes (PEP 678), such as a cleanup that also failed."""
-    return "; ".join([str(error), *getattr(error, "__notes__", ())])
+    from quorate.lib.untrusted import printable
+
+    return printable("; ".join([str(error), *getattr(error, "__notes__", ())]), keep="\n")
 
 
 class Problem(Exception):

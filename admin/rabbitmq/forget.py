@@ -15,6 +15,7 @@ from quorate.admin.rabbitmq.ctl import Ctl, Row, strings, text
 from quorate.admin.rabbitmq.pacemaker import PacemakerStatus
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.untrusted import is_plain_name
 
 COLUMNS = ("name", "type", "durable", "state", "pid", "members", "online")
 _DOWN = ("down", "stopped", "crashed", "terminated")
@@ -143,7 +144,10 @@ def parse_replicas(vhost: str, row: Row) -> QueueReplicas:
 
 
 def parse_members(status: Row) -> Members:
-    """Parse the output of ``cluster_status``."""
+    """Parse the output of ``cluster_status``. Raises Failed for a name that is not safe in a command."""
+    for name in (*strings(status, "disk_nodes"), *strings(status, "ram_nodes"), *strings(status, "running_nodes")):
+        if not is_plain_name(name):
+            raise Failed(f"rabbitmqctl cluster_status: {name[:80]!r} is not the name of an Erlang node")
     partitions = status.get("partitions")
     unreachable = partitions if isinstance(partitions, dict) else {}
     return Members(

@@ -16,7 +16,7 @@ from quorate.admin.status.observe import observe
 from quorate.admin.status.report import build_report
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import LocalRemote, Remote, Unreachable
-from quorate.lib.cluster.ssh import LoginFailed, SshRemote
+from quorate.lib.cluster.ssh import LoginFailed, SshRemote, is_host_name
 from quorate.lib.errors import Problem, Unavailable
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
@@ -30,7 +30,7 @@ OBSERVE = ("/usr/sbin/quorate-status", "--observe")
 """Prints a node's Observation within the seconds that follow as an argument."""
 MEMBERS = ("sh", "-c", "crm_node --name && crm_node --partition")
 """Prints a node's name in the cluster, and then those of all members."""
-LOCAL_HELP = "Log in to no other node than this one, or than those named with --host."
+LOCAL_HELP = "On a cluster node, do not log in to the other members."
 _MAX_NODES = 32
 """The most nodes that Corosync supports. A node that lists more must not make us log in to all of them."""
 _CLEAR_SCREEN = "\x1b[H\x1b[2J"
@@ -40,8 +40,9 @@ def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEO
     """Check the nodes of *remote* in parallel, and return within *timeout* seconds.
 
     The checks write only to their own test objects, and not at all while a resource is unmanaged. A node of *remote*
-    that does not answer is UNKNOWN. With an *ssh* command, also try to log in to the other members from this machine.
-    A member that does not allow that in time is judged by what the checked nodes know about it.
+    that does not answer is UNKNOWN. If *remote* is this machine, also try to log in to the other members of its own
+    cluster with the *ssh* command. Another machine's list of members is never followed, because it could name any
+    host. A member that is not checked is judged by what the checked nodes know about it.
 
     Raises:
         Problem: An argument is invalid, or this machine is to be checked without root's permissions (Unavailable).
@@ -74,7 +75,7 @@ def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEO
         # A firewall may drop the connection, which is as good as a refusal.
         no_login.update({node: f"{node}: no answer within {timeout} s" for node in others})
         try:
-            through = remote if isinstance(remote, SshRemote) else SshRemote((), command)
+            through = SshRemote(others, command)
         except Unavailable as error:
             # A node need not have an ssh client.
             no_login.update(dict.fromkeys(others, str(error)))
@@ -82,27 +83,26 @@ def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEO
         call_each(partial(ask, through), others)
 
     steps: list[Callable[[], None]] = [partial(ask, remote, node) for node in remote.nodes]
-    steps += [] if ssh is None else [partial(ask_others, ssh)]
+    if ssh is not None and isinstance(remote, LocalRemote):
+        steps.append(partial(ask_others, ssh))
     call_each(lambda step: step(), steps, remaining())
     # The threads that are late may still add to both dictionaries.
     found = {node: Observation(node, error=f"no answer within {timeout} s") for node in remote.nodes}
     found.update(sorted(answers.copy().items()))
-    return build_report(list({each.node: each for each in found.values()}.values()), no_login.copy())
+    by_name = {observation.node: observation for observation in found.values()}
+    # A host that claims the name of another one must not replace that one's own answer.
+    by_name.update({host: observation for host, observation in found.items() if observation.node == host})
+    return build_report(list(by_name.values()), no_login.copy())
 
 
-def _other_members(remote: Remote, timeout: float) -> list[str]:
-    """Return the members of the partitions of *remote*'s nodes, without these, as far as they answer in *timeout* s."""
-
-    def ask(node: str) -> list[str]:
-        try:
-            result = remote.run(node, MEMBERS, timeout=timeout)
-        except Unreachable:
-            return []
-        return [] if result.rc else result.out.split()
-
-    replies = [names for names in call_each(ask, remote.nodes, timeout).values() if names]
-    own = {*remote.nodes, *(names[0] for names in replies)}
-    return sorted({name for names in replies for name in names} - own)[:_MAX_NODES]
+def _other_members(local: Remote, timeout: float) -> list[str]:
+    """Return the other members of this machine's partition, or none if Pacemaker does not say within *timeout* s."""
+    try:
+        result = local.run(local.nodes[0], MEMBERS, timeout=timeout)
+    except Unreachable:
+        return []
+    names = [] if result.rc else result.out.split()
+    return sorted(set(filter(is_host_name, names)) - {*local.nodes, *names[:1]})[:_MAX_NODES]
 
 
 def _observe_here(seconds: float) -> Observation:
@@ -143,8 +143,8 @@ def argument_parser() -> argparse.ArgumentParser:
         prog="quorate-status",
         description="Show every resource by node: Pacemaker's state, whether the service answers, its replication "
         "state, where HAProxy and DNS send clients, and each root cause with its next step. "
-        "The other nodes are checked over ssh if that needs no prompt, and are otherwise judged by what this node "
-        "knows about them.",
+        "Without --host, the other nodes are checked over ssh if that needs no prompt. A node that is not checked is "
+        "judged by what the others know about it.",
         epilog="Exit code, as for a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), "
         "2 CRITICAL (a resource has no usable instance, a node's data has diverged, or there is no quorum), "
         "3 UNKNOWN (something was not verified).",

@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, field
 from enum import IntEnum
 
 from quorate.lib.cluster import crm_mon
-from quorate.lib.untrusted import printable
+from quorate.lib.untrusted import is_plain_name, printable
 
 CLUSTER = "(cluster)"
 """The *resource* of a row that is about a node or the whole cluster."""
@@ -65,7 +65,8 @@ class Row:
         if self.affected_by:
             return f"correct {self.affected_by} first"
         # Not str.format, because the advice can contain names that came from a node.
-        return self.advice.replace("{resource}", self.resource).replace("{node}", self.node)
+        step = self.advice.replace("{resource}", for_command(self.resource, "RESOURCE"))
+        return step.replace("{node}", for_command(self.node, "NODE"))
 
 
 @dataclass(frozen=True)
@@ -161,9 +162,15 @@ class Report:
                 "",
                 f"The live checks did not run on {', '.join(self.indirect)}. What is shown there comes from their",
                 "sentinels, Pacemaker, the agents' node attributes, and a connection to each service's port.",
+                "To check a node first-hand, name it with --host.",
                 *(f"  {error}" for error in self.indirect.values() if error),
             ]
         return "\n".join(map(printable, lines))
+
+
+def for_command(name: str, placeholder: str) -> str:
+    """Return a *name* that a node supplied if it is safe in a command that the operator pastes, else *placeholder*."""
+    return name if is_plain_name(name) else placeholder
 
 
 def _table(title: str, columns: Sequence[str], cells: Mapping[str, Mapping[str, str]]) -> list[str]:

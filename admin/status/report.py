@@ -15,7 +15,7 @@ from quorate.admin.doctor.resources import QUORATE
 from quorate.admin.status import traffic
 from quorate.admin.status.causes import with_root_causes
 from quorate.admin.status.indirect import Symptom
-from quorate.admin.status.model import CLUSTER, Report, Row, Verdict, cluster_row
+from quorate.admin.status.model import CLUSTER, Report, Row, Verdict, cluster_row, for_command
 from quorate.admin.status.observation import PACEMAKER_DOWN, Check, Observation, Readiness
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
@@ -212,7 +212,9 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
     explained = {"", *(node.name for node in view.nodes if node.maintenance)}
     if unmanaged := [each for each in view.instances if not each.managed and each.node not in explained]:
         cause = f"Pacemaker does not manage or recover {', '.join(sorted({each.resource for each in unmanaged}))}"
-        commands = sorted({f"crm resource manage {each.clone or each.resource}" for each in unmanaged})
+        commands = sorted(
+            {f"crm resource manage {for_command(each.clone or each.resource, 'RESOURCE')}" for each in unmanaged}
+        )
         whole_cluster = view.options.get("maintenance-mode") == "true"
         advice = f"end the maintenance with: {'crm maintenance off' if whole_cluster else '; '.join(commands)}"
         yield cluster_row("unmanaged", Verdict.WARNING, cause, advice)
@@ -339,7 +341,7 @@ def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
     standard, _, unit = _instances(view, resource)[0].agent.partition(":")
     if standard == "systemd" and reason not in ("", _REPORTED):
         # Pacemaker passes on only the job's result, such as "failed".
-        return f"Unit {unit}: {reason}; the cause is in: journalctl -u {unit}"
+        return f"Unit {unit}: {reason}; the cause is in: journalctl -u {for_command(unit, 'UNIT')}"
     return "Reported by the sentinel or an operator; see quorate-sentinel status" if reason == _REPORTED else reason
 
 
@@ -384,7 +386,7 @@ def _step_after_check(instance: Instance, check: Check | None) -> str:
     if check.joining:
         return _WAIT_FOR_JOIN
     if instance.agent not in _CHECKED_AGENTS:
-        target = instance.clone or instance.resource
+        target = for_command(instance.clone or instance.resource, "RESOURCE")
         return f"its agent does not notice this, so run: crm_resource --restart --resource {target} --node {{node}}"
     if check.answers:
         return "correct the cause, and restart it if you change its files; see the troubleshooting guide"
@@ -397,7 +399,8 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
     if node_problem:
         cause, step = f"The node is {node_problem[0]}", node_problem[1]
     elif instance.disabled:
-        cause, step = "Disabled with target-role=Stopped", f"crm resource start {instance.clone or resource}"
+        cause = "Disabled with target-role=Stopped"
+        step = f"crm resource start {for_command(instance.clone or resource, 'RESOURCE')}"
     elif not view.quorate:
         cause, step = "Not started without quorum", _RESTORE_QUORUM
     elif cause := _last_reason(view, resource, node):
@@ -409,5 +412,5 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
         cause = "Not started, without a failure of its own"
         step = "it may wait for another resource; on a workstation, with any --ssh option that you need, run: "
         step += "quorate cib why {resource} {node}" if node else "quorate cib why {resource}"
-        step += f" --host root@{view.dc}"
+        step += f" --host root@{for_command(view.dc, 'NODE')}"
     return Row(resource, node, "Stopped", verdict=Verdict.WARNING, cause=cause, advice=step)

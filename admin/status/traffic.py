@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from quorate.admin.doctor.resources import QUORATE
-from quorate.admin.status.model import Row, Verdict, cluster_row
+from quorate.admin.status.model import Row, Verdict, cluster_row, for_command
 from quorate.admin.status.observation import Backend, Observation, Records
 from quorate.admin.status.observe import is_foreign_proxy
 from quorate.lib.cluster.crm_mon import ClusterStatus
@@ -102,12 +102,13 @@ def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observat
             for each in servers:
                 if each.problem and each.name == service and (QUORATE + service, each.server) in ready:
                     cause = f"Its HAProxy does not use {service} on {each.server}, which is ready: {each.problem}"
+                    target = f"{for_command(service, 'BACKEND')}/{for_command(each.server, 'SERVER')}"
                     advice = "if this lasts, check the connection from {node} to that server, and its haproxy.cfg"
                     if each.problem.startswith(("MAINT", "DRAIN")):
-                        advice = f"send 'set server {service}/{each.server} state ready' to its admin socket"
+                        advice = f"send 'set server {target} state ready' to its admin socket"
                     elif each.problem == "weight 0":
                         advice = "wait a few seconds; if this lasts, for example in maintenance, send "
-                        advice += f"'set server {service}/{each.server} weight 100%' to the admin socket on {{node}}"
+                        advice += f"'set server {target} weight 100%' to the admin socket on {{node}}"
                     yield cause, advice, observation.node
 
 

@@ -23,7 +23,7 @@ from contextlib import suppress
 from typing import IO
 
 from quorate.lib.cluster.remote import TimedOut, Unreachable
-from quorate.lib.errors import Problem, Unavailable
+from quorate.lib.errors import Failed, Problem, Unavailable
 from quorate.lib.system.host import Result
 
 MAX_OUTPUT = 64 << 20
@@ -46,6 +46,8 @@ _OPTIONS = (
     "ControlMaster=auto",
     "ControlPersist=10",
 )
+# Root on a node could use the agent, the display or a Kerberos ticket. Unlike -o, these flags override earlier ones.
+_NO_CREDENTIALS = ("-a", "-x", "-k")
 # Arguments: USER COMMAND... The scripts have no line break, which csh as the login shell would reject.
 _BECOME = (
     'user=$1; shift; PATH=$PATH:/usr/sbin:/sbin; cd /; [ "$(id -un)" = "$user" ] && exec "$@"; '
@@ -63,11 +65,17 @@ class LoginFailed(Unreachable):
     """The node has not confirmed that the command began: it is down, or it refused the login or sudo."""
 
 
+def is_host_name(name: str) -> bool:
+    """Return whether *name* is a host name or an address, and so neither an option of ssh nor code for a shell."""
+    return re.fullmatch(_HOST, name, re.ASCII) is not None
+
+
 class SshRemote:
     """Reaches *targets* (``[USER@]HOST``) with the ssh *command*, which may include options.
 
-    ``nodes`` are the hosts. Any other host is reached with the first target's user. Without a user, ssh_config decides.
+    ``nodes`` are the hosts. Any other host is refused. Without a user, ssh_config decides.
     A login other than root needs sudo without a password. Nothing ever prompts. The object may be shared by threads.
+    The agent, X11 and GSSAPI credentials are never forwarded, whatever ssh_config or *command* say.
 
     Raises:
         Problem: A target is invalid or repeated, *command* is invalid, or its program is missing (Unavailable).
@@ -100,8 +108,8 @@ class SshRemote:
             weakref.finalize(self, shutil.rmtree, sockets, ignore_errors=True)
             path = f"{sockets}/%C"
         # ssh uses the first value of an option, so those in the command take precedence.
-        self._command = [program, *options]
-        self._ssh = [program, *options, "-T", *(f"-o{each}" for each in (*_OPTIONS, f"ControlPath={path}"))]
+        self._command = [program, *options, *_NO_CREDENTIALS]
+        self._ssh = [*self._command, "-T", *(f"-o{each}" for each in (*_OPTIONS, f"ControlPath={path}"))]
 
     def run(
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
@@ -111,7 +119,7 @@ class SshRemote:
         If the connection is lost, the command sees the end of its input, and may continue until its timeout.
 
         Raises:
-            LoginFailed: *node* is not a valid host name or cannot be reached, or the login or sudo was refused.
+            LoginFailed: *node* is not one of the targets or cannot be reached, or the login or sudo was refused.
             TimedOut: The command did not finish in time. It was killed with its process group.
             Unreachable: The connection was lost, or the command printed more than MAX_OUTPUT bytes.
         """
@@ -143,7 +151,13 @@ class SshRemote:
         """Start an ssh that forwards *local_port* on the loopback address to *host* and *port*, as *node* sees them.
 
         It ends with its connection, and when its standard input is closed, as happens if this program dies.
+
+        Raises:
+            Failed: *node* is not a target, *host* is invalid, or the connection would also have a RemoteForward.
         """
+        if not is_host_name(host):
+            raise Failed(f"cannot forward to {host[:80]!r}, which is not a host name")
+        self._refuse_remote_forwards(node)
         # Until ssh notices that the node is dead, it accepts connections that lead nowhere.
         options = ("ClearAllForwardings=no", "ControlPath=none", "ServerAliveInterval=1", *_OPTIONS)
         argv = [*self._command, "-T", *(f"-o{each}" for each in options), f"-L127.0.0.1:{local_port}:[{host}]:{port}"]
@@ -151,11 +165,21 @@ class SshRemote:
         null = subprocess.DEVNULL
         return subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=null, stderr=null, start_new_session=True)
 
+    def _refuse_remote_forwards(self, node: str) -> None:
+        # One could lead to the agent's socket. ClearAllForwardings would remove our own forwarding too.
+        argv = [*self._command, "-G", "-oClearAllForwardings=no", "--", self._destination(node)]
+        try:
+            settings = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=30, check=True)
+        except (OSError, subprocess.SubprocessError) as error:
+            raise Failed(f"{node}: cannot read the settings of ssh: {error}") from None
+        if b"\nremoteforward " in settings.stdout:
+            raise Failed(f"{node}: a RemoteForward in ssh_config would let this node reach your machine; remove it")
+
     def _destination(self, node: str) -> str:
-        # The name may come from another node. ssh would take it for an option, or pass it to a ProxyCommand's shell.
-        if not re.fullmatch(_HOST, node, re.ASCII):
-            raise LoginFailed(f"{node[:80]!r} is not a host name")
-        login = self._users.get(node, next(iter(self._users.values()), ""))
+        # The name may come from another node, which must not decide where the operator's key is used.
+        if node not in self._users:
+            raise LoginFailed(f"{node[:80]!r} is not one of the hosts that you named ({', '.join(self.nodes)})")
+        login = self._users[node]
         return f"{login}@{node}" if login else node
 
 

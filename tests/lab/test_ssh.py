@@ -33,7 +33,7 @@ def report(workstation: SshWorkstation, *arguments: str) -> Any:
 
 @LOGINS
 def test_status(lab: Lab, workstation: SshWorkstation, login: str) -> None:
-    found = report(workstation, "status", "--timeout=60", "--host", f"{login}n1")
+    found = report(workstation, "status", "--timeout=60", *(f"--host={login}{node}" for node in lab.nodes))
     assert (found["verdict"], sorted(found["checked"]), found["indirect"]) == ("OK", list(lab.nodes), {})
 
 

@@ -30,11 +30,12 @@ def test_every_node_is_checked_first_hand_or_indirectly(lab: Lab, tmp_path: Path
             done = workstation.quorate("status", "--host", "n2", "--json", "--timeout=60", *options)
             return outcome(done.returncode, done.stdout)
 
-        assert from_workstation() == from_node(lab) == (Verdict.OK, ["n1", "n2", "n3"], [])
+        assert from_workstation() == (Verdict.OK, ["n2"], ["n1", "n3"])
+        assert from_workstation("--host=n1", "--host=n3") == from_node(lab) == (Verdict.OK, ["n1", "n2", "n3"], [])
         assert from_node(lab, "--local") == (Verdict.OK, ["n1"], ["n2", "n3"])
         lab.exec("n3", ["systemctl", "stop", "ssh"])
-        assert from_workstation() == from_node(lab) == (Verdict.OK, ["n1", "n2"], ["n3"])
-        assert from_workstation("--host", "n3") == (Verdict.UNKNOWN, ["n1", "n2"], [])
+        assert from_workstation("--host=n1") == from_node(lab) == (Verdict.OK, ["n1", "n2"], ["n3"])
+        assert from_workstation("--host=n1", "--host=n3") == (Verdict.UNKNOWN, ["n1", "n2"], [])
 
 
 def test_a_problem_that_a_peer_has_published_is_seen_without_ssh(maintenance: Lab) -> None:

@@ -377,3 +377,9 @@ def test_the_node_command_takes_a_host(monkeypatch: pytest.MonkeyPatch, capsys: 
     monkeypatch.setattr("sys.argv", ["quorate-rabbitmq-forget", "n3", "--host", "n1", "--ssh", "false"])
     assert forget_command.main() == 1
     assert "n1: cannot log in" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("name", ["--node=rabbit@elsewhere", "$(reboot)@n3"])
+def test_a_broker_cannot_put_an_option_or_shell_code_into_a_command(name: str) -> None:
+    with pytest.raises(Failed, match="not the name of an Erlang node"):
+        forget.parse_members({"disk_nodes": ["rabbit@n1"], "running_nodes": [name]})

@@ -23,7 +23,7 @@ from quorate.agents import registry
 from quorate.agents.common import recovery
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.cli.main import quorate_command
-from quorate.lib.cluster.remote import TimedOut
+from quorate.lib.cluster.remote import LocalRemote, TimedOut
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote
 from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
@@ -163,16 +163,35 @@ def answer(call: Call) -> str:
     ("reply", "verdict"),
     [(answer, Verdict.OK), (LoginFailed("denied"), Verdict.OK), (TimedOut("hung"), Verdict.UNKNOWN)],
 )
-def test_other_members_are_tried(reply: Answer, verdict: Verdict, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_tries_its_own_peers(
+    reply: Answer, verdict: Verdict, local: LocalRemote, monkeypatch: pytest.MonkeyPatch
+) -> None:
     others = FakeRemote(default=answer).on(OBSERVE, reply, node="n3")
     monkeypatch.setattr(SshRemote, "run", lambda _, *args, **options: others.run(*args, **options))
-    found = collect(SshRemote(["n1"], "true"), "true")
+    found = collect(local, "true")
     assert (found.verdict, found.checked[:2], "n3" in found.checked) == (verdict, NODES[:2], reply is answer)
-    assert collect(SshRemote(["n1"], "true")).checked == ("n1",)
+    assert collect(local).checked == ("n1",)
 
 
-def test_a_node_needs_no_ssh_client() -> None:
-    assert collect(FakeRemote(["n1"], answer), "no-such-ssh").verdict is Verdict.OK
+@pytest.fixture
+def local(monkeypatch: pytest.MonkeyPatch) -> LocalRemote:
+    """This machine, as root on n1."""
+    remote = LocalRemote()
+    remote.nodes = ("n1",)
+    monkeypatch.setattr(remote, "run", FakeRemote(default=answer).run)
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    return remote
+
+
+def test_a_node_needs_no_ssh_client(local: LocalRemote) -> None:
+    assert collect(local, "no-such-ssh").verdict is Verdict.OK
+
+
+def test_a_name_from_a_node_is_no_part_of_a_command_to_paste() -> None:
+    found = report(crm_mon(("n1", "n2")).replace('"db', '"$(reboot)'))
+    steps = [row.next_step for row in found.problems]
+    assert any("RESOURCE" in step for step in steps)
+    assert not any("$(" in step for step in steps)
 
 
 @pytest.mark.parametrize("reply", [LoginFailed("denied"), Result(127, "", ""), '{"node": "n3", "checks": []}'])
@@ -326,12 +345,12 @@ def test_a_node_that_hangs_does_not_delay_the_others_results() -> None:
     assert (found.checked, found.verdict, "no answer" in found.summary) == (NODES[:2], Verdict.UNKNOWN, True)
 
 
-def test_a_host_that_is_named_by_its_address_is_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_members_that_a_remote_host_lists_are_not_contacted(monkeypatch: pytest.MonkeyPatch) -> None:
     nodes = FakeRemote(("192.0.2.1", "n2", "n3"), answer)
     nodes.on((), lambda call: answer(replace(call, node="n1")), node="192.0.2.1")
     monkeypatch.setattr(SshRemote, "run", lambda _, *args, **options: nodes.run(*args, **options))
-    assert collect(SshRemote(["192.0.2.1"], "true"), "true").checked == NODES
-    assert "n1" not in {call.node for call in nodes.calls}
+    assert collect(SshRemote(["192.0.2.1"], "true"), "true").checked == ("n1",)
+    assert {call.node for call in nodes.calls} == {"192.0.2.1"}
 
 
 def test_an_unverified_instance_is_unknown_and_says_what_is_missing() -> None:

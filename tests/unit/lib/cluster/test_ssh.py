@@ -14,6 +14,7 @@ import pytest
 from quorate.lib.cluster import ssh
 from quorate.lib.cluster.remote import TimedOut, Unreachable
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote
+from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
 
 SSHD = "/usr/sbin/sshd"
@@ -129,10 +130,10 @@ def test_root_can_run_a_command_as_another_user(server: Server) -> None:
 
 def test_ssh_config_and_host_keys_apply(server: Server) -> None:
     with pytest.raises(LoginFailed, match="Host key verification failed"):
-        server.remote.run("stranger", ["true"], timeout=TIMEOUT)
+        SshRemote(["stranger"], server.command).run("stranger", ["true"], timeout=TIMEOUT)
     with (server.directory / "ssh").open("a") as config:
         config.write("User configured\n")
-    for targets in (["node"], ["named@other"]):
+    for targets in (["node"], ["named@node"]):
         with pytest.raises(LoginFailed, match="Permission denied"):
             SshRemote(targets, server.command).run("node", ["true"], timeout=TIMEOUT)
     assert server.connections() == [ME, "configured", "named"]
@@ -144,7 +145,24 @@ def test_a_login_that_hangs_has_a_deadline(server: Server) -> None:
         server.sh("true", timeout=0.1)
 
 
-@pytest.mark.parametrize("name", ["-oProxyCommand=reboot", "a b", "a;b", "$(a)", "root@a", "a\n", ""])
+@pytest.mark.parametrize(
+    "name", ["prod1.example.com", "-oProxyCommand=reboot", "a b", "a;b", "$(a)", "root@a", "a\n", ""]
+)
 def test_a_name_from_a_node_never_reaches_ssh(name: str) -> None:
-    with pytest.raises(LoginFailed, match="is not a host name"):
-        SshRemote([], "true").run(name, ["true"], timeout=TIMEOUT)
+    with pytest.raises(LoginFailed, match="is not one of the hosts"):
+        SshRemote(["n1"], "true").run(name, ["true"], timeout=TIMEOUT)
+
+
+@pytest.mark.parametrize("options", ["", "-A", "-oForwardAgent=yes"])
+def test_the_agent_is_never_forwarded(server: Server, options: str) -> None:
+    with (server.directory / "ssh").open("a") as config:
+        config.write("ForwardAgent yes\n")
+    remote = SshRemote(["node"], f"ssh-agent {server.command} {options}")
+    assert remote.run("node", ["printenv", "SSH_AUTH_SOCK"], timeout=TIMEOUT, user=ME).out == ""
+
+
+def test_a_port_forwarding_opens_nothing_else(server: Server) -> None:
+    with pytest.raises(Failed, match="not a host name"):
+        server.remote.forward("node", 1, "a]:1:[b", 1)
+    with pytest.raises(Failed, match="RemoteForward"):
+        SshRemote(["node"], f"{server.command} -R /tmp/there:/tmp/agent").forward("node", 1, "localhost", 1)
