@@ -164,10 +164,8 @@ def test_a_wrong_recommendation_is_found(text: str, mistake: str) -> None:
     assert list(mistakes(text, "admin/deploy/plan.py")) == [mistake]
 
 
-@pytest.mark.xfail(
-    reason="deploy repeats the installer's advice to pass options that only the installer has", strict=False
-)
 def test_deploy_has_the_options_that_the_installer_recommends() -> None:
-    """Deploy shows the installer's errors. Advice for a manual run must say ``install.sh --option``."""
+    """Deploy shows the installer's errors. Advice that is only for a manual run belongs in ``by_hand``."""
     templates = "".join(file.read_text() for file in (ROOT / "cib/nodeconfig/templates").glob("*.sh.j2"))
+    templates = re.sub(r"\$\(by_hand '[^']*'\)", "", templates)
     assert set(re.findall(r"\b(?:[Pp]ass|[Aa]dd) (--[a-z-]+)", templates)) <= commands()["quorate deploy"]
