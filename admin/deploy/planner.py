@@ -93,10 +93,18 @@ class Planner:
             for name in change.intent.removes:
                 if name not in plan.leaving and f"{NODE_IDS}/{name}" not in secrets:
                     raise Problem(f"--remove-node: {self._cluster} has no node {name!r}, so nothing was changed")
-            # The files of a new service belong to an account that comes with its package.
-            changed = [node for node in plan.nodes if node.files and not node.is_new and not node.packages]
+            changed = [self._checkable(node) for node in plan.nodes if node.files and not node.is_new]
             call_each(partial(self._files.rehearse, before_outage=bool(plan.outages)), changed)
         return plan
+
+    def _checkable(self, node: NodePlan) -> NodePlan:
+        """Return the plan of *node* without the new files whose owner may only come with a missing package."""
+        if not node.packages:
+            return node
+        present = self._change.facts[node.name].files
+        files = (file for file in self._files.of(node.name) if file.path in present or file.group == "root")
+        paths = tuple(file.path for file in files if file.path in present or not file.log_directory)
+        return replace(node, files=paths, is_complete=False)
 
     def _questions(self, node: str) -> Questions:
         files = self._files.of(node)

@@ -258,6 +258,8 @@ class TestBadChanges:
         workstation.run("deploy --yes")
 
     def test_file_that_its_checker_rejects(self, workstation: Workstation) -> None:
+        workstation.machines["n1"].packages.remove("rsync")
+        workstation.machines["n2"].packages = workstation.machines["n3"].packages = workstation.machines["n1"].packages
         assert "corosync rejects" in workstation.refusal("deploy", described(config="{corosync: {token: 3s}}"), code=1)
 
     def test_mistyped_parameter_is_undone(self, workstation: Workstation, three: Snapshot) -> None:
