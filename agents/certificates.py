@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from quorate.agents.galera.layout import server_options
+from quorate.agents.galera.layout import READ_TIMEOUT, server_options
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 
@@ -35,7 +35,7 @@ def certificate_files(agent: Agent, galera: Mapping[str, str]) -> Iterator[tuple
     if params.get("ca_file", ""):
         yield params.text("ca_file"), True
     if agent.name == "galera":
-        names = ("ssl_cert", "ssl_ca", "socket.ssl_cert", "socket.ssl_ca")
+        names = ("ssl_cert", "ssl_ca", "socket.ssl_cert", "socket.ssl_ca", "tcert", "tca")
         yield from ((galera[name], name.endswith("ca")) for name in names if galera.get(name, "").startswith("/"))
     elif agent.name == "haproxy":
         yield from haproxy_files(host, params.text("config"))
@@ -66,13 +66,16 @@ def haproxy_files(host: Host, config: str) -> Iterator[tuple[str, bool]]:
 
 
 def galera_options(agent: Agent, deadline: Deadline) -> dict[str, str]:
-    """Return the options of the server and of its provider, or none unless *agent* has a Galera server installed.
+    """Return the options of the server and of its provider, and ``tca`` and ``tcert`` from the section ``[sst]``.
 
-    It runs the server's program to print them. Raises OcfError.
+    There are none unless *agent* has a Galera server installed. It runs MariaDB's programs. Raises OcfError.
     """
     if agent.name != "galera" or not agent.host.files.executable(agent.params.text("binary")):
         return {}
     options = server_options(agent.host, agent.params, deadline)
+    argv = ["my_print_defaults", "sst"]
+    sst = agent.host.run(argv, timeout=deadline.at_most(READ_TIMEOUT), user=agent.params.text("user"), env={})
+    options.update(re.findall(r"(?m)^--(tca|tcert)=(.*)", sst.out))
     pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
     return options | {name.strip(): value.strip() for name, _, value in pairs}
 

@@ -16,7 +16,7 @@ REGION = "regionOne"
 _STACK = ("corosync", "pacemaker", "crmsh", "resource-agents", "iproute2", "procps", "psmisc", "socat", "logrotate")
 _API = ("uwsgi-plugin-python3", "python3-memcache")
 _PACKAGES = {
-    "galera": ("mariadb-server", "mariadb-backup", "galera-4", "rsync"),
+    "galera": ("mariadb-server", "mariadb-backup", "galera-4", "rsync", "nftables"),
     # Debian has no MySQL Cluster. The services' migrations do not run on NDB, so they get a temporary MariaDB.
     "ndb-mgmd": (),
     "ndb-data": (),

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 
 from quorate.admin.doctor.model import ERROR, WARNING, Check, Finding
-from quorate.admin.doctor.node import Node
+from quorate.admin.doctor.node import Node, Service
 from quorate.agents.certificates import certificate_files, galera_options, haproxy_files
 from quorate.lib.system.certificates import read_expiry
 
@@ -21,17 +21,24 @@ def _inspect(node: Node) -> Iterator[Finding]:
         named.update(haproxy_files(node.host, "/etc/haproxy/haproxy.cfg"))
     for service in node.services():
         options = galera_options(service.agent, node.deadline())
-        yield from _open_replication(options)
+        yield from _replication(service, options)
         named.update(certificate_files(service.agent, options))
     for path, is_ca in named.items():
         yield from _expiry(node, path, is_ca)
 
 
-def _open_replication(options: dict[str, str]) -> Iterator[Finding]:
+def _replication(service: Service, options: dict[str, str]) -> Iterator[Finding]:
+    if options.get("wsrep_provider", "none") == "none":
+        return
+    has_tls = "socket.ssl_cert" in options
+    if has_tls:
+        message = "Galera's own TLS has a bug that can damage a file or crash a server"
+        fix = "unless replication must be encrypted, turn it off as in the guide 'Secure a cluster with TLS'"
+        yield Finding("socket.ssl_cert", message, fix, WARNING)
     is_optional = options.get("socket.dynamic", "no").lower() in ("true", "yes", "on", "1")
-    if options.get("wsrep_provider", "none") != "none" and (is_optional or "socket.ssl_cert" not in options):
+    if (is_optional or not has_tls) and not service.agent.params.flag("packet_filter"):
         message = "Galera accepts members without a certificate, so anyone who can reach its port can read all data"
-        yield Finding("socket.ssl_cert", message, "follow the guide 'Secure a cluster with TLS'", WARNING)
+        yield Finding("packet_filter", message, "set the parameter packet_filter of ocf:quorate:galera", WARNING)
 
 
 def _expiry(node: Node, path: str, is_ca: bool) -> Iterator[Finding]:

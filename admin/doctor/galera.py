@@ -43,6 +43,7 @@ _SETTINGS = {
     "innodb_doublewrite": Setting("ON", (*_ON, "FAST"), "a power loss can leave corrupt pages"),
     # https://bugs.launchpad.net/nova/+bug/2116186
     "innodb_snapshot_isolation": Setting("OFF", _OFF, "concurrent updates of a row make Nova's requests fail", WARNING),
+    "wsrep_ignore_apply_errors": Setting("7", ("0",), "a member that fails a DDL statement loses data", WARNING),
     "wsrep_new_cluster": Setting("OFF", _OFF, "a start outside Pacemaker bootstraps a second cluster"),
     "pc.ignore_sb": Setting("false", ("false", *_OFF), "both sides of a partition accept writes"),
     "pc.ignore_quorum": Setting("false", ("false", *_OFF), "both sides of a partition accept writes"),

@@ -9,6 +9,7 @@ from typing import Any
 
 from quorate.admin.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding
 from quorate.admin.doctor.node import TIMEOUT, Node, Service
+from quorate.agents.galera.packet_filter import PacketFilter
 from quorate.agents.sentinel.isolation import LIST_BLOCKS, RULE_LIFETIME, blocks_in_force
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.system import addresses, systemd
@@ -99,13 +100,28 @@ def _inspect_ports(node: Node) -> Iterator[Finding]:
     # A node that is down looks the same as a firewall that blocks everything.
     answering = {peer for (peer, _, _), error in errors.items() if not error} | {peer for peer, _, _ in refused}
     silent = sorted({peer for peer, _ in blocked} - answering)
-    node.facts["ports"] = {"name": node.name, "listening": listening, "refused": refused, "silent": silent}
+    node.facts["ports"] = {
+        "name": node.name,
+        "listening": listening,
+        "refused": refused,
+        "silent": silent,
+        "filtered": _filtered_ports(node),
+    }
     for (peer, reason), numbers in blocked.items():
         message = f"cannot connect to {peer} on TCP port {', '.join(numbers)}: {reason}"
         if peer in silent:
             yield Finding(peer, message, f"start {peer} if it is down, or allow these ports in the firewall", UNKNOWN)
         else:
             yield Finding(peer, message, "allow these ports between the nodes in the firewall")
+
+
+def _filtered_ports(node: Node) -> dict[str, int]:
+    """Return Galera's port for each node of the topology that the packet filter rejects until it has been added."""
+    filtered = {}
+    for service in node.services("galera"):
+        if members := PacketFilter(service.agent.context, service.agent.params).loaded_peers():
+            filtered.update({name: int(service.get("group_port")) for name in service.peers if name not in members})
+    return filtered
 
 
 def _connect(node: Node, address: str, port: int) -> OSError | None:
@@ -147,12 +163,13 @@ def _belongs_to(node: Node, process: Process, service: Service) -> bool:
 
 def _compare_ports(facts: Mapping[str, Any]) -> Iterator[Finding]:
     listening = {each["name"]: each["listening"] for each in facts.values()}
+    filtered = {each["name"]: each.get("filtered", {}) for each in facts.values()}
     for node, each in facts.items():
         for peer in filter(listening.__contains__, each["silent"]):
             message = f"{peer} is up, but none of its service ports can be reached"
             yield Finding(peer, message, "correct the firewall, or the route to its cluster address", node=node)
         for peer, address, port in each["refused"]:
-            if port in listening.get(peer, ()):
+            if port in listening.get(peer, ()) and port != filtered[peer].get(each["name"]):
                 message = f"{peer} listens on port {port}, but refuses connections to {address}"
                 fix = f"unless the service was just starting, correct the firewall or the listen address on {peer}"
                 yield Finding(peer, message, fix, node=node)

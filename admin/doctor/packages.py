@@ -86,6 +86,8 @@ def _services(node: Node) -> Iterator[Finding]:
         if (path := service.get("credentials_file")) and not node.host.files.exists(path):
             fix = "install the rendered configuration, or correct the parameter credentials_file"
             yield Finding(path, f"{path} does not exist, but the monitor of {service.resource.id} needs it", fix)
+        if service.name == "galera" and service.agent.params.flag("packet_filter") and not node.which("nft"):
+            yield missing("nft", f"the packet filter of {service.resource.id}", "nftables")
     for program, package in (("iptables", "iptables"), ("ss", "iproute2")) if services else ():
         if not node.which(program):
             yield missing(program, "ocf:quorate", package)

@@ -25,6 +25,7 @@ from quorate.agents.common.parameters import (
 )
 from quorate.agents.common.sql_monitor import SqlMonitor
 from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing, ReplicationOff
+from quorate.agents.galera.packet_filter import PacketFilter
 from quorate.agents.galera.state import DIVERGED, NO_UUID, RUN, GaleraStore, NodeState
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
     from quorate.agents.galera.divergence import Guard
     from quorate.agents.galera.readiness import ReadinessCheck
     from quorate.agents.galera.start import Start
+    from quorate.lib.rc import Rc
     from quorate.lib.system.port_block import PortBlock
 
 # MariaDB holds write locks on these files in its data directory.
@@ -93,6 +95,25 @@ class Galera(Clustered):
         ),
         port_parameter("port", 3306, "Client port", "The TCP port for clients."),
         port_parameter("group_port", 4567, "Group communication port", "Galera's TCP port, the same on all nodes."),
+        Parameter(
+            "packet_filter",
+            "boolean",
+            "false",
+            shortdesc="Admit only the peers to Galera's ports",
+            longdesc="If true, an nftables table lets only the peers' addresses use the group, IST and SST ports, and "
+            "on this node only root and the server's account. The server does not start without it, the monitor "
+            "restores it, and it remains after a stop. A topology turns it on by default.",
+            reloadable=True,
+            fill="true",
+        ),
+        Parameter(
+            "packet_filter_sources",
+            default="",
+            shortdesc="Further addresses that the packet filter admits",
+            longdesc="Addresses of the peers' family, separated by spaces: for example that of an arbitrator, or the "
+            "source address of a peer that has several.",
+            reloadable=True,
+        ),
         Parameter(
             "monitor_user",
             default="root",
@@ -179,8 +200,13 @@ class Galera(Clustered):
 
         return Guard(self.context, self.store(), self.datadir())
 
+    def packet_filter(self) -> PacketFilter:
+        return PacketFilter(self.context, self.params)
+
     def validate(self) -> None:
         super().validate()
+        if self.params.flag("packet_filter"):
+            self.packet_filter().members()
         datadir = self.datadir()
         # An interrupted SST can leave the directory empty.
         if not datadir.initialised and not datadir.joining:
@@ -240,10 +266,13 @@ class Galera(Clustered):
         from quorate.agents.galera.start import Start
 
         store, datadir, client = self.store(), self.datadir(), self.client()
-        return Start(self.params, store, datadir, client, self.startup, self.command(), self.on_running)
+        command, packet_filter = self.command(), self.packet_filter()
+        return Start(self.params, store, datadir, client, packet_filter, self.startup, command, self.on_running)
 
     def launch(self) -> None:
         self._launched = True
+        # A node that cannot load the filter must fail before it takes part in the election.
+        self.packet_filter().apply(self.deadline)
         self.start_procedure().run()
 
     def on_running(self) -> None:
@@ -270,7 +299,8 @@ class Galera(Clustered):
             self.log.warning(f"{self.context.action}: cannot sync the data directory: {result.last_line()}")
 
     def reload(self) -> None:
-        """Apply ``suspect_timeout``. A failure is only logged, because the server still works."""
+        """Apply the packet filter and ``suspect_timeout``. A failure is only logged, because the server still works."""
+        self._update_packet_filter()
         if self.may_change("set evs.suspect_timeout") and (seconds := self.params.seconds("suspect_timeout")):
             try:
                 self.client().set_suspect_timeout(seconds, self.check_deadline())
@@ -380,6 +410,39 @@ class Galera(Clustered):
                 self.log.warning(f"notify: crm_resource --fail did not succeed: {result.last_line()}")
 
     # --- monitor
+
+    def monitor(self, depth: int) -> Rc:
+        # This comes first, because a joining or non-primary server listens too. The probe after a boot also gets here,
+        # which keeps the accounts of a node in standby away from its peers.
+        problem = self._update_packet_filter()
+        rc = super().monitor(depth)
+        if problem and rc != NOT_RUNNING:
+            raise OcfError(DEGRADED, problem)
+        return rc
+
+    def _update_packet_filter(self) -> str:
+        """Load the filter if it is missing or outdated, unless the resource is unmanaged. Return the failure, or ""."""
+        packet_filter = self.packet_filter()
+        try:
+            # Pacemaker also probes nodes that do not run Galera.
+            if packet_filter.is_current() or self.node() not in self.peers():
+                return ""
+            if self.may_change("update the packet filter"):
+                packet_filter.apply(self.deadline.share(0.5))
+                self.log.warning(f"{self.context.action}: updated the packet filter, which was missing or outdated")
+        except (OcfError, OSError) as error:
+            self.log.warning(f"{self.context.action}: cannot update the packet filter: {error}")
+            return str(error)
+        return ""
+
+    def is_healthy(self) -> bool:
+        # Without a health lease, the next monitor runs and restores the filter.
+        return super().is_healthy() and self.packet_filter().is_current()
+
+    def missing_safeguard(self) -> str:
+        if self.params.flag("packet_filter") and not self.packet_filter().is_current():
+            return "Galera's packet filter is missing or outdated, so outsiders may be able to join"
+        return ""
 
     def found_stopped(self) -> None:
         self.store().recovery().publish()

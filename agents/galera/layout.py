@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 # Seconds.
 READ_TIMEOUT = 5.0
+DEFAULT_SST_PORT = 4444
 # The options that put an engine's files outside the datadir, and how the names of these files begin.
 ENGINE_DIRECTORIES = {
     "innodb_data_home_dir": ("ibdata", "ib_buffer_pool"),
@@ -59,6 +60,22 @@ def require_state_in_datadir(options: dict[str, str], datadir: str) -> None:
 def _provider_options(options: dict[str, str]) -> dict[str, str]:
     pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
     return {name.strip(): value.strip() for name, _, value in pairs}
+
+
+def replication_ports(options: dict[str, str], group_port: int) -> list[int]:
+    """Return the TCP ports of group communication, IST and SST, for a server with these *options*."""
+    provider = _provider_options(options)
+
+    def port_of(url: str, default: int) -> int:
+        address = url.rpartition("://")[2].partition("?")[0].partition("/")[0]
+        port = addresses.split_port(address)[1]
+        return int(port) if port.isdecimal() else default
+
+    ports = {group_port, port_of(options.get("wsrep_sst_receive_address", ""), DEFAULT_SST_PORT)}
+    for name in ("recv_addr", "recv_bind"):
+        url = options.get(f"wsrep_provider_ist_{name}") or provider.get(f"ist.{name}", "")
+        ports.add(port_of(url, group_port + 1))
+    return sorted(ports)
 
 
 def client_address(options: dict[str, str]) -> str:

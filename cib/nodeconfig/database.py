@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.agents.common import sql_readiness
+from quorate.agents.common.clustered import parse_peers
 from quorate.cib.nodeconfig import durable, tls
 from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.model import ConfigFile, read_by
@@ -15,8 +16,11 @@ from quorate.cib.nodeconfig.mysql_check import CHECK_CONNECTIONS, CHECK_USER
 from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.nodeconfig.site import Deployed, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
+from quorate.cib.topology.model import GALERA_TLS_MODES
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
-from quorate.lib.system.addresses import bracketed, split_port
+from quorate.lib.errors import Problem
+from quorate.lib.rc import OcfError
+from quorate.lib.system.addresses import bracketed, numeric, split_port
 
 ACCOUNTS = "/etc/quorate/accounts.sql"
 DURABLE_COMMIT = "/etc/quorate/durable-commit.sql"
@@ -59,10 +63,22 @@ def _galera_files(site: Site, galera: Deployed, host: Host, secrets: Secrets) ->
         yield ConfigFile(f"{MYSQL_DIRECTORY}/galera.crt", certificate)
         yield ConfigFile(f"{MYSQL_DIRECTORY}/galera.key", key, "root", user, 0o640)
     check = render_template("galera-tls.sh", **galera.parameters, mode=mode, certificate=certificate.decode())
+    if tls.has_packet_filter(galera):
+        check += _check_source_address(galera, host)
     # Debian's MariaDB logs to the journal and has no log directory, but the agent reads the error log.
     logs = (galera.parameters["log"].rpartition("/")[0], user)
     options = _galera_options(site, galera, host)
     yield ConfigFile(GALERA_OPTIONS, options, log_directory=logs, precondition=check.decode())
+
+
+def _check_source_address(galera: Deployed, host: Host) -> bytes:
+    try:
+        peers = parse_peers(galera.parameters["peers"])
+    except OcfError as error:
+        raise Problem(f"services.galera.parameters.peers: {error.reason}") from None
+    admitted = [*peers.values(), *map(numeric, galera.parameters["packet_filter_sources"].split())]
+    address = peers.pop(host.name, host.address)
+    return render_template("galera-sources.sh", address=address, peers=peers.values(), admitted=admitted)
 
 
 def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
@@ -70,7 +86,7 @@ def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
     settings = {name.replace("-", "_"): value for name, value in site.config.options("galera").items()}
     # The IST receiver listens on wsrep_node_address by itself.
     provider_options = {"gmcast.listen_addr": f"tcp://{bracketed(host.address)}:{port}"}
-    if site.topology.tls != "none":
+    if site.topology.tls in GALERA_TLS_MODES:
         names = {"ca": "galera-ca.pem", "cert": "galera.crt", "key": "galera.key"}
         provider_options |= {f"socket.ssl_{option}": f"{MYSQL_DIRECTORY}/{name}" for option, name in names.items()}
     if site.topology.tls == "transition":

@@ -8,8 +8,9 @@ from collections.abc import Iterator
 from quorate.cib.nodeconfig.certificates import Authority, Identity
 from quorate.cib.nodeconfig.model import ConfigFile, read_by
 from quorate.cib.nodeconfig.secrets import Secrets
-from quorate.cib.nodeconfig.site import LOOPBACK, Host, Site
+from quorate.cib.nodeconfig.site import LOOPBACK, Deployed, Host, Site
 from quorate.cib.nodeconfig.templating import render_template
+from quorate.cib.topology.model import GALERA_TLS_MODES
 from quorate.cib.topology.tls import CA_FILE, WITHOUT_TLS, has_default_http_server
 from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import split_port
@@ -43,8 +44,8 @@ def check(site: Site) -> None:
     method = options.get("wsrep_sst_method")
     if site.topology.tls != "none" and method not in (None, "mariabackup", "mariadb-backup"):
         raise Problem("config.galera.wsrep_sst_method: only mariabackup is set up for TLS; remove this setting")
-    if "galera" in site.services and site.topology.tls in ("none", "transition"):
-        site.warnings.add(f"tls: with '{site.topology.tls}', anyone who can reach Galera can join it and read all data")
+    if "galera" in site.services:
+        site.warnings.update(_galera_warnings(site.topology.tls, site.services["galera"]))
     if "ndb-mgmd" in site.services and site.services["ndb-mgmd"].parameters["tls"] != "require":
         site.warnings.add("tls: every user of a node can read and write NDB's tables without a login; set 'tls: all'")
     for service in site.services.values():
@@ -53,6 +54,21 @@ def check(site: Site) -> None:
                 f"services.{service.name}: its server speaks plain HTTP despite 'tls: all'; "
                 "run it under Apache or uWSGI with your own TLS settings, and set its parameter ca_file"
             )
+
+
+def has_packet_filter(galera: Deployed) -> bool:
+    """Return whether the agent of *galera* keeps outsiders away from its ports."""
+    return galera.parameters["packet_filter"] == "true"
+
+
+def _galera_warnings(mode: str, galera: Deployed) -> Iterator[str]:
+    if mode in GALERA_TLS_MODES:
+        yield (
+            f"tls: '{mode}' turns on Galera's own TLS, which has a bug that can damage a file or crash a server; "
+            "see 'Secure a cluster with TLS'"
+        )
+    if mode not in ("replication", "all") and not has_packet_filter(galera):
+        yield f"tls: with '{mode}' and no packet_filter, anyone who can reach Galera can join it and read all data"
 
 
 def _hand_written(site: Site) -> Iterator[str]:

@@ -311,7 +311,7 @@ TOPOLOGY = Record(
         "resources": Key(Table(RESOURCE), "Resources managed by other agents."),
         "frontend": Key(FRONTEND, "Client-facing IP addresses and HAProxy."),
         "compute": Key(COMPUTE, "Settings to keep in place on the hypervisors."),
-        "tls": Key(Scalar(choices=TLS_MODES), "Which connections use TLS. Default: replication."),
+        "tls": Key(Scalar(choices=TLS_MODES), "Which connections use TLS. Default: sst."),
         "config": Key(CONFIG, "Settings for `quorate config render`. They do not affect the CIB."),
         "defaults": Key(Sequence(DEFAULTS), "Rule-based resource and operation defaults."),
         "tags": Key(Table(Sequence(TEXT, min_items=1)), "Pacemaker tags: named lists of resource ids."),

@@ -22,8 +22,10 @@ SENTINEL = Sentinel.name
 PROXY_PORTS = {"galera": 3307, "ndb-sql": 3307, "keystone": 5001, "nova-api": 8773, "dashboard": 8080}
 """HAProxy's default ports. The services' own ports are taken, because Debian's units listen on every address."""
 
-TLS_MODES = ("replication", "all", "transition", "none")
+TLS_MODES = ("sst", "replication", "all", "transition", "none")
 """The values of the key ``tls``, with the default first. See docs/guides/tls.md."""
+GALERA_TLS_MODES = ("replication", "all", "transition")
+"""Those that turn on Galera's own TLS, which can damage files: https://github.com/percona/galera/pull/273."""
 
 _PROXY_PORT_OFFSET = 10_000
 """Added to the port of a service that is not in :data:`PROXY_PORTS`."""

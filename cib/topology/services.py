@@ -94,6 +94,8 @@ def read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, nod
             pairs.append((parameter.name, read_value(parameter, given[parameter.name])))
         elif parameter.fill == "peers":
             pairs.append((parameter.name, " ".join(f"{node.name}={node.address}" for node in nodes)))
+        elif parameter.fill == "true":
+            pairs.append((parameter.name, "true"))
         elif parameter.required:
             place = entry.place if entry else service.place
             raise place.problem(f"the required parameter {parameter.name!r} of {agent.name} is missing")

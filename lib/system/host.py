@@ -157,6 +157,9 @@ if TYPE_CHECKING:
         def listeners(self, port: int) -> list[Listener]:
             """Return the TCP sockets that listen on *port*."""
 
+        def nftables_snapshot(self, table: str) -> bytes:
+            """Return a value that changes with the rules of the inet *table*, and is empty if it has none."""
+
         def call_with_timeout(self, function: Callable[[], object], seconds: float) -> None:
             """Call *function* in the main thread. Interrupt it and raise TimeoutError after *seconds*."""
 
@@ -346,6 +349,11 @@ class RealHost:
         from quorate.lib.system.listeners import query
 
         return query(port)
+
+    def nftables_snapshot(self, table: str) -> bytes:
+        from quorate.lib.system.nftables import snapshot
+
+        return snapshot(table)
 
     def call_with_timeout(self, function: Callable[[], object], seconds: float) -> None:
         import signal
