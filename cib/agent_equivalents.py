@@ -101,6 +101,9 @@ def translate(resource: Primitive) -> Translation | None:
     if resource.provider != QUORATE_PROVIDER:
         defaults = {each.name: each.default for each in registry.load(result.service).parameters}
         result.parameters = {name: value for name, value in result.parameters.items() if value != defaults.get(name)}
+    if result.service == "galera" and "packet_filter" not in result.parameters:
+        # A topology turns it on by default, which would cut off a member that the CIB does not show, such as garbd.
+        result.parameters["packet_filter"] = "false"
     return result
 
 

@@ -105,6 +105,7 @@ class Galera(Clustered):
             "restores it, and it remains after a stop. A topology turns it on by default.",
             reloadable=True,
             fill="true",
+            safest="true",
         ),
         Parameter(
             "packet_filter_sources",
@@ -299,8 +300,7 @@ class Galera(Clustered):
             self.log.warning(f"{self.context.action}: cannot sync the data directory: {result.last_line()}")
 
     def reload(self) -> None:
-        """Apply the packet filter and ``suspect_timeout``. A failure is only logged, because the server still works."""
-        self._update_packet_filter()
+        """Apply ``suspect_timeout``. A failure is only logged, because the server still works."""
         if self.may_change("set evs.suspect_timeout") and (seconds := self.params.seconds("suspect_timeout")):
             try:
                 self.client().set_suspect_timeout(seconds, self.check_deadline())
@@ -309,6 +309,8 @@ class Galera(Clustered):
 
     def reloaded(self) -> None:
         super().reloaded()
+        # A failed reload would restart all servers at once. The monitor tries again, and reports the cause.
+        self.best_effort("updating the packet filter", lambda: self.packet_filter().apply(self.deadline), 0.5)
         # After an outage, quorate-recover takes the list of nodes from this report.
         self.best_effort("publishing the peers", self.store().recovery().publish)
 
@@ -414,33 +416,33 @@ class Galera(Clustered):
     def monitor(self, depth: int) -> Rc:
         # This comes first, because a joining or non-primary server listens too. The probe after a boot also gets here,
         # which keeps the accounts of a node in standby away from its peers.
-        problem = self._update_packet_filter()
+        problem = self._restore_packet_filter()
         rc = super().monitor(depth)
         if problem and rc != NOT_RUNNING:
             raise OcfError(DEGRADED, problem)
         return rc
 
-    def _update_packet_filter(self) -> str:
+    def _restore_packet_filter(self) -> str:
         """Load the filter if it is missing or outdated, unless the resource is unmanaged. Return the failure, or ""."""
         packet_filter = self.packet_filter()
         try:
             # Pacemaker also probes nodes that do not run Galera.
-            if packet_filter.is_current() or self.node() not in self.peers():
+            if not packet_filter.needs_loading() or self.node() not in self.peers():
                 return ""
-            if self.may_change("update the packet filter"):
+            if self.may_change("load the packet filter"):
                 packet_filter.apply(self.deadline.share(0.5))
-                self.log.warning(f"{self.context.action}: updated the packet filter, which was missing or outdated")
+                self.log.warning(f"{self.context.action}: loaded the packet filter, which was missing or outdated")
         except (OcfError, OSError) as error:
-            self.log.warning(f"{self.context.action}: cannot update the packet filter: {error}")
+            self.log.warning(f"{self.context.action}: cannot load the packet filter: {error}")
             return str(error)
         return ""
 
     def is_healthy(self) -> bool:
         # Without a health lease, the next monitor runs and restores the filter.
-        return super().is_healthy() and self.packet_filter().is_current()
+        return super().is_healthy() and not self.packet_filter().needs_loading()
 
     def missing_safeguard(self) -> str:
-        if self.params.flag("packet_filter") and not self.packet_filter().is_current():
+        if self.packet_filter().needs_loading():
             return "Galera's packet filter is missing or outdated, so outsiders may be able to join"
         return ""
 

@@ -42,14 +42,14 @@ class PacketFilter:
         self._record = LOADED_FILTER.path(context.instance)
         self.table = f"quorate-{context.instance}"
 
-    def is_current(self) -> bool:
-        """Return whether the kernel's rules agree with the parameters. It runs no program and changes nothing."""
+    def needs_loading(self) -> bool:
+        """Return whether the filter is turned on, but missing or outdated. This runs no program."""
         if not self._params.flag("packet_filter"):
-            return not self._host.files.exists(self._record)
-        try:
-            return self._host.files.read(self._record) == self._describe(self._host.nftables_snapshot(self.table))
-        except OSError:
             return False
+        try:
+            return self._host.files.read(self._record) != self._describe(self._host.nftables_snapshot(self.table))
+        except OSError:
+            return True
 
     def loaded_peers(self) -> list[str]:
         """Return the names of the nodes for which the rules were last loaded, or none if they never were."""

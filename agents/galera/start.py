@@ -313,7 +313,7 @@ class Start:
 
     def _spawn(self, *extra: str) -> None:
         # The election can take minutes, during which no monitor notices a flush.
-        if not self._packet_filter.is_current():
+        if self._packet_filter.needs_loading():
             self._packet_filter.apply(self._deadline)
         command = self._command
         self._startup.spawn(Command([*command.argv, *extra], user=command.user, log=command.log))

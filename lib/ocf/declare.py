@@ -23,7 +23,8 @@ class Parameter:
     share a ``unique_group`` must together be unique among the instances of a node.
 
     ``fill`` names what the CIB generator writes when the topology does not give a value:
-    ``"peers"`` is the list of the cluster nodes, ``"n1=10.0.0.1 n2=10.0.0.2"``.
+    ``"peers"`` is the list of the cluster nodes, ``"n1=10.0.0.1 n2=10.0.0.2"``. ``"true"`` turns on a flag that must
+    stay off by default for existing resources.
 
     ``safest`` marks a parameter that protects data: this value, not the default, replaces an invalid one.
     """

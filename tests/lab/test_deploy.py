@@ -305,7 +305,10 @@ class TestCloud:
 
     def test_tls_is_switched_on_and_off_in_one_outage_each(self, machines: Machines) -> None:
         plain = (machines.directory / "topology.yaml").read_text()
-        for topology, scheme, required in ((f"{plain}tls: all\n", "https", "ANY"), (plain, "http", "")):
+        transition = f"{plain}tls: transition\n"
+        machines.describe(transition)
+        machines.run("deploy", "--yes")
+        for topology, scheme, required in ((f"{plain}tls: all\n", "https", "ANY"), (transition, "http", "")):
             machines.describe(topology)
             assert "`tls: all` is switched on or off" in machines.run("deploy", "--yes", rc=2)
             assert f"\n  {scheme}://{NETWORK}10:8774/v2.1" in machines.run("deploy", "--yes", "--allow-outage")

@@ -179,6 +179,8 @@ LOCAL_FAULTS = [
     ("packages", "pymysql", hidden(f"{SITE_PACKAGES}/pymysql")),
     ("packages", "fence_quorate_lab", hidden("/usr/sbin/fence_quorate_lab")),
     ("packages", "ocf:heartbeat:IPaddr2", hidden("/usr/lib/ocf/resource.d/heartbeat/IPaddr2")),
+    ("packages", "nft", hidden("/usr/sbin/nft")),
+    ("certificates", "/etc/mysql/quorate-tls/galera.crt", hidden("/etc/mysql/quorate-tls/galera.crt")),
     ("galera", "socat", hidden("/usr/bin/socat")),
     ("galera", "innodb_flush_log_at_trx_commit", option("innodb-flush-log-at-trx-commit = 2")),
     ("galera", "innodb_doublewrite", option("skip-innodb-doublewrite")),
@@ -210,11 +212,13 @@ def test_snapshot_isolation_is_a_warning(cluster: Cluster) -> None:
         assert cluster.findings("--check galera") == {("n1", "warning", "innodb_snapshot_isolation")}
 
 
-@pytest.mark.parametrize(
-    "provider", ["gcache.size=16M", "socket.ssl_cert=/etc/mysql/quorate-tls/galera.crt;socket.dynamic=1"]
-)
-def test_galera_that_admits_anyone(cluster: Cluster, provider: str) -> None:
-    with cluster.fault("n1", *option(f'wsrep_provider_options="{provider}"')):
+def test_galera_that_admits_anyone(cluster: Cluster) -> None:
+    with cluster.fault("n1", *edited(CIB, "sed /packet_filter/d")):
+        assert cluster.findings("--check certificates") == {("n1", "warning", "packet_filter")}
+
+
+def test_galeras_own_tls_is_a_warning(cluster: Cluster) -> None:
+    with cluster.fault("n1", *option('wsrep_provider_options="socket.ssl_cert=/etc/mysql/quorate-tls/galera.crt"')):
         assert cluster.findings("--check certificates") == {("n1", "warning", "socket.ssl_cert")}
 
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import shutil
+import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import docker
@@ -51,7 +53,7 @@ class Cluster:
 
     def install(self, name: str, tls: str = "replication", site: Path | None = None, option: str = "") -> Outcome:
         site = site or self.site
-        render_to(parse_topology(f"{TOPOLOGY}tls: {tls}"), site)
+        render_to(parse_topology(f"{TOPOLOGY}tls: {tls}" if tls else TOPOLOGY), site)
         self.put(name, "/root/install.sh", (site / "nodes" / name / "install.sh").read_bytes())
         return self.nodes[name].run("sh", "-c", f"sh -s -- {option} < /root/install.sh")
 
@@ -105,10 +107,12 @@ class Cluster:
     def has_all_rows(self, name: str) -> bool:
         return self.sql(name, "SET wsrep_sync_wait = 1; SELECT COUNT(*) FROM d.t") == str(self.rows)
 
-    def restart_each(self) -> None:
-        """Restart one node at a time, while another one commits."""
+    def restart_each(self, install: str = "") -> None:
+        """Restart one node at a time, while another one commits. Like deploy, *install* that mode while it is down."""
         for name, other in (("n3", "n1"), ("n2", "n1"), ("n1", "n2")):
             self.stop(name)
+            if install:
+                assert self.install(name, install).rc == 0
             self.write(other)
             self.start(name, "--wsrep-sst-donor=")
             assert (self.status(name, "cluster_size"), self.has_all_rows(name)) == ("3", True)
@@ -204,6 +208,7 @@ def test_switch_to_tls_is_refused_at_once_and_works_in_two_rolling_restarts(clus
     before = first.sh("find /etc/mysql -type f | xargs sha256sum")
     refused = cluster.install("n1", option="--replace-keys")
     assert (refused.rc, "tls: transition" in refused.output) == (2, True)
+    assert "'tls: none'" in cluster.install("n1", "").output
     assert first.sh("find /etc/mysql -type f | xargs sha256sum") == before
 
     for tls in ("transition", "replication"):
@@ -242,3 +247,74 @@ def test_switch_to_tls_is_refused_at_once_and_works_in_two_rolling_restarts(clus
         # New secrets also have another password for the readiness check, which install.sh would refuse first.
         refused = cluster.install(name, site=tmp_path / "lost", option="--keep-keys --replace-passwords")
         assert "present CA" in refused.output
+
+
+def test_the_former_default_is_not_switched_silently_and_rolls_to_the_new_one(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.form("replication", "n2", "n3")
+    first = cluster.nodes["n1"]
+    before = first.sh("find /etc/mysql -type f | xargs sha256sum")
+    for option in ("--dry-run", ""):
+        refused = cluster.install("n1", "", option=option)
+        assert refused.rc == 2
+        assert "'tls: replication'" in refused.output
+        assert "'tls: transition'" in refused.output
+    assert first.sh("find /etc/mysql -type f | xargs sha256sum") == before
+
+    cluster.restart_each(install="transition")
+    cluster.restart_each(install="sst")
+    assert "socket.ssl_cert" not in cluster.sql("n1", "SELECT @@wsrep_provider_options")
+    refused = cluster.install("n1", "", site=tmp_path / "lost", option="--keep-keys --replace-passwords")
+    assert "present CA" in refused.output
+
+    # The way to 'tls: all' begins like this.
+    assert cluster.install("n1", "all").rc == 2
+    cluster.restart_each(install="transition")
+
+
+def test_a_source_address_that_the_filter_would_reject_is_refused(cluster: Cluster) -> None:
+    cluster.nodes["n1"].sh(f"""device=$(ip -o address show to {ADDRESSES["n1"]} | cut -d' ' -f2)
+        ip address add {NETWORK}99/24 dev $device; ip route add {ADDRESSES["n3"]} dev $device src {NETWORK}99""")
+    refused = cluster.install("n1", "", option="--replace-keys")
+    assert (refused.rc, "packet_filter_sources" in refused.output) == (2, True)
+
+
+@contextmanager
+def traced(node: Sandbox, output: Path) -> Iterator[None]:
+    """Record the failed writes of the server on *node* in *output*, with the strace of this host."""
+    processes = node.container.top(ps_args="-eo pid,comm")["Processes"]
+    pid = next(pid for pid, command in processes if command == "mariadbd")
+    calls = "trace=write,writev,sendto,sendmsg"
+    argv = ["strace", "-f", "--detach-on=execve", "--failed-only", "-x", "-e", calls, "-o", str(output), "-p", pid]
+    with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True) as tracer:
+        try:
+            assert tracer.stderr
+            assert "attached" in tracer.stderr.readline()
+            yield
+            assert tracer.poll() is None
+        finally:
+            tracer.terminate()
+            tracer.communicate()
+
+
+@pytest.mark.skipif(not shutil.which("strace"), reason="needs strace on this host")
+@pytest.mark.parametrize(("tls", "has_bug"), [("", False), ("replication", True)], ids=["default", "replication"])
+def test_an_ist_writes_to_a_closed_descriptor_only_with_galeras_own_tls(
+    cluster: Cluster, tmp_path: Path, tls: str, has_bug: bool
+) -> None:
+    """If the second case fails, Galera may have been fixed: https://github.com/percona/galera/pull/273."""
+    cluster.form(tls, "n3")
+    donor, joiner = cluster.nodes["n1"], cluster.nodes["n3"]
+    cluster.stop("n3")
+    cluster.write("n1")
+    # This holds the joiner back until both servers are traced.
+    joiner.sh("iptables -A OUTPUT -p tcp --dport 4567 -j REJECT --reject-with tcp-reset")
+    cluster.launch("n3")
+    cluster.until("n3", f"grep -q 'gcomm: connecting' {LOG}")
+    with traced(donor, tmp_path / "donor.trace"), traced(joiner, tmp_path / "joiner.trace"):
+        assert "IST received" not in joiner.sh(f"cat {LOG}; iptables -F")
+        cluster.until("n3", f"grep -q 'IST received' {LOG} && mariadb -e 'SELECT * FROM d.t'")
+        cluster.until("n1", f"! ss -Htn state established state close-wait | grep -q :{IST}")
+    assert cluster.has_all_rows("n3")
+    lines = [line for trace in tmp_path.glob("*.trace") for line in trace.read_text().splitlines() if "EBADF" in line]
+    print(*lines, sep="\n")
+    assert bool(lines) == has_bug

@@ -94,7 +94,7 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
         printf '127.0.0.1 localhost\\nfd00::1 n1\\nfd02::10 cloud.test\\n' > /etc/hosts""")
 
     # Switch an existing cluster, as the guide says.
-    before = parse_topology(CLUSTER)
+    before = parse_topology(f"{CLUSTER}tls: transition")
     assert install(node, before, secrets, "--replace-keys").rc == 0
     node.sh("systemctl daemon-reload; systemctl try-restart epmd.socket")
     for name in ("galera", "rabbitmq"):
@@ -134,7 +134,8 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
     findings = json.loads(node.run("quorate-doctor", "--json", "--check", "certificates").output)["findings"]
     expiring = [f"{owner}/quorate-tls/node.crt" for owner in ("apache2", "keystone", "mysql", "nova", "rabbitmq")]
     expiring += ["haproxy/quorate-tls/node.pem", "mysql/quorate-tls/galera.crt", "rabbitmq/quorate-tls/erlang.crt"]
-    assert {(each["severity"], each["subject"]) for each in findings} == {("warning", f"/etc/{e}") for e in expiring}
+    subjects = ["socket.ssl_cert", *(f"/etc/{path}" for path in expiring)]
+    assert {(each["severity"], each["subject"]) for each in findings} == {("warning", each) for each in subjects}
     act(node, topology, "rabbitmq", "monitor", 20)
 
 

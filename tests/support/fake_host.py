@@ -332,6 +332,7 @@ class FakeHost:
         # Accounts that a test does not list here have uid 0, like the processes.
         self.uids: dict[str, int] = {}
         self.file_ids: dict[str, str] = {}
+        self.nftables: dict[str, bytes] = {}
         self.listening: dict[int, list[Listener]] = {}
         self._next_pid = 100
 
@@ -413,6 +414,9 @@ class FakeHost:
 
     def listeners(self, port: int) -> list[Listener]:
         return self.listening.get(port, [])
+
+    def nftables_snapshot(self, table: str) -> bytes:
+        return self.nftables.get(table, b"")
 
     def call_with_timeout(self, function: Callable[[], object], seconds: float) -> None:
         function()

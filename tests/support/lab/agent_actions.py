@@ -58,6 +58,8 @@ def parameters(lab: Lab, name: str) -> dict[str, str]:
     }
     if any(parameter.fill == "peers" for parameter in BY_NAME[name].parameters):
         params["peers"] = " ".join(f"{node}={lab.address(node)}" for node in lab.nodes)
+    if name == "galera":
+        params["packet_filter"] = "true"
     return params
 
 

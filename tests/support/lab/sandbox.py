@@ -80,7 +80,7 @@ def _galera_files() -> tuple[File, ...]:
     topology = parse_topology(f"{{nodes: [{{name: {NODE}, address: 127.0.0.1}}], fencing: none, services: {{}}}}")
     files = host_files(render(with_lab_settings(topology), Secrets({})), NODE)
     (options,) = (each.content for each in files if each.path == GALERA_OPTIONS)
-    options = re.sub(rb"(?m)^(wsrep_node_|wsrep_cluster_address|sockopt).*\n|gmcast.listen_addr=[^;]*;", b"", options)
+    options = re.sub(rb'(?m)^(wsrep_node_|wsrep_cluster_address|sockopt).*\n|gmcast.listen_addr=[^;"]*;?', b"", options)
     options = options.replace(b"bind-address = 127.0.0.1", b"bind-address = 0.0.0.0")
     return (File(GALERA_OPTIONS, options), *(each for each in files if MYSQL_DIRECTORY in each.path))
 

@@ -107,6 +107,7 @@ def test_a_masked_unit_is_an_error_only_if_it_is_used(resource: Resource, unit: 
 )
 def test_galera_settings(options: dict[str, str], wrong: dict[str, str]) -> None:
     correct = {"wsrep_on": "ON", "binlog_format": "ROW", "innodb_autoinc_lock_mode": "2"}
+    correct["wsrep_ignore_apply_errors"] = "0"
     assert galera.wrong_settings(correct | options, use_defaults=True) == wrong
     assert galera.wrong_settings({}, use_defaults=True).keys() == correct.keys()
 

@@ -13,7 +13,7 @@ from tests.support.fake_sql import Answer, FakeSqlServer
 SERVER, SOCKET, PROVIDER = "/usr/sbin/mariadbd", "/run/mysqld/mysqld.sock", "/usr/lib/galera/libgalera_smm.so"
 CORRECT = (
     f"--wsrep_on=ON --wsrep_provider={PROVIDER} --wsrep_cluster_address=gcomm://n1,n2,n3 --binlog_format=row "
-    "--innodb_autoinc_lock_mode=2"
+    "--innodb_autoinc_lock_mode=2 --wsrep_ignore_apply_errors=0"
 )
 HELP = Result(0, "Usage: /usr/sbin/mariadbd [OPTIONS]\n", "")
 LOGGED = "2026-01-05 10:00:00 0 [ERROR]"
@@ -114,3 +114,9 @@ def test_the_socket_of_a_crashed_server_is_no_finding() -> None:
 @pytest.mark.parametrize(("name", "expected"), [("my_wsrep_cluster", []), ("cloud", [("wsrep_cluster_name", ERROR)])])
 def test_the_cluster_name_is_compared_with_the_default(name: str, expected: list[tuple[str, str]]) -> None:
     assert summary(examine(galera.GALERA, node_with(f"--wsrep_cluster_name={name}"), node_with(name="n2"))) == expected
+
+
+def test_ignoring_failed_ddl_statements_is_a_warning() -> None:
+    """An error would stop the run of ``deploy`` that corrects it."""
+    findings = examine(galera.GALERA, node_with("--wsrep_ignore_apply_errors=7"))
+    assert [(each.severity, each.subject) for each in findings] == [(WARNING, "wsrep_ignore_apply_errors")]

@@ -40,6 +40,7 @@
         <primitive id="galera" class="ocf" provider="quorate" type="galera">
           <instance_attributes id="galera-instance_attributes">
             <nvpair id="galera-instance_attributes-peers" name="peers" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
+            <nvpair id="galera-instance_attributes-packet_filter" name="packet_filter" value="true"/>
           </instance_attributes>
           <operations>
             <op id="galera-start-0s" name="start" interval="0s" timeout="300s"/>

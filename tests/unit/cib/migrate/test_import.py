@@ -41,7 +41,7 @@ def test_galera() -> None:
         "id": "db",
         "clone_id": "db-master",
         "on": ["galera"],
-        "parameters": {"pid_file": "/run/db.pid", "group_port": "4444"},
+        "parameters": {"pid_file": "/run/db.pid", "group_port": "4444", "packet_filter": "false"},
         "meta": {"priority": "5"},
         "operations": {"start": {"timeout": "900s"}},
     }
@@ -53,7 +53,7 @@ def test_galera() -> None:
 @pytest.mark.parametrize(
     ("definition", "service", "parameters"),
     [
-        ("systemd:mysqld", "galera", {"unit": "mysqld.service"}),
+        ("systemd:mysqld", "galera", {"unit": "mysqld.service", "packet_filter": "false"}),
         ("systemd:rabbitmq-server.service", "rabbitmq", {"mirror": "none"}),
         ("systemd:openstack-keystone", "keystone", {"unit": "openstack-keystone.service"}),
         ("ocf:openstack:nova-api params os_password=hunter2", "nova-api", {"binary": "/usr/bin/nova-api"}),

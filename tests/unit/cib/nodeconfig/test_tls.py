@@ -15,6 +15,7 @@ from quorate.cib.nodeconfig.certificates import Authority
 from quorate.cib.nodeconfig.database import ACCOUNTS, GALERA_OPTIONS
 from quorate.cib.nodeconfig.render import HYPERVISORS, render
 from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.cib.topology.model import TLS_MODES
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.errors import Problem
@@ -41,16 +42,29 @@ def openssl(directory: Path, *commands: str) -> None:
         subprocess.run(["openssl", *command.split()], cwd=directory, check=True, capture_output=True)
 
 
-def test_galera_uses_tls_and_the_nodes_address_by_default() -> None:
+def test_galera_uses_tls_only_for_sst_and_the_nodes_address_by_default() -> None:
     options = files("a", config="{galera: {wsrep_provider_options: 'gcache.size = 1G;'}}")[GALERA_OPTIONS]
-    assert re.search(r'listen_addr=tcp://192.0.2.1:4567;socket.ssl_ca=.*;gcache.size=1G"\n', options)
+    assert re.search(r'listen_addr=tcp://192.0.2.1:4567;gcache.size=1G"\n', options)
     assert {"bind-address = 192.0.2.1", "sockopt = bind=192.0.2.1", "ssl-mode = VERIFY_CA"} <= {*options.splitlines()}
     assert not any("tls" in each for each in rendered().warnings)
 
 
-@pytest.mark.parametrize("mode", ["none", "transition"])
+def test_a_member_that_fails_a_ddl_statement_leaves_by_default() -> None:
+    assert "wsrep_ignore_apply_errors = 0" in files("a")[GALERA_OPTIONS].splitlines()
+
+
+@pytest.mark.parametrize("mode", TLS_MODES)
+def test_the_bug_is_named_exactly_when_galeras_own_tls_is_on(mode: str) -> None:
+    has_tls = "socket.ssl_cert" in files("a", tls=mode)[GALERA_OPTIONS]
+    assert has_tls == (mode not in ("sst", "none"))
+    assert any("has a bug" in each for each in rendered(tls=mode).warnings) == has_tls
+
+
+@pytest.mark.parametrize("mode", ["sst", "none", "transition"])
 def test_open_cluster_causes_a_warning(mode: str) -> None:
-    assert any(each.startswith("tls: ") for each in rendered(tls=mode).warnings)
+    unfiltered = rendered(tls=mode, services="{galera: {parameters: {packet_filter: no}}}")
+    assert any("anyone who can reach" in each for each in unfiltered.warnings)
+    assert not any("anyone who can reach" in each for each in rendered(tls=mode).warnings)
 
 
 def test_operators_certificates_with_an_intermediate_ca_need_no_ca_key(tmp_path: Path) -> None:
