@@ -6,7 +6,7 @@ single rules of the packet filter.
 
 from __future__ import annotations
 
-import re
+import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -141,18 +141,19 @@ def test_openstacks_migrations_evict_nobody(lab: Lab, password: str, command: st
 
 
 def reaches_cluster(lab: Lab, machine: Sandbox, user: str) -> bool:
-    """Start an empty server as *user* on other ports, and return whether it gets through Galera's handshake."""
+    """Start an empty server as *user* on other ports, and return whether a member has read its handshake."""
     members = ",".join(f"{lab.address(node)}:4567" for node in lab.nodes)
-    # With another cluster name, a member answers but does not admit it. So even the control changes nothing.
+    # With another cluster name, a member logs that name and does not admit it. So even the control changes nothing.
+    name = secrets.token_hex(8)
     options = (
         "--no-defaults --datadir=$directory --socket=$directory/socket --port=3399 --binlog-format=ROW --wsrep-on "
         f"--wsrep-provider=/usr/lib/galera/libgalera_smm.so --wsrep-cluster-address=gcomm://{members} "
-        "--wsrep-cluster-name=intruder --wsrep-sst-method=skip --wsrep-provider-options="
+        f"--wsrep-cluster-name={name} --wsrep-provider-options="
         "'gmcast.listen_addr=tcp://0.0.0.0:5567;gcache.size=4M;pc.wait_prim_timeout=PT3S'"
     )
     output = machine.sh(f"directory=$(mktemp -d); timeout -s KILL 60 mariadbd {options} || :; rm -r $directory", user)
     assert "gcomm: connecting to group" in output
-    return bool(re.search("handshake.*failed|connection established", output))
+    return any(name in lab.exec(node, ["cat", LOG]).out for node in lab.nodes)
 
 
 def test_neither_an_outside_host_nor_a_service_account_can_join(lab: Lab) -> None:
