@@ -164,7 +164,7 @@ prove: packages $(VENV)/.installed ## Simulate failures on every lab topology (P
 .PHONY: corpus
 corpus: packages $(VENV)/.installed ## Test the CIB tools on Pacemaker's scheduler test cases (about 30 minutes)
 	QUORATE_CORPUS=all $(BIN)/python -m pytest -q -m '' -n auto --dist worksteal --timeout 7200 tests/unit/cib/crmsh/test_round_trip.py \
-	  tests/unit/cib/why/test_corpus.py tests/unit/cib/prove/test_corpus.py tests/unit/cib/test_corpus_output.py
+	  tests/unit/cib/prove/test_corpus.py tests/unit/cib/test_corpus_output.py
 
 .PHONY: engine
 engine: ## Install the missing packages and start Docker if it is not running

@@ -410,7 +410,7 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
             step += f"pacemaker-fenced in pacemaker.log, {_CLEAN_UP}"
     else:
         cause = "Not started, without a failure of its own"
-        step = "it may wait for another resource; on a workstation, with any --ssh option that you need, run: "
-        step += "quorate cib why {resource} {node}" if node else "quorate cib why {resource}"
-        step += f" --host root@{for_command(view.dc, 'NODE')}"
+        step = "it may wait for another resource; on a cluster node, run: crm_resource --why --resource {resource}"
+        if node:
+            step += " --node {node}"
     return Row(resource, node, "Stopped", verdict=Verdict.WARNING, cause=cause, advice=step)

@@ -87,7 +87,7 @@ def coverage_gaps(cib: CibView, invariants: Invariants, state: Simulation) -> It
         read = unmodelled & {name for location in locations for name in rule_attributes(cib, location)}
         cause = f"its location rules read {', '.join(sorted(read))}, which cannot be simulated"
         if missing := _missing_role(cib, service, state):
-            yield f"{missing} in the simulation; {cause if read else f'see `quorate cib why {service.id}`'}"
+            yield f"{missing} in the simulation; {cause if read else 'check its constraints'}"
         elif read & transient:
             yield f"{service.id} depends on run-time state: {cause}"
     if cib.services and all(is_disabled(cib, primitive.id) for primitive in cib.services):

@@ -41,7 +41,6 @@ COMMANDS = {
     "rollback": "cib.plan:rollback_command",
     "import": "cib.migrate:import_command",
     "migrate": "cib.migrate:migrate_command",
-    "why": "cib.why:why_command",
 }
 
 

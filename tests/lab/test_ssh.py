@@ -46,8 +46,7 @@ def test_doctor(lab: Lab, workstation: SshWorkstation, login: str) -> None:
 
 
 @LOGINS
-@pytest.mark.parametrize("method", ["crm", "cibadmin"])
-def test_plan_apply_and_rollback(lab: Lab, workstation: SshWorkstation, login: str, method: str) -> None:
+def test_plan_apply_and_rollback(lab: Lab, workstation: SshWorkstation, login: str) -> None:
     def is_running() -> bool:
         result = lab.exec("n3", ["crm_resource", "--locate", "--resource", RESOURCE], check=False)
         return "is running on" in result.out
@@ -64,7 +63,7 @@ def test_plan_apply_and_rollback(lab: Lab, workstation: SshWorkstation, login: s
     try:
         plan = report(workstation, "cib", "plan", "new.xml", "--save", "change.plan", *hosts)
         assert "start" in [each["kind"] for each in plan["prediction"]["effects"] if each["resource"] == RESOURCE]
-        applied = report(workstation, "cib", "apply", "change.plan", "--with", method, *hosts)
+        applied = report(workstation, "cib", "apply", "change.plan", *hosts)
         assert is_running()
         assert applied["backup"].startswith(str(workstation.directory / "state"))
         report(workstation, "cib", "rollback", applied["backup"], *hosts)
@@ -75,7 +74,7 @@ def test_plan_apply_and_rollback(lab: Lab, workstation: SshWorkstation, login: s
 
 
 def test_a_login_without_sudo_gets_one_clear_message(workstation: SshWorkstation) -> None:
-    done = workstation.quorate("cib", "why", "galera", "--host", f"{GUEST}@n1")
+    done = workstation.quorate("cib", "verify", "live", "--host", f"{GUEST}@n1")
     assert (done.returncode, done.stderr.count("\n")) == (3, 1), done.stderr
     assert "sudo: a password is required" in done.stderr
     assert workstation.quorate("status", "--host", f"{GUEST}@n1").returncode == Verdict.UNKNOWN

@@ -27,7 +27,6 @@ def outputs(path: Path, folder: Path) -> Iterator[tuple[str, int, str]]:
     commands: list[tuple[str | Path, ...]] = [
         ("prove", path, "--only", cases, "--limit=4", "--samples=0", "--jobs=1", "--quiet"),
         ("plan", path, "--against", path),
-        *(("why", each.id, "--cib", path, "--no-proposals") for each in cib.primitives[-1:]),
         ("verify", path),
         ("import", path, "-o", topology, *addresses),
         ("generate", topology, "--against", path),
@@ -40,5 +39,5 @@ def outputs(path: Path, folder: Path) -> Iterator[tuple[str, int, str]]:
 @pytest.mark.parametrize("portion", PORTIONS)
 def test_no_command_prints_a_raw_scheduler_error(portion: int, tmp_path: Path) -> None:
     results = [(path.name, *each) for path in sample(10, portion) for each in outputs(path, tmp_path)]
-    assert {command for _, command, code, _ in results if code == 0} >= {"plan", "why", "import", "generate"}
+    assert {command for _, command, code, _ in results if code == 0} >= {"plan", "import", "generate"}
     assert [each for each in results if RAW.search(each[-1])] == []

@@ -12,7 +12,7 @@ import pytest
 from quorate.cib import input_formats
 from quorate.cib.document import load_document, parse_document
 from quorate.cib.query.cluster import read_cib
-from quorate.cib.scheduler.runner import simulate
+from quorate.cib.scheduler.runner import simulate, steady_state
 from tests.support.cib.builders import cib
 from tests.support.cib.commands import CASES, run_cib
 from tests.unit.cib.conftest import Write
@@ -21,9 +21,7 @@ PE_INPUT = CASES / "pe-input-1.bz2"
 OLD = (CASES / "old-properties.crm").read_text()
 
 
-@pytest.mark.parametrize(
-    "command", [["lint"], ["verify"], ["why", "vip", "--no-proposals", "--cib"], ["diff", PE_INPUT]]
-)
+@pytest.mark.parametrize("command", [["lint"], ["verify"], ["diff", PE_INPUT]])
 def test_pe_input_is_read(command: list[str]) -> None:
     code, output = run_cib(*command, PE_INPUT)
     assert code == 0, output
@@ -44,7 +42,7 @@ def test_decompression_is_limited(write: Write, monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.parametrize("name", ["pcs-config.txt", "pcs-commands.txt"])
-@pytest.mark.parametrize("command", [["lint"], ["verify"], ["prove"], ["why", "vip", "--cib"]])
+@pytest.mark.parametrize("command", [["lint"], ["verify"], ["prove"]])
 def test_pcs_text_names_the_export_command(command: list[str], name: str) -> None:
     code, output = run_cib(*command, CASES / name)
     assert code == 2
@@ -73,14 +71,12 @@ def test_other_tool_output_names_the_export_command(write: Write, text: str, com
         "colocation k inf: vip m:Master\norder o inf: m:promote vip:start",
     ],
 )
-def test_old_crmsh_text_is_answered(write: Write, extra: str) -> None:
-    code, output = run_cib("why", "vip", "--no-proposals", "--cib", write(OLD + extra))
-    assert code == 0, output
-    assert "vip is running on" in output
+def test_old_crmsh_text_is_simulated(extra: str) -> None:
+    assert steady_state(parse_document(OLD + extra, "old.crm").root).where("vip")
 
 
 def test_property_is_named_if_no_schema_accepts_the_text(write: Write) -> None:
-    code, output = run_cib("why", "vip", "--cib", write(OLD + "location l vip role=Promoted 1: a"))
+    code, output = run_cib("lint", write(OLD + "location l vip role=Promoted 1: a"))
     assert code != 0
     assert "cluster property cluster-infrastructure" in output
 
@@ -104,7 +100,7 @@ def test_fencing_enabled_is_linted_and_simulated() -> None:
     output = run_cib("lint", CASES / "fencing-enabled.crm")[1]
     assert "fencing-off: fencing-enabled=false" in output
     assert "1 error, 0 warnings" in output
-    assert "vip is running" in run_cib("why", "vip", "--no-proposals", "--cib", CASES / "fencing-enabled.crm")[1]
+    assert steady_state(load_document(str(CASES / "fencing-enabled.crm")).root).where("vip")
 
 
 def test_plan_while_a_node_is_shutting_down(write: Write) -> None:

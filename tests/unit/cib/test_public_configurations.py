@@ -12,11 +12,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from quorate.cib.document import document_of, parse_document
+from quorate.cib.document import document_of
 from quorate.cib.nodeconfig.output import render_to
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.topology.reader import parse_topology, read_topology
-from quorate.cib.why import why
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import CASES, run_cib
 from tests.support.cib.topologies import changed
@@ -65,7 +64,7 @@ def prove(path: Path, only: str, *options: str) -> tuple[int, str]:
         (case("good-gfs2.crm", "op_defaults timeout=100s", PGSQL), ["timeout-below-advice"] * 2),
         (case("good-gfs2.crm"), []),
         (case("good-gfs2.crm", "op_defaults timeout=100s\n"), []),
-        (case("why-require-all-starting.xml", 'name="interleave" value="true"', 'name="interleave" value="no"'), []),
+        (case("require-all-starting.xml", 'name="interleave" value="true"', 'name="interleave" value="no"'), []),
     ],
     ids=lambda value: "+".join(value) if isinstance(value, list) else "",
 )
@@ -211,11 +210,10 @@ def test_prove_names_the_orders_of_a_cycle(write: Write) -> None:
     )
 
 
-def test_plan_and_why_show_a_stalled_cluster() -> None:
+def test_plan_shows_a_stalled_cluster() -> None:
     stalled = CASES / "minority-stalled.xml"
     code, output = run_cib("plan", stalled, "--against", stalled)
     assert (code, "No changes." in output, "The cluster is stalled" in output, STALL in output) == (0, True, True, True)
-    assert STALL in run_cib("why", "api", "--cib", stalled)[1]
 
 
 # -- on-fail --
@@ -225,33 +223,3 @@ def test_plan_and_why_show_a_stalled_cluster() -> None:
 def test_prove_accepts_what_on_fail_asks_for(policy: str, only: str, write: Write) -> None:
     code, output = prove(write(case("good-gfs2.crm", "on-fail=fence", f"on-fail={policy}")), only)
     assert code == 0, output
-
-
-# -- why --
-
-
-def test_why_an_order_with_require_all_false_waits_for_any_instance() -> None:
-    (answer,) = why(document_of(str(CASES / "why-require-all-starting.xml")), "compute")
-    assert [each.kind for each in answer.causes] == ["planned", "order pending"]
-    assert "waits for any instance of conductor-clone" in answer.causes[1].message
-
-
-@pytest.mark.parametrize("exclusive", [True, False])
-def test_why_blames_no_node_that_was_never_meant_to_run_the_resource(exclusive: bool) -> None:
-    text = case("why-require-all-starting.xml")
-    if not exclusive:
-        for old, new in ((' resource-discovery="exclusive"', ""), ('score="0"', 'score="-INFINITY"'), ('"eq"', '"ne"')):
-            text = text.replace(old, new)
-    for name in "ab":
-        standby = f'<nvpair id="{name}-standby" name="standby" value="on"/>'
-        text = text.replace(f'id="{name}-instance_attributes">', f'id="{name}-instance_attributes">{standby}')
-    (answer,) = why(parse_document(text, "cib"), "compute", propose=False)
-    assert [(each.kind, each.node) for each in answer.root_causes] == [("standby", "a"), ("standby", "b")]
-
-
-def test_why_a_colocation_loses_to_stickiness() -> None:
-    (answer,) = why(document_of(str(CASES / "hana-vip-stays-behind.xml")), "front")
-    assert answer.causes[0].elements == ("vip-with-primary",)
-    assert "score 2000), on a, but that loses to stickiness 3000" in answer.causes[0].message
-    commands = [change.crm for proposal in answer.proposals for change in proposal.changes]
-    assert commands == ["crm resource meta front set resource-stickiness 0"]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -14,7 +13,6 @@ from quorate.cib.lint.run import lint, select_rules
 from quorate.cib.plan.reloading import read_reloadable_parameters
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.verify import verify
-from quorate.cib.why.changes import set_meta
 from quorate.cli.cib.generate import cib
 from quorate.lib.errors import Problem
 
@@ -36,7 +34,6 @@ TOPOLOGY = "nodes: [{name: n1, address: 10.0.0.1}]\nfencing: none\n"
         "diff old new --json",
         "plan new --against old --json",
         "lint old --format sarif",
-        "why d n2 --cib old --json",
         "prove old --only 'loss of n1' --samples 0 -j1 --json --html page",
     ],
 )
@@ -77,13 +74,6 @@ def test_plan_runs_no_program_outside_the_ocf_directory(agent: str) -> None:
     cluster = Mock()
     assert read_reloadable_parameters(cluster)(agent) is None
     cluster.run.assert_not_called()
-
-
-def test_proposed_commands_are_quoted_for_the_shell() -> None:
-    name = "a'; touch x"
-    change = set_meta(name, "priority", "1", "")
-    assert name in shlex.split(change.crm)
-    assert name in shlex.split(change.pcs)
 
 
 @pytest.mark.parametrize(("setting", "findings"), [("check_timeout=48h", 1), ("port=70000", 1), ("port=3307", 0)])

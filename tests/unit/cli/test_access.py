@@ -31,7 +31,7 @@ CIB_COMMANDS = (
     "rollback",
     "verify",
 )
-COMMANDS = ("status", "doctor", "collect", "rabbitmq forget", "cib why", *(f"cib {name}" for name in CIB_COMMANDS))
+COMMANDS = ("status", "doctor", "collect", "rabbitmq forget", *(f"cib {name}" for name in CIB_COMMANDS))
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -49,7 +49,7 @@ sys.modules["docker"] = None
 from quorate.cli.main import main, quorate_command
 for name in {COMMANDS}:
     quorate_command.main([*name.split(), "--help"], standalone_mode=False)
-main(["cib", "why", "vip", "--lab", "quorate"])
+main(["cib", "lint", "live", "--lab", "quorate"])
 """
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert done.stderr == "quorate: --lab needs the Python package docker; install it, or use --host\n"
@@ -70,7 +70,7 @@ main(["lab", "up", "--name", "other"])
     assert done.returncode == Unavailable.exit_code
 
 
-@pytest.mark.parametrize("command", ["rabbitmq forget n3", "cib why vip", "doctor --check clock"])
+@pytest.mark.parametrize("command", ["rabbitmq forget n3", "cib lint live", "doctor --check clock"])
 def test_ssh_without_a_host_does_not_run_on_this_machine(command: str) -> None:
     with pytest.raises(Problem, match="--ssh needs --host"):
         quorate_command.main([*command.split(), "--ssh", "ssh n1"], standalone_mode=False)

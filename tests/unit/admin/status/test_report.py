@@ -493,7 +493,7 @@ def test_a_start_without_a_node_is_advised_only_once() -> None:
 def test_a_cause_on_several_nodes_has_a_command_for_each() -> None:
     found = report(crm_mon(("n1",)))
     assert [step.partition("run: ")[2] for step in next_steps(found)] == [
-        f"quorate cib why db {node} --host root@n1" for node in ("n2", "n3")
+        f"crm_resource --why --resource db --node {node}" for node in ("n2", "n3")
     ]
     assert len(next_steps(report(crm_mon(), n2=DEAD, n3=DEAD))) == 1
 

@@ -1,4 +1,4 @@
-"""lint, why, prove and plan agree with Pacemaker on nvpair set precedence and ``id-ref``."""
+"""lint, prove and plan agree with Pacemaker on nvpair set precedence and ``id-ref``."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.prove.proof import VALID
 from quorate.cib.query.cluster import read_cib
-from quorate.cib.scheduler.runner import node_fail, op_failed, parse, simulate, steady_state
-from quorate.cib.why import why
+from quorate.cib.scheduler.runner import node_fail, parse, simulate, steady_state
 
 CASES = Path(__file__).parents[3] / "support/cib/cases"
 
@@ -46,24 +45,6 @@ def test_lint_uses_the_effective_property(name: str, enabled: bool) -> None:
 
 
 @fencing_cases
-def test_why_uses_the_effective_property(name: str, enabled: bool) -> None:
-    (answer,) = why(without_fence_device(name), "a", "n3", propose=False)
-    assert ("no fencing device" in {cause.kind for cause in answer.causes}) is enabled
-
-
-def test_why_never_proposes_disabling_fencing() -> None:
-    (answer,) = why(without_fence_device("score.xml"), "a")
-    assert answer.causes[0].elements == ("high-s",)
-    assert not answer.proposals
-
-
-def test_why_proposes_changing_the_effective_property() -> None:
-    (answer,) = why(load("score.xml", "stonith-enabled", "stop-all-resources"), "a")
-    assert answer.causes[0].elements == ("high-s",)
-    assert answer.proposals[0].changes[0].crm == "crm configure property stop-all-resources=false"
-
-
-@fencing_cases
 def test_prove_uses_the_effective_property(name: str, enabled: bool) -> None:
     options = Options(only="loss of n3", symmetry=False)
     assert prove(load(name).root, Invariants(), options).proven is enabled
@@ -84,14 +65,6 @@ def test_lint_follows_referenced_operations() -> None:
         return {finding.rule.id for finding in lint(document) if finding.element.get("id") == "b"}
 
     assert rules_for_b(load("idref.xml")) < rules_for_b(load("idref.xml", '<operations id-ref="ops"/>', ""))
-
-
-def test_why_follows_referenced_operations() -> None:
-    baseline = steady_state(load("idref.xml", '<op id="m"', '<op id="m" on-fail="stop"').root)
-    (node,) = baseline.where("b")
-    failed = simulate(baseline.after, [op_failed("b", "monitor", node, interval=10_000)])
-    (answer,) = why(parse_document(failed.after, "failed"), "b", node, propose=False)
-    assert ("on-fail=stop", "m") in {(cause.kind, cause.elements[0]) for cause in answer.causes}
 
 
 def test_prove_follows_referenced_operations() -> None:
