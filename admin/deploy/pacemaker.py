@@ -128,7 +128,7 @@ class Pacemaker:
             delete_probe_records(gateway, live)
             section = etree.tostring(configuration_of(target), encoding="unicode", with_tail=False)
             try:
-                return push.load(gateway, live, section, target.get("validate-with", ""), "cibadmin")
+                return push.load(gateway, live, section, target.get("validate-with", ""))
             except StalePlan:
                 # Pacemaker itself changes the configuration when a node joins.
                 if attempt == _LOAD_ATTEMPTS:

@@ -180,7 +180,7 @@ class _Migration:
         target = switched(current, source, self.switches)
         if digest(target) != digest(current):
             section = etree.tostring(configuration(target), encoding="unicode", with_tail=False)
-            load(self.cluster, current, section, "", "cibadmin", self.timeout.sleep)
+            load(self.cluster, current, section, "", sleep=self.timeout.sleep)
             self._probe()
         for _ in range(_CHECKS):
             if not (problems := self.problems()):

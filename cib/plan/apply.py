@@ -55,7 +55,6 @@ class Outcome:
     differences: tuple[str, ...]
     backup: Path | None
     seconds: float = 0.0
-    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -90,12 +89,11 @@ def apply(
     plan: Plan,
     cluster: Gateway,
     *,
-    method: str = "crm",
     rollback: bool = False,
     timeout: SettleTimeout | None = None,
     backup_dir: Path | None = None,
 ) -> Outcome:
-    """Back up the current CIB, load *plan* with *method* (``crm`` or ``cibadmin``) and verify the result.
+    """Back up the current CIB, load *plan* and verify the result.
 
     With *rollback*, restore the previous configuration if verification fails. This is skipped if another client has
     changed the configuration in the meantime, because it would revert that change too.
@@ -116,15 +114,14 @@ def apply(
     backup = backups.save(text, backup_dir or backups.default_directory())
     delete_probe_records(cluster, current)
     try:
-        load(cluster, current, plan.configuration, plan.schema, method, timeout.sleep)
+        load(cluster, current, plan.configuration, plan.schema, sleep=timeout.sleep)
     except Failed as failure:
         failure.add_note(f"CIB backup: {backup}")
         raise
     loaded = _query_with_retry(cluster, timeout, timeout.now() + timeout.seconds)
     seconds, deviations = _settle_and_verify(cluster, _planned_state(plan), timeout)
-    now = _query_with_retry(cluster, timeout, timeout.now())
-    warnings = _concurrent_change_warnings(plan, version(parse(now)).epoch) if method == "crm" and now else ()
     if deviations and rollback:
+        now = _query_with_retry(cluster, timeout, timeout.now())
         reason = "; ".join(deviations)
         if now and loaded and normalize(now) != normalize(loaded):
             raise Failed(
@@ -140,7 +137,7 @@ def apply(
             detail = "; ".join(restored.differences)
             raise Failed(f"{reason}; restored the configuration from {backup}, but verification failed: {detail}")
         raise RolledBack(f"{reason}; rolled back to the previous configuration ({backup})")
-    return Outcome(deviations, backup, seconds, warnings)
+    return Outcome(deviations, backup, seconds)
 
 
 def roll_back(
@@ -148,8 +145,8 @@ def roll_back(
 ) -> Outcome:
     """Restore the configuration of *previous_cib* (XML), clean up resources that failed since, and verify.
 
-    Always uses cibadmin, so that a crmsh problem cannot block the rollback. If *backup_dir* is given, the current CIB
-    is saved there first. Raises Problem if *previous_cib* belongs to another cluster.
+    If *backup_dir* is given, the current CIB is saved there first. Raises Problem if *previous_cib* belongs to
+    another cluster.
     """
     require_tools()
     timeout = timeout or SettleTimeout()
@@ -167,7 +164,7 @@ def roll_back(
         # If this fails, resources restart instead of reloading. That is better than keeping the bad configuration.
         with suppress(Failed):
             delete_probe_records(cluster, current)
-        load(cluster, current, section, old.get("validate-with", ""), "cibadmin", timeout.sleep)
+        load(cluster, current, section, old.get("validate-with", ""), sleep=timeout.sleep)
     before, after = read_cib(old), read_cib(parse(query(cluster)))
     new_failures = count_last_failure_records(after) - count_last_failure_records(before)
     failed = sorted(new_failures.keys() & before.by_id.keys())
@@ -245,10 +242,3 @@ def wait_until_settled(cluster: Gateway, timeout: SettleTimeout, deadline: float
         # The command also fails during a DC election.
         timeout.sleep(min(1.0, max(0.1, remaining)))
     return f"the cluster did not settle within {timeout.seconds:g} s ({detail})"
-
-
-def _concurrent_change_warnings(plan: Plan, epoch: int) -> tuple[str, ...]:
-    if epoch <= plan.base.epoch + 1:
-        return ()
-    extra = epoch - plan.base.epoch - 1
-    return (f"the configuration was changed {extra} more time(s) during the apply; check for concurrent edits",)

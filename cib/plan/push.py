@@ -2,7 +2,7 @@
 
 ``crm configure load`` (crmsh 4.4) cannot do this while resources are running: ``replace`` refuses to erase, ``update``
 never deletes, and ``push`` refuses to delete running resources. With XML input, ``push`` also treats cloned primitives
-as deleted and rewrites constraints. The crmsh method therefore imports and commits a shadow CIB.
+as deleted and rewrites constraints. The change is therefore loaded with ``cibadmin --patch``.
 """
 
 from __future__ import annotations
@@ -13,9 +13,7 @@ import shutil
 import subprocess
 import tempfile
 import time
-import uuid
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable
 from pathlib import Path
 
 from lxml import etree
@@ -23,7 +21,7 @@ from lxml import etree
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.live import query
 from quorate.cib.plan.errors import StalePlan
-from quorate.cib.plan.merge import Version, version
+from quorate.cib.plan.merge import Version
 from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.runner import PACKAGE, parse
 from quorate.lib.cluster.gateway import Gateway
@@ -68,13 +66,12 @@ def load(
     current: etree._Element,
     section: str,
     schema: str,
-    method: str,
+    *,
     sleep: Callable[[float], None] = time.sleep,
 ) -> None:
     """Replace the configuration of *cluster* with *section* (XML), if it still matches the CIB *current*.
 
-    With the method ``cibadmin``, Pacemaker checks the epoch atomically. With ``crm``, the epoch is checked just before
-    the commit, which leaves a short race.
+    Pacemaker checks the epoch and applies the change in one step. A non-empty *schema* becomes ``validate-with``.
 
     Raises:
         StalePlan: The configuration no longer matches *current*.
@@ -87,7 +84,7 @@ def load(
     if schema:
         target.set("validate-with", schema)
     try:
-        LOAD_METHODS[method](cluster, current, target)
+        _load_patch(cluster, current, target)
     except (_LoadError, Unreachable) as error:
         # A command that timed out or lost its connection may still have taken effect, so it is never repeated.
         live = _query_after_failure(cluster, str(error), sleep)
@@ -119,7 +116,7 @@ def _query_after_failure(cluster: Gateway, error: str, sleep: Callable[[float], 
     raise Failed(f"{cluster.node}: {error}; the CIB cannot be queried, so it is unknown whether it was changed")
 
 
-def _load_with_cibadmin(cluster: Gateway, current: etree._Element, target: etree._Element) -> None:
+def _load_patch(cluster: Gateway, current: etree._Element, target: etree._Element) -> None:
     result = cluster.run(["cibadmin", "--patch", "--sync-call", "--xml-pipe"], stdin=patch(current, target))
     if (
         result.rc == _CRM_EX_OLD
@@ -175,42 +172,3 @@ def _without_status(root: etree._Element) -> etree._Element:
     for status in result.findall("status"):
         result.remove(status)
     return result
-
-
-def _load_with_crmsh(cluster: Gateway, current: etree._Element, target: etree._Element) -> None:
-    base = version(current)
-    target_schema, current_schema = target.get("validate-with"), current.get("validate-with")
-    if target_schema != current_schema:
-        raise Problem(
-            f"{cluster.node}: the configuration needs the schema {target_schema}, the cluster has {current_schema}: "
-            f"run `crm configure schema {target_schema}` first, or use `--with cibadmin`"
-        )
-    name = f"quorate-{uuid.uuid4().hex[:12]}"
-    file = f"/run/{name}.xml"
-    shadow = _without_status(target)
-    etree.SubElement(shadow, "status")
-    _run_step(cluster, ["sh", "-c", 'umask 077; cat > "$1"', "sh", file], etree.tostring(shadow, encoding="unicode"))
-    try:
-        # crmsh creates a new file for the shadow CIB, so it needs the umask too.
-        _run_step(cluster, ["sh", "-c", 'umask 077; exec crm -F cib import "$1" "$2"', "sh", file, name])
-        require_unchanged(base, version(parse(query(cluster))), cluster.node)
-        _run_step(cluster, ["crm", "-F", "cib", "commit", name])
-    finally:
-        # A lost connection must not hide the outcome of the commit. Only root can read what is left behind.
-        with suppress(Unreachable):
-            cluster.run(["crm_shadow", "--delete", name, "--force", "--batch"])
-            cluster.run(["rm", "-f", file])
-
-
-def _run_step(cluster: Gateway, argv: list[str], stdin: str = "") -> None:
-    result = cluster.run(argv, timeout=60, stdin=stdin)
-    if result.rc != 0:
-        step = f"`{' '.join(argv)}`" if argv[0] == "crm" else "creating the shadow CIB"
-        raise _LoadError(f"{step} failed: {result.summary()}")
-
-
-LOAD_METHODS: Mapping[str, Callable[[Gateway, etree._Element, etree._Element], None]] = {
-    "crm": _load_with_crmsh,
-    "cibadmin": _load_with_cibadmin,
-}
-"""The load functions, by the name used with ``--with``."""

@@ -16,7 +16,6 @@ from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
 from quorate.cib.plan.diff import REMOVED, Change, annotate_leftovers, differences
 from quorate.cib.plan.merge import merge_configuration
 from quorate.cib.plan.plan import load, make_plan, save
-from quorate.cib.plan.push import LOAD_METHODS
 from quorate.cib.plan.reloading import builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.update import Update, update
 from quorate.cib.yaml_source import read_text
@@ -149,21 +148,11 @@ def plan_command(
 
 @click.command("apply")
 @click.argument("file", metavar="PLAN")
-@click.option(
-    "--with",
-    "method",
-    type=click.Choice(list(LOAD_METHODS)),
-    default="crm",
-    show_default=True,
-    help="The tool that loads the configuration.",
-)
 @click.option("--rollback-on-failure", is_flag=True, help="Restore the previous configuration if verification fails.")
 @TIMEOUT
 @cluster_options
 @JSON
-def apply_command(
-    file: str, method: str, rollback_on_failure: bool, timeout: float, access: Access, as_json: bool
-) -> None:
+def apply_command(file: str, rollback_on_failure: bool, timeout: float, access: Access, as_json: bool) -> None:
     """Apply PLAN (from `quorate cib plan --save`), wait for the cluster to settle, and verify the result.
 
     The plan is rejected if the configuration changed after it was made. The previous CIB is backed up in
@@ -172,15 +161,13 @@ def apply_command(
     \b
     Examples:
       quorate cib apply change.plan --rollback-on-failure
-      quorate cib apply change.plan --with cibadmin --host admin@n1 --host admin@n2
+      quorate cib apply change.plan --host admin@n1 --host admin@n2
 
     \b
     Exit codes: 0 success; 1 loading or verification failed; 2 invalid input; 3 tool or cluster unavailable;
     4 the configuration changed after the plan was made; 5 rolled back.
     """
-    outcome = apply(
-        load(file), access.gateway, method=method, rollback=rollback_on_failure, timeout=SettleTimeout(timeout)
-    )
+    outcome = apply(load(file), access.gateway, rollback=rollback_on_failure, timeout=SettleTimeout(timeout))
     _print_outcome(outcome, "applied and verified" if outcome.backup else "nothing to do", as_json)
 
 
@@ -234,14 +221,11 @@ def _print_outcome(outcome: Outcome, success: str, as_json: bool) -> None:
             "differences": list(outcome.differences),
             "backup": backup,
             "seconds": round(outcome.seconds, 1),
-            "warnings": list(outcome.warnings),
         }
         click.echo(json.dumps(data, indent=2))
     else:
         for line in outcome.differences:
             echo(f"verification failed: {line}", colour="red")
-        for line in outcome.warnings:
-            echo(f"warning: {line}")
         if not outcome.differences:
             echo(f"{success}{f' ({outcome.seconds:.0f} s)' if outcome.backup else ''}")
         if backup is not None:

@@ -244,11 +244,10 @@ class Deployment:
         change(new)
         return make_plan(parse(self.lab.cib()), new, read_reloadable_parameters(self.cluster))
 
-    def apply(self, plan: Plan, method: str = "crm", *, rollback: bool = False) -> Outcome:
+    def apply(self, plan: Plan, *, rollback: bool = False) -> Outcome:
         return apply(
             plan,
             self.cluster,
-            method=method,
             rollback=rollback,
             timeout=SettleTimeout(DEADLINE),
             backup_dir=self.backup_dir,
@@ -256,7 +255,7 @@ class Deployment:
 
     def reset(self) -> None:
         """Restore the base configuration."""
-        assert self.apply(self.plan(lambda cib: None), "cibadmin").differences == ()
+        assert self.apply(self.plan(lambda cib: None)).differences == ()
 
 
 @pytest.fixture(scope="module")
@@ -284,13 +283,11 @@ def deployment(shared_lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Ite
 @pytest.mark.parametrize("kind", KINDS)
 def test_executed_operations_match_the_plan(deployment: Deployment, kind: str) -> None:
     change, expected = KINDS[kind]
-    # Alternate between the two loading tools.
-    method = ("crm", "cibadmin")[list(KINDS).index(kind) % 2]
     plan = deployment.plan(change)
     assert plan.changes, "the plan is empty"
     assert plan.prediction.fenced == ()
     log = Log(deployment.lab)
-    done = deployment.apply(plan, method)
+    done = deployment.apply(plan)
     assert done.differences == ()
     executed = log.operations()
     assert without_guesses(executed, plan) == without_guesses(planned(plan), plan)
@@ -300,15 +297,14 @@ def test_executed_operations_match_the_plan(deployment: Deployment, kind: str) -
     assert others == set(), "a real service was touched"
 
 
-@pytest.mark.parametrize("method", ["crm", "cibadmin"])
-def test_a_concurrent_change_is_refused(deployment: Deployment, method: str) -> None:
+def test_a_concurrent_change_is_refused(deployment: Deployment) -> None:
     plan = deployment.plan(put("plan-d-params-fake", "three"))
     attribute = ["crm_attribute", "--node", "n1", "--name", "plan-other", "--lifetime", "forever"]
     deployment.lab.exec("n1", [*attribute, "--update", "1"])
     try:
         before = normalize(deployment.lab.cib())
         with pytest.raises(StalePlan, match="the configuration changed since the plan was made"):
-            deployment.apply(plan, method)
+            deployment.apply(plan)
         assert normalize(deployment.lab.cib()) == before
     finally:
         deployment.lab.exec("n1", [*attribute, "--delete"])
@@ -320,7 +316,7 @@ def test_pacemaker_rejects_a_change_that_races_with_the_load(deployment: Deploym
     deployment.lab.exec("n2", ["cibadmin", "--bump"])
     before = normalize(deployment.lab.cib())
     with pytest.raises(StalePlan, match="changed concurrently; nothing was loaded"):
-        load(deployment.cluster, live, plan.configuration, plan.schema, "cibadmin")
+        load(deployment.cluster, live, plan.configuration, plan.schema)
     assert normalize(deployment.lab.cib()) == before
 
 

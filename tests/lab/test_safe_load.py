@@ -160,7 +160,7 @@ def test_refused_load_changes_nothing(shell: PacemakerShell) -> None:
 def test_apply_removes_other_resources_only_with_prune(shell: PacemakerShell) -> None:
     make_busy(shell)
     before = settings(shell)
-    apply = "--save change.plan; quorate cib apply change.plan --with cibadmin"
+    apply = "--save change.plan; quorate cib apply change.plan"
     assert "  resource backup" in shell(f"quorate cib plan topology.yaml {apply}").splitlines()
     assert before.items() < settings(shell).items()
     shell(f"quorate cib plan topology.yaml --prune {apply}")

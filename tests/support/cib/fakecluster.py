@@ -1,4 +1,4 @@
-"""A fake cluster for plan and apply tests: the real scheduler and cibadmin on a CIB file, with a stub for crmsh."""
+"""A fake cluster for plan and apply tests: the real scheduler and cibadmin on a CIB file."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from pathlib import Path
 
 from lxml import etree
 
-from quorate.cib.canonical.normalize import configuration
 from quorate.cib.plan.apply import SettleTimeout
 from quorate.cib.scheduler.agent_attributes import set_promotion_scores
 from quorate.cib.scheduler.runner import Injection, parse, simulate, steady_state
@@ -77,8 +76,6 @@ class FakeCluster(Gateway):
         self.never_settles = False
         self.idle = True
         self.commands: list[tuple[str, ...]] = []
-        self.files: dict[str, str] = {}
-        self.shadows: dict[str, str] = {}
         self.load_error: Result | None = None
 
     @property
@@ -108,23 +105,8 @@ class FakeCluster(Gateway):
                 return self._run_transitions()
             case ("crm_resource", "--cleanup", "--resource", name):
                 return self._cleanup(name)
-            case ("sh", "-c", _, "sh", path):
-                self.files[path] = stdin
-            case ("sh", "-c", _, "sh", path, shadow):
-                self.shadows[shadow] = self.files[path]
-                self.before_load()
-            case ("crm", "-F", "cib", "commit", shadow):
-                if self.load_error:
-                    return self.load_error
-                self.idle = False
-                self._commit(parse(self.shadows[shadow]))
-            case ("crm_shadow", "--delete", shadow, *_):
-                self.shadows.pop(shadow, None)
-            case ("rm", "-f", path):
-                self.files.pop(path, None)
             case _:
                 return Result(127, "", f"{argv[0]}: not found")
-        return Result(0, "", "")
 
     def _patch(self, patch: str) -> Result:
         environment = {**os.environ, "CIB_file": str(self.file), "PCMK_logfile": "none"}
@@ -144,12 +126,6 @@ class FakeCluster(Gateway):
             element.getparent().remove(element)
         self.file.write_text(etree.tostring(root, encoding="unicode"))
         return Result(0, "", "")
-
-    def _commit(self, shadow: etree._Element) -> None:
-        root = self.root
-        root.replace(configuration(root), configuration(shadow))
-        root.set("epoch", str(int(root.get("epoch", "0")) + 1))
-        self.file.write_text(etree.tostring(root, encoding="unicode"))
 
     def _run_transitions(self) -> Result:
         if self.never_settles:

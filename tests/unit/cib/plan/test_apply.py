@@ -251,7 +251,7 @@ def test_removed_resource_is_stopped_and_its_history_deleted(
     plan = make_plan(current, parse(SMALL[:start] + SMALL[end:]))
     assert actions(plan) == ["stop d on n1"]
     assert [risk.message for risk in plan.risks] == ["d is removed while running: its last active instance stops"]
-    assert apply(plan, cluster, method="cibadmin", timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
+    assert apply(plan, cluster, timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
     assert cluster.root.find(".//lrm_resource[@id='d']") is None
 
 
@@ -318,18 +318,14 @@ def test_invalid_plan_file_is_rejected(text: str, message: str, tmp_path: Path) 
 # -- apply -------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("method", ["crm", "cibadmin"])
-def test_apply_loads_the_plan_and_writes_a_backup(
-    method: str, move: Plan, cluster: FakeCluster, tmp_path: Path
-) -> None:
+def test_apply_loads_the_plan_and_writes_a_backup(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
     before = cluster.file.read_text()
-    outcome = apply(move, cluster, method=method, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+    outcome = apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert outcome.differences == ()
     assert normalize(cluster.root) == normalize(changed(BAN, PARAMETER))
     assert outcome.backup is not None
     assert outcome.backup.read_text() == before
     assert [stat.S_IMODE(path.stat().st_mode) for path in (outcome.backup, outcome.backup.parent)] == [0o600, 0o700]
-    assert (cluster.files, cluster.shadows) == ({}, {})
 
 
 def test_empty_plan_changes_nothing(current: etree._Element, cluster: FakeCluster, tmp_path: Path) -> None:
@@ -338,25 +334,23 @@ def test_empty_plan_changes_nothing(current: etree._Element, cluster: FakeCluste
     assert cluster.commands == [("cibadmin", "--query")]
 
 
-@pytest.mark.parametrize("method", ["crm", "cibadmin"])
 @pytest.mark.parametrize("when", ["before", "during load"])
-def test_stale_plan_is_rejected(method: str, when: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_stale_plan_is_rejected(when: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
     if when == "before":
         cluster.bump_epoch()
     else:
         cluster.before_load = cluster.bump_epoch
     with pytest.raises(StalePlan, match="changed") as raised:
-        apply(move, cluster, method=method, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+        apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert raised.value.exit_code == 4
     assert normalize(cluster.root) == normalize(SMALL)
-    assert (cluster.files, cluster.shadows) == ({}, {})
 
 
 def test_status_updates_do_not_invalidate_the_plan(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
     root = cluster.root
     root.set("num_updates", "99")
     cluster.file.write_text(etree.tostring(root, encoding="unicode"))
-    assert apply(move, cluster, method="cibadmin", timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
+    assert apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
 
 
 def test_different_digest_or_cluster_name_is_rejected(move: Plan, settled_cib: str, tmp_path: Path) -> None:
@@ -369,11 +363,10 @@ def test_different_digest_or_cluster_name_is_rejected(move: Plan, settled_cib: s
     assert raised.value.exit_code == 2
 
 
-@pytest.mark.parametrize("method", ["crm", "cibadmin"])
-def test_a_refused_load_changes_nothing(method: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_a_refused_load_changes_nothing(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
     cluster.load_error = Result(78, "", "Update does not conform to the configured schema")
     with pytest.raises(Failed, match=r"nothing was changed: .* Update does not conform"):
-        apply(move, cluster, method=method, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path)
+        apply(move, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path)
     assert normalize(cluster.root) == normalize(SMALL)
 
 
@@ -385,7 +378,7 @@ class LostReplyCluster(FakeCluster):
     def answer(self, argv: Sequence[str], stdin: str) -> Result:
         loaded = ("crm_resource", "--wait") in {command[:2] for command in self.commands}
         result = super().answer(argv, stdin)
-        if not self.fail_query and (argv[:2] == ["cibadmin", "--patch"] or argv[:4] == ["crm", "-F", "cib", "commit"]):
+        if not self.fail_query and argv[:2] == ["cibadmin", "--patch"]:
             return Result(124, "", "Call cib_apply_diff failed (-62): Timer expired")
         if self.fail_query and loaded and argv == ["cibadmin", "--query"]:
             self.fail_query = False
@@ -393,24 +386,18 @@ class LostReplyCluster(FakeCluster):
         return result
 
 
-@pytest.mark.parametrize("method", ["crm", "cibadmin"])
 @pytest.mark.parametrize("fail_query", [False, True])
-def test_apply_tolerates_a_lost_reply(
-    method: str, fail_query: bool, move: Plan, settled_cib: str, tmp_path: Path
-) -> None:
+def test_apply_tolerates_a_lost_reply(fail_query: bool, move: Plan, settled_cib: str, tmp_path: Path) -> None:
     cluster = LostReplyCluster(settled_cib, tmp_path)
     cluster.fail_query = fail_query
-    outcome = apply(
-        move, cluster, method=method, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups"
-    )
+    outcome = apply(move, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert outcome.differences == ()
     assert normalize(cluster.root) == normalize(changed(BAN, PARAMETER))
 
 
-@pytest.mark.parametrize(("method", "load_command"), [("crm", "crm -F cib commit"), ("cibadmin", "cibadmin --patch")])
 @pytest.mark.parametrize("arrived", [True, False])
 def test_a_load_that_loses_its_connection_is_checked_and_not_repeated(
-    method: str, load_command: str, arrived: bool, move: Plan, cluster: FakeCluster, tmp_path: Path
+    arrived: bool, move: Plan, cluster: FakeCluster, tmp_path: Path
 ) -> None:
     def lose(call: Call) -> Unreachable:
         if arrived:
@@ -418,15 +405,15 @@ def test_a_load_that_loses_its_connection_is_checked_and_not_repeated(
         return Unreachable("lost")
 
     waits = [Unreachable("lost"), None]
-    cluster.remote.on(load_command, lose).on("crm_shadow", Unreachable("lost"))
+    cluster.remote.on("cibadmin --patch", lose)
     cluster.remote.on("crm_resource --wait", lambda _: waits.pop(0))
     if arrived:
-        assert apply(move, cluster, method=method, timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
+        assert apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
     else:
         with pytest.raises(Failed, match="may still be running") as raised:
-            apply(move, cluster, method=method, timeout=fake_timeout(), backup_dir=tmp_path)
+            apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path)
         assert raised.value.__notes__[0].startswith("CIB backup: ")
-    assert sum(line.startswith(load_command) for line in cluster.remote.lines()) == 1
+    assert sum(line.startswith("cibadmin --patch") for line in cluster.remote.lines()) == 1
 
 
 def test_missing_local_tools_are_found_before_any_change(
@@ -438,9 +425,9 @@ def test_missing_local_tools_are_found_before_any_change(
     assert cluster.commands == []
 
 
-def test_crmsh_method_cannot_upgrade_the_schema(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
-    with pytest.raises(Problem, match=r"needs the schema pacemaker-3\.9, the cluster has pacemaker-3\.7"):
-        apply(replace(move, schema="pacemaker-3.9"), cluster, timeout=fake_timeout(), backup_dir=tmp_path)
+def test_apply_upgrades_the_schema(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+    apply(replace(move, schema="pacemaker-3.9"), cluster, timeout=fake_timeout(), backup_dir=tmp_path)
+    assert cluster.root.get("validate-with") == "pacemaker-3.9"
 
 
 def failing(settled_cib: str, directory: Path) -> FakeCluster:
@@ -456,18 +443,15 @@ def addition(current: etree._Element) -> Plan:
 
 def test_deviation_from_the_plan_is_reported(addition: Plan, settled_cib: str, tmp_path: Path) -> None:
     node = addition.prediction.effects[0].node
-    outcome = apply(
-        addition, failing(settled_cib, tmp_path), method="cibadmin", timeout=fake_timeout(), backup_dir=tmp_path
-    )
+    outcome = apply(addition, failing(settled_cib, tmp_path), timeout=fake_timeout(), backup_dir=tmp_path)
     assert outcome.differences == (f"e on {node} has failed",)
     assert outcome.backup is not None
 
 
-@pytest.mark.parametrize("method", ["crm", "cibadmin"])
-def test_failure_is_rolled_back_on_request(method: str, addition: Plan, settled_cib: str, tmp_path: Path) -> None:
+def test_failure_is_rolled_back_on_request(addition: Plan, settled_cib: str, tmp_path: Path) -> None:
     cluster = failing(settled_cib, tmp_path)
     with pytest.raises(RolledBack, match=r"e on n\d has failed; rolled back") as raised:
-        apply(addition, cluster, method=method, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+        apply(addition, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert raised.value.exit_code == 5
     assert normalize(cluster.root) == normalize(SMALL)
 
@@ -493,7 +477,7 @@ class ConcurrentlyEditedCluster(FakeCluster):
 def test_concurrent_change_prevents_rollback(move: Plan, settled_cib: str, tmp_path: Path) -> None:
     cluster = ConcurrentlyEditedCluster(settled_cib, tmp_path)
     with pytest.raises(Failed, match=r"not rolled back, because another client .*CIB backup: .*Z\.xml"):
-        apply(move, cluster, method="cibadmin", rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+        apply(move, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert cluster.root.find(".//rsc_location[@id='cli-ban']") is not None
     assert cluster.root.find(".//nvpair[@id='d-fake']").get("value") == "two"
 
@@ -504,7 +488,7 @@ def test_rollback_cleans_up_new_failures(settled_cib: str, current: etree._Eleme
     assert actions(plan) == ["restart d on n1"]
     cluster = FakeCluster(settled_cib, tmp_path, [op_will_fail("d", "start", node) for node in ("n1", "n2", "n3")])
     with pytest.raises(RolledBack):
-        apply(plan, cluster, method="cibadmin", rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+        apply(plan, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert ("crm_resource", "--cleanup", "--resource", "d") in cluster.commands
     assert not [command for command in cluster.commands if "--cleanup" in command and "web" in command]
     assert normalize(cluster.root) == normalize(SMALL)
@@ -515,13 +499,13 @@ def test_probe_record_does_not_count_as_an_earlier_failure(current: etree._Eleme
     plan = make_plan(real, parse(changed(BAN)))
     cluster = FakeCluster(etree.tostring(real, encoding="unicode"), tmp_path, [op_will_fail("d", "start", "n2")])
     with pytest.raises(RolledBack):
-        apply(plan, cluster, method="cibadmin", rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
+        apply(plan, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert ("crm_resource", "--cleanup", "--resource", "d") in cluster.commands
 
 
 def test_apply_times_out_if_the_cluster_does_not_settle(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
     cluster.never_settles = True
-    outcome = apply(move, cluster, method="cibadmin", timeout=fake_timeout(7), backup_dir=tmp_path)
+    outcome = apply(move, cluster, timeout=fake_timeout(7), backup_dir=tmp_path)
     assert outcome.differences[0] == "the cluster did not settle within 7 s (Pending actions: start of d)"
     assert outcome.seconds == pytest.approx(7)
 
@@ -531,11 +515,11 @@ def test_failed_rollback_names_the_backup(move: Plan, cluster: FakeCluster, tmp_
     with pytest.raises(
         Failed, match=r"restored the configuration from .*Z\.xml, but verification failed: the cluster did not settle"
     ):
-        apply(move, cluster, method="cibadmin", rollback=True, timeout=fake_timeout(7), backup_dir=tmp_path)
+        apply(move, cluster, rollback=True, timeout=fake_timeout(7), backup_dir=tmp_path)
 
 
 def test_rollback_restores_a_backup(move: Plan, cluster: FakeCluster, settled_cib: str, tmp_path: Path) -> None:
-    apply(move, cluster, method="cibadmin", timeout=fake_timeout(), backup_dir=tmp_path)
+    apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path)
     outcome = roll_back(settled_cib, cluster, timeout=fake_timeout(), backup_dir=tmp_path / "again")
     assert outcome.differences == ()
     assert normalize(cluster.root) == normalize(SMALL)

@@ -99,7 +99,7 @@ def test_plan_apply_and_rollback(files: dict[str, str], live: FakeCluster) -> No
         f"saved: {files['plan']}",
     ):
         assert line in planned.output.splitlines()
-    applied = run("apply", files["plan"], "--with", "cibadmin")
+    applied = run("apply", files["plan"])
     assert applied.exit_code == 0, applied.output
     assert applied.output.startswith("applied and verified (0 s)\nCIB backup: ")
     backup = applied.output.rpartition("CIB backup: ")[2].strip()
@@ -119,7 +119,7 @@ def test_a_plan_against_a_saved_cib(files: dict[str, str]) -> None:
 def test_failed_verification_exits_with_1(files: dict[str, str], live: FakeCluster) -> None:
     run("plan", files["new"], "--save", files["plan"])
     live.never_settles = True
-    result = run("apply", files["plan"], "--timeout", "9", "--with", "cibadmin")
+    result = run("apply", files["plan"], "--timeout", "9")
     assert result.exit_code == 1
     assert result.output.startswith("verification failed: the cluster did not settle within 9 s")
 
