@@ -11,6 +11,7 @@ from quorate.cib.agent_metadata import Catalogue, InstalledCatalogue
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.document import Document
 from quorate.cib.lint.rule import Severity
+from quorate.cib.lint.rules import crm_verify
 from quorate.cib.lint.run import Finding, lint, select_rules
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.resources import PROMOTED_ROLES
@@ -23,7 +24,9 @@ COLD_START = "cold-start"
 """The name under which the simulation is allowed to fail, like a lint rule."""
 
 MAX_SIMULATED_NODES = 100
-"""The cold start of a larger cluster takes the scheduler minutes."""
+"""On a larger cluster the scheduler, which crm_verify also runs, takes minutes."""
+_TOO_LARGE = f"the cluster has more than {MAX_SIMULATED_NODES} nodes"
+_CRM_VERIFY_RULES = {rule.id for rule in crm_verify.RULES}
 _MAX_SHOWN = 3
 
 
@@ -35,7 +38,7 @@ def check_change(
 ) -> list[str]:
     """Refuse to replace the CIB *current* (None for a new cluster) with *target* if the result cannot work.
 
-    Faults that *current* already has are accepted. This runs crm_simulate.
+    Faults that *current* already has are accepted. This runs crm_verify and crm_simulate.
 
     Args:
         current: The cluster's CIB. Its status section is ignored.
@@ -44,7 +47,7 @@ def check_change(
         agents: The metadata for lint. By default, the ``meta-data`` action of the installed agents is run.
 
     Returns:
-        Warnings: new lint warnings of an existing cluster, lost instances, and a simulation that had to be skipped.
+        Warnings: new lint warnings of an existing cluster, lost instances, and the checks that had to be skipped.
 
     Raises:
         Problem: *target* has a new lint error, or a resource no longer starts when all nodes start together.
@@ -53,15 +56,15 @@ def check_change(
     if current is not None and normalize(current) == normalize(target):
         return []
     before, after = None if current is None else read_cib(current), read_cib(target)
-    findings = _new_findings(before, after, set(allowed) - {COLD_START}, agents or InstalledCatalogue())
+    findings, skipped = _lint_change(before, after, set(allowed) - {COLD_START}, agents or InstalledCatalogue())
     if errors := [each for each in findings if each.rule.severity is Severity.ERROR]:
         faults = [f"{each.message} ({each.rule.id}: {each.rule.fix})" for each in errors]
         raise _refusal("the resulting configuration has a new error", faults, sorted({each.rule.id for each in errors}))
-    warnings = [f"{each.message} ({each.rule.id}: {each.rule.fix})" for each in findings if before]
+    warnings = [f"{each.message} ({each.rule.id}: {each.rule.fix})" for each in findings if before] + skipped
     if COLD_START in allowed or not after.members:
         return warnings
     if len(after.hosts) > MAX_SIMULATED_NODES:
-        return [*warnings, f"the cold start was not checked: the cluster has more than {MAX_SIMULATED_NODES} nodes"]
+        return [*warnings, f"the cold start was not checked: {_TOO_LARGE}"]
     try:
         old = _previous_cold_start(before)
         new = cold_start(target)
@@ -86,6 +89,20 @@ def _refusal(summary: str, faults: list[str], names: list[str]) -> Problem:
     return Problem(f"refused, because {summary}: {'; '.join(faults[:_MAX_SHOWN])}{more}. To accept that, add {options}")
 
 
+def _lint_change(
+    before: CibView | None, after: CibView, allowed: set[str], agents: Catalogue
+) -> tuple[list[Finding], list[str]]:
+    """Return the new findings, and a warning if crm_verify had to be left out."""
+    cause = _TOO_LARGE
+    if len(after.hosts) <= MAX_SIMULATED_NODES:
+        try:
+            return _new_findings(before, after, allowed, agents), []
+        except Unavailable as error:
+            cause = str(error)
+    findings = _new_findings(before, after, allowed | _CRM_VERIFY_RULES, agents)
+    return findings, [f"the configuration was not checked with crm_verify: {cause}"]
+
+
 def _new_findings(before: CibView | None, after: CibView, allowed: set[str], agents: Catalogue) -> list[Finding]:
     if before is None or not before.has_fencing_method:
         # Such a cluster loses nothing, and disabling fencing always takes an explicit setting.
@@ -93,6 +110,9 @@ def _new_findings(before: CibView | None, after: CibView, allowed: set[str], age
     rules = select_rules(ignore=allowed, min_severity=Severity.WARNING)
     found = lint(Document("", after.root, "xml"), rules, agents, Severity.WARNING)
     old = lint(Document("", before.root, "xml"), rules, agents, Severity.WARNING) if before and found else []
+    if before and not before.primitives and after.primitives:
+        # crm_verify reports the lack of a fencing device even in an empty cluster, where it did no harm yet.
+        old = [finding for finding in old if finding.rule is not crm_verify.crm_verify_error]
     # A change can alter the wording of an old finding, or the id of its element.
     known = {(each.rule.id, key) for each in old for key in (each.message, each.id) if key}
     return [each for each in found if known.isdisjoint({(each.rule.id, each.message), (each.rule.id, each.id)})]

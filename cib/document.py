@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from lxml import etree
 
-from quorate.cib.crmsh.commands import READERS
-from quorate.cib.crmsh.parser import read_crm
+from quorate.cib.crmsh.reader import read_crm
 from quorate.cib.generate.xml import new_cib, render_cib
 from quorate.cib.input_formats import decode, reject_tool_output
 from quorate.cib.live import query
@@ -24,6 +24,11 @@ from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Problem
 
 LIVE = "live"
+_CRMSH_COMMAND = re.compile(
+    r"(node|primitive|monitor|group|clone|ms|master|bundle|location|coll?ocation|order|property|(rsc|op)_defaults"
+    r"|rsc_template|rsc_ticket|fencing[_-]topology|tag|alert|role|user|acl_target|acl_group|xml)(\s|$)",
+    re.IGNORECASE,
+)
 
 
 @dataclass(frozen=True)
@@ -64,6 +69,7 @@ def parse_document(text: str, name: str) -> Document:
     """Parse *text* as XML if it starts with ``<``, otherwise as crmsh text.
 
     The XML root may be ``<cib>`` or ``<configuration>``. Invalid input raises :class:`Problem`, prefixed with *name*.
+    crmsh text raises :class:`Unavailable` if crmsh is not installed.
     """
     if text.lstrip("\ufeff \t\r\n").startswith("<"):
         root, form = _parse_cib_xml(text.lstrip("\ufeff \t\r\n"), text, name), "xml"
@@ -109,8 +115,7 @@ def is_topology(text: str) -> bool:
             continue
         if stripped.startswith("<"):
             return False
-        first = stripped.split(None, 1)[0].lower()
-        return first not in READERS and first not in ("xml", "monitor")
+        return _CRMSH_COMMAND.match(stripped) is None
     return True
 
 

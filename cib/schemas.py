@@ -35,7 +35,7 @@ def matching_schema(root: etree._Element) -> str:
 def schema_error(root: etree._Element) -> tuple[etree._Element, str] | None:
     """Return (element, message) for a violation of the CIB's schema; None if it is valid or the schema is missing."""
     grammar = _grammar(root.get("validate-with", ""))
-    if grammar is None or grammar.validate(_with_required_parts(root)):
+    if grammar is None or grammar.validate(with_required_parts(root)):
         return None
     # An error is repeated for every ancestor element, so report the deepest one.
     error = max(grammar.error_log, key=lambda entry: (entry.path or "").count("/"))
@@ -55,10 +55,10 @@ def _accepts_property(grammar: etree.RelaxNG, name: str, value: str) -> bool:
     configuration.extend(etree.Element(tag) for tag in ("crm_config", "nodes", "resources", "constraints"))
     nvset = etree.SubElement(configuration[0], "cluster_property_set", id="set")
     etree.SubElement(nvset, "nvpair", id="pair", name=name, value=value)
-    return grammar.validate(_with_required_parts(root))
+    return grammar.validate(with_required_parts(root))
 
 
-def _with_required_parts(root: etree._Element) -> etree._Element:
+def with_required_parts(root: etree._Element) -> etree._Element:
     """Return *root*, or a copy with the missing epochs and status section that Pacemaker would add on loading."""
     missing = {name: "0" for name in ("admin_epoch", "epoch", "num_updates") if root.get(name) is None}
     if not missing and root.find("status") is not None:

@@ -1,4 +1,4 @@
-"""Conversion between CIB XML and crmsh syntax, without running crmsh.
+"""Conversion between CIB XML and crmsh syntax.
 
-The entry points are :func:`.parser.read_crm` and :func:`.render.render_crm`.
+The entry points are :func:`.reader.read_crm`, which needs crmsh, and :func:`.render.render_crm`, which does not.
 """

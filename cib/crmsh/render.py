@@ -1,7 +1,6 @@
 """Render any configuration as crmsh text for ``crm configure load update``.
 
-Each command from :mod:`.writer` is parsed again and compared with the original element. If crmsh 4.4 syntax would lose
-information, the element is written as an ``xml`` command instead.
+An element that crmsh syntax is not known to express exactly is written as an ``xml`` command.
 """
 
 from __future__ import annotations
@@ -11,12 +10,10 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.cib.canonical.values import CONSTRAINT_DEFAULTS
-from quorate.cib.crmsh.parser import read_command
+from quorate.cib.crmsh.expressible import is_expressible
 from quorate.cib.crmsh.writer import RESOURCE_TAGS, command
 from quorate.cib.generate.model import Cib
 from quorate.cib.generate.xml import configuration
-from quorate.lib.errors import Problem
 
 _SECTIONS = (
     "nodes",
@@ -35,14 +32,13 @@ _AUTO_ID_TAGS = (
     "expression",
     "date_expression",
     "date_spec",
-    "duration",
     "resource_set",
     "fencing-level",
     "recipient",
     "attribute",
 )
 """Elements whose ids crmsh generates itself. Their original ids are lost in crmsh syntax."""
-_SETS = ("instance_attributes", "meta_attributes", "utilization", "operations")
+_SETS = ("instance_attributes", "meta_attributes", "utilization")
 
 
 def render_crm(cib: Cib) -> str:
@@ -72,26 +68,18 @@ def _section(name: str, part: etree._Element, referenced_ids: frozenset[str]) ->
 
 def _resource(element: etree._Element, referenced_ids: frozenset[str]) -> Iterator[str]:
     """Yield the commands for a resource's children, which crmsh defines separately, and then its own."""
-    text = _command_or_xml(element, referenced_ids)
-    if not text.startswith("xml "):
-        for child in element.iterchildren(*RESOURCE_TAGS):
-            yield from _resource(child, referenced_ids)
-    yield text
+    # crmsh needs the children's commands even if the parent's XML contains them.
+    for child in element.iterchildren(*RESOURCE_TAGS):
+        yield from _resource(child, referenced_ids)
+    yield _command_or_xml(element, referenced_ids)
 
 
 def _command_or_xml(element: etree._Element, referenced_ids: frozenset[str]) -> str:
-    """Return the command for *element*, or raw XML if the command would lose content or a referenced id."""
-    if any(each.get("id") in referenced_ids for each in element.iter(*_AUTO_ID_TAGS)):
-        return _xml_command(element)
-    text = command(element)
-    # In a command, crmsh 4.4 escapes non-ASCII characters twice.
-    if text is not None and text.isascii():
-        try:
-            parsed = read_command(text)
-        except Problem:
-            return _xml_command(element)
-        if _comparable(parsed) == _comparable(element):
-            return text
+    """Return the command for *element*, or raw XML if the command could lose content or a referenced id."""
+    empty_sets = (nvset for nvset in element.iter(*_SETS) if not len(nvset))
+    lost_ids = {part.get("id") for part in (*element.iter(*_AUTO_ID_TAGS), *empty_sets)}
+    if is_expressible(element) and referenced_ids.isdisjoint(lost_ids):
+        return command(element)
     return _xml_command(element)
 
 
@@ -107,22 +95,3 @@ def _xml_command(element: etree._Element) -> str:
         text = f"<{parent.tag!s}>{text}</{parent.tag!s}>"
     # crmsh collapses repeated spaces, so escape them.
     return f"xml {text.replace('  ', ' &#32;')}\n"
-
-
-def _comparable(element: etree._Element) -> tuple[object, ...]:
-    """Reduce *element* for comparison: drop comments, empty sets and generated ids; keep child resources as ids."""
-    tag = str(element.tag)
-    default = CONSTRAINT_DEFAULTS.get(tag, {}) if tag in ("rule", "resource_set") else {}
-    attributes = {name: value for name, value in element.items() if default.get(str(name)) != value}
-    if tag in _AUTO_ID_TAGS:
-        attributes.pop("id", None)
-    member_ids = [child.get("id") for child in element.iterchildren(*RESOURCE_TAGS, "crmsh-ref")]
-    others = [child for child in element.iterchildren(etree.Element) if child.tag not in (*RESOURCE_TAGS, "crmsh-ref")]
-    significant = [child for child in others if len(child) or set(child.attrib) - {"id"} or child.tag not in _SETS]
-    # Order matters only among children with the same tag.
-    return (
-        tag,
-        attributes,
-        member_ids,
-        [_comparable(child) for child in sorted(significant, key=lambda child: str(child.tag))],
-    )

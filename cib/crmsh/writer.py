@@ -1,17 +1,26 @@
-"""Write one configuration element as a crmsh command. This is the inverse of :mod:`.commands`.
-
-Content that crmsh syntax cannot express is omitted. :mod:`.render` detects that and falls back to raw XML.
-"""
+"""Write one configuration element as a crmsh command. :mod:`.expressible` says for which elements that is exact."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from lxml import etree
 
-from quorate.cib.crmsh.clauses import OP_ATTRIBUTES
-
+OP_ATTRIBUTES = (
+    "id",
+    "name",
+    "description",
+    "interval",
+    "interval-origin",
+    "start-delay",
+    "timeout",
+    "enabled",
+    "record-pending",
+    "role",
+    "on-fail",
+)
+"""The names that crmsh takes for attributes of an ``op`` element. Any other name is a parameter."""
 RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")
 """The tags of resource elements."""
 _PLAIN = re.compile(r"[A-Za-z0-9_.,:/@%+=-]+")
@@ -21,11 +30,9 @@ _ALERT_SETS = {"instance_attributes": "attributes", "meta_attributes": "meta"}
 _OPERATION_SETS = {"instance_attributes": "op_params", "meta_attributes": "op_meta"}
 
 
-def command(element: etree._Element) -> str | None:
-    """Return the command for *element*, with backslash continuation lines, or None if crmsh has no such command."""
-    write = _COMMANDS.get(str(element.tag))
-    if write is None:
-        return None
+def command(element: etree._Element) -> str:
+    """Return the command for an expressible *element*, with backslash continuation lines."""
+    write = _COMMANDS[str(element.tag)]
     head, *parts = (part for part in write(element) if part)
     return " \\\n\t".join([head, *parts]) + "\n"
 
@@ -45,9 +52,8 @@ def _primitive(primitive: etree._Element) -> Iterator[str]:
     yield from _sets(primitive, _SETS, primitive.get("id", ""))
     for operations in primitive.iterchildren("operations"):
         owner = operations.get("id", primitive.get("id", ""))
-        for name in ("id", "id-ref"):
-            if operations.get(name):
-                yield f"operations ${name}={operations.get(name)}"
+        if operations.get("id"):
+            yield f"operations $id={owner}"
         for operation in operations.iterchildren("op"):
             yield " ".join(_operation(operation, owner))
 
@@ -68,32 +74,19 @@ def _operation(operation: etree._Element, owner: str) -> Iterator[str]:
 
 def _can_inline(attributes: etree._Element, owner: str) -> bool:
     """Return whether the set's nvpairs can be written directly in the ``op`` clause, without ``op_params``."""
-    names = [pair.get("name") for pair in attributes.iterchildren("nvpair")]
+    names = [pair.get("name", "").lower() for pair in attributes.iterchildren("nvpair")]
     default_attributes = {"id": f"{owner}-instance_attributes"}
     return (
         dict(attributes.attrib) == default_attributes
         and len(names) == len(attributes)
-        and not set(names) & {*OP_ATTRIBUTES, None}
+        and set(names).isdisjoint(OP_ATTRIBUTES)
     )
 
 
 def _group_or_clone(resource: etree._Element) -> Iterator[str]:
-    keyword = "ms" if resource.tag == "master" else str(resource.tag)
     members = " ".join(child.get("id", "") for child in resource.iterchildren(*RESOURCE_TAGS))
-    yield f"{keyword} {resource.get('id')} {members}{_description(resource)}"
+    yield f"{resource.tag!s} {resource.get('id')} {members}{_description(resource)}"
     yield from _sets(resource, _SETS, resource.get("id", ""))
-
-
-def _bundle(bundle: etree._Element) -> Iterator[str]:
-    yield f"bundle {bundle.get('id')}{_description(bundle)}"
-    for part in bundle.iterchildren("docker", "podman", "rkt", "network", "storage"):
-        tokens = [str(part.tag), *_attributes(part)]
-        for mapping in part.iterchildren(etree.Element):
-            tokens += [str(mapping.tag), *_attributes(mapping)]
-        yield " ".join(tokens)
-    # meta must follow the container, or crmsh would parse the container type as a meta attribute.
-    yield from _sets(bundle, {"meta_attributes": "meta"}, bundle.get("id", ""))
-    yield from (f"primitive {child.get('id')}" for child in bundle.iterchildren("primitive"))
 
 
 def _location(location: etree._Element) -> Iterator[str]:
@@ -126,21 +119,12 @@ def _order(order: etree._Element) -> Iterator[str]:
     yield " ".join([*tokens, *([f"symmetrical={symmetrical}"] if symmetrical else [])])
 
 
-def _ticket(ticket: etree._Element) -> Iterator[str]:
-    policy = ticket.get("loss-policy")
-    tokens = [
-        f"rsc_ticket {ticket.get('id')} {ticket.get('ticket')}:",
-        *_constraint_resources(ticket, "role", ("rsc",)),
-    ]
-    yield " ".join([*tokens, *([f"loss-policy={policy}"] if policy else [])])
-
-
 def _constraint_resources(constraint: etree._Element, kind: str, names: tuple[str, ...]) -> list[str]:
     """Return the tokens for a constraint's resource sets, or for its resources with their roles or actions."""
     if sets := _resource_sets(constraint, kind):
         # Without the marker, crmsh would parse this number of resources as a constraint without sets.
         return ["_rsc_set_", *sets] if len(sets) == len(names) else sets
-    qualifiers = (constraint.get(f"{name}-{kind}") or constraint.get(f"{name}-instance") for name in names)
+    qualifiers = (constraint.get(f"{name}-{kind}") for name in names)
     return [_qualified(constraint.get(name), each) for name, each in zip(names, qualifiers, strict=True)]
 
 
@@ -197,33 +181,15 @@ def _properties(properties: etree._Element) -> Iterator[str]:
     yield from _pairs(properties)
 
 
-def _role(role: etree._Element) -> Iterator[str]:
-    yield f"role {role.get('id')}{_description(role)}"
-    for each in role.iterchildren("acl_permission"):
-        tokens = [f"{each.get('kind')} {each.get('id')}:{_description(each)}"]
-        for keyword, name in (("xpath", "xpath"), ("ref", "reference"), ("type", "object-type"), ("attr", "attribute")):
-            if value := each.get(name):
-                tokens.append(quoted(f"{keyword}:{value}"))
-        yield " ".join(tokens)
-
-
-def _role_assignment(target: etree._Element) -> Iterator[str]:
-    yield " ".join(
-        [f"{target.tag!s} {target.get('id')}", *(role.get("id", "") for role in target.iterchildren("role"))]
-    )
-
-
 def _sets(owner: etree._Element, keywords: Mapping[str, str], identifier: str) -> Iterator[str]:
     """Yield a clause for each attribute set of *owner*. *keywords* maps XML tags to crmsh keywords."""
     for each in owner.iterchildren(*keywords):
-        if len(each) or each.get("id-ref"):
+        if len(each):
             yield _set(keywords[str(each.tag)], each, identifier)
 
 
 def _set(keyword: str, attributes: etree._Element, owner: str) -> str:
-    reference, identifier, score = (attributes.get(name) for name in ("id-ref", "id", "score"))
-    if reference:
-        return f"{keyword} $id-ref={reference}"
+    identifier, score = attributes.get("id"), attributes.get("score")
     tokens = [keyword]
     if identifier != f"{owner}-{attributes.tag!s}":
         tokens.append(f"$id={identifier}")
@@ -234,26 +200,21 @@ def _set(keyword: str, attributes: etree._Element, owner: str) -> str:
 
 def _pairs(attributes: etree._Element) -> Iterator[str]:
     for pair in attributes.iterchildren("nvpair"):
-        name, value, reference = pair.get("name", ""), pair.get("value"), pair.get("id-ref")
-        if reference:
-            yield f"@{reference}:{name}" if name else f"@{reference}"
-        elif pair.get("id") != f"{attributes.get('id')}-{name}":
-            yield _pair(f"${pair.get('id')}:{name}", value or "")
+        name, value = pair.get("name", ""), pair.get("value", "")
+        if pair.get("id") == f"{attributes.get('id')}-{name}":
+            yield _pair(name, value)
         else:
-            yield name if value is None else _pair(name, value)
+            yield _pair(f"${pair.get('id')}:{name}", value)
 
 
 def _rules(owner: etree._Element, identifier: str) -> Iterator[str]:
     for rule in owner.iterchildren("rule"):
-        if rule.get("id-ref"):
-            yield f"rule $id-ref={rule.get('id-ref')}"
-            continue
         tokens = ["rule"]
         if rule.get("id") != f"{identifier}-rule":
             tokens.append(f"$id={rule.get('id')}")
         if rule.get("role"):
             tokens.append(f"$role={rule.get('role')}")
-        tokens.append(f"{rule.get('score') or rule.get('score-attribute')}:")
+        tokens.append(f"{rule.get('score')}:")
         joined = f" {rule.get('boolean-op', 'and')} ".join(
             _condition(each) for each in rule.iterchildren(etree.Element)
         )
@@ -266,10 +227,10 @@ def _condition(condition: etree._Element) -> str:
     attribute, operation = condition.get("attribute"), condition.get("operation", "")
     if operation in ("defined", "not_defined"):
         return f"{operation} {attribute}"
-    kind, source = condition.get("type"), condition.get("value-source")
+    kind = condition.get("type")
     value = condition.get("value", "")
     typed = f"{kind}:{operation}" if kind else operation
-    return f"{attribute} {typed} {quoted(f'{source}{{{value}}}' if source else value)}"
+    return f"{attribute} {typed} {quoted(value)}"
 
 
 def _date(condition: etree._Element) -> str:
@@ -293,10 +254,6 @@ def _description(element: etree._Element) -> str:
     return f" {_pair('description', text)}" if text else ""
 
 
-def _attributes(element: etree._Element) -> Iterable[str]:
-    return [_pair(name, value) for name, value in element.items()]
-
-
 def _pair(name: str, value: str) -> str:
     return f"{name}={quoted(value)}"
 
@@ -315,18 +272,12 @@ _COMMANDS: Mapping[str, Callable[[etree._Element], Iterator[str]]] = {
     "template": _primitive,
     "group": _group_or_clone,
     "clone": _group_or_clone,
-    "master": _group_or_clone,
-    "bundle": _bundle,
     "rsc_location": _location,
     "rsc_colocation": _colocation,
     "rsc_order": _order,
-    "rsc_ticket": _ticket,
     "tag": _tag,
     "fencing-topology": _levels,
     "alert": _alert,
     "cluster_property_set": _properties,
     "meta_attributes": _properties,
-    "acl_role": _role,
-    "acl_target": _role_assignment,
-    "acl_group": _role_assignment,
 }

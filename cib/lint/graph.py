@@ -1,4 +1,4 @@
-"""Find cycles and long chains in constraint graphs, in linear time and without recursion.
+"""Find cycles in constraint graphs, in linear time and without recursion.
 
 :mod:`graphlib` is not sufficient: it reports only one cycle, and lint must report each independent one.
 """
@@ -9,8 +9,6 @@ from collections.abc import Hashable, Iterable, Mapping
 from typing import TypeVar
 
 T = TypeVar("T", bound=Hashable)
-
-MAX_CHAIN_LINKS = 30
 
 
 def cycles(edges: Mapping[T, Iterable[T]]) -> list[list[T]]:
@@ -63,30 +61,3 @@ def reachable(edges: Mapping[T, Iterable[T]], start: T) -> set[T]:
         found |= new
         work.extend(new)
     return found
-
-
-def longest_chain(edges: Mapping[T, Iterable[T]], start: T, cache: dict[T, list[T]]) -> list[T]:
-    """Return the longest path from *start*, truncated to MAX_CHAIN_LINKS edges. Edges that close a cycle are ignored.
-
-    *cache* maps nodes to their results. It is updated, and can be shared between calls on the same graph.
-    """
-    work = [start]
-    active: set[T] = set()
-    while work:
-        node = work[-1]
-        if node in cache:
-            work.pop()
-            continue
-        active.add(node)
-        unvisited = [
-            successor for successor in edges.get(node, ()) if successor not in cache and successor not in active
-        ]
-        if unvisited:
-            work.extend(unvisited)
-            continue
-        chains = [cache[successor] for successor in edges.get(node, ()) if successor in cache]
-        best = max(chains, key=len, default=[])
-        cache[node] = [node, *best[:MAX_CHAIN_LINKS]]
-        active.discard(node)
-        work.pop()
-    return cache[start]

@@ -13,10 +13,11 @@ from quorate.cib.agent_metadata import Catalogue
 from quorate.cib.lint.relations import Relations
 from quorate.cib.query.cluster import CibView
 from quorate.cib.topology.model import Topology
+from quorate.cib.verify import Objections, run_crm_verify
 
 
 class Severity(Enum):
-    """An error breaks the cluster or its availability, a warning is wrong for nearly everyone, a note is advice."""
+    """An error breaks the cluster, a warning is wrong for nearly everyone, and a note is a risk that some accept."""
 
     ERROR = "error"
     WARNING = "warning"
@@ -40,6 +41,11 @@ class Context:
     def relations(self) -> Relations:
         """The orders and colocations between top-level resources."""
         return Relations(self.cib)
+
+    @cached_property
+    def objections(self) -> Objections:
+        """What ``crm_verify`` reports. Raises Unavailable if it cannot be run."""
+        return run_crm_verify(self.cib.root)
 
 
 @dataclass(frozen=True)

@@ -54,7 +54,7 @@ def lint(
 ) -> list[Finding]:
     """Return the findings of at least *minimum* severity, sorted by line and with secrets redacted.
 
-    By default, *agents* covers only ``ocf:quorate``.
+    By default, *agents* covers only ``ocf:quorate``. Raises Unavailable if a rule needs crm_verify and cannot run it.
     """
     context = Context(read_cib(document.root), agents or BuiltinCatalogue(), document.topology)
     redactor = Redactor([document.root])

@@ -64,11 +64,11 @@ def lint_command(
       quorate cib lint live --format sarif > lint.sarif
 
     A finding gives the file, line, severity, rule, message and fix. The lint reference in the documentation
-    explains each rule.
+    explains each rule. The rules crm-verify-error and crm-verify-warning run crm_verify.
 
     \b
     Exit codes: 0 no errors or warnings; 1 errors or warnings found; 2 invalid input or unknown rule;
-    3 cluster unavailable.
+    3 tool or cluster unavailable.
     """
     if list_rules:
         for rule in RULES:

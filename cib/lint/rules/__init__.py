@@ -1,4 +1,7 @@
-"""All lint rules, grouped and ordered as in the reference documentation."""
+"""All lint rules, grouped and ordered as in the reference documentation.
+
+A rule belongs here if it predicts an outage or a loss of data that ``crm_verify`` does not report.
+"""
 
 from __future__ import annotations
 
@@ -7,30 +10,28 @@ from quorate.cib.lint.rules import (
     clones,
     cluster,
     constraints,
+    crm_verify,
     dependencies,
     fence_parameters,
     fencing,
-    ids,
     operations,
     resources,
-    schema,
     secrets,
     topology,
     values,
 )
 
 THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
+    ("Pacemaker's own checks", crm_verify.RULES),
     ("Fencing", (*fencing.RULES, *fence_parameters.RULES)),
     ("Quorum and cluster-wide settings", cluster.RULES),
-    ("Clones, groups and bundles", clones.RULES),
+    ("Clones", clones.RULES),
     ("Operations", operations.RULES),
     ("Resources and their parameters", resources.RULES),
     ("Constraints", constraints.RULES),
     ("Dependencies on clones", dependencies.RULES),
     ("Secrets", secrets.RULES),
-    ("Ids and references", ids.RULES),
     ("Names and values", values.RULES),
-    ("Schema and deprecated syntax", schema.RULES),
     ("Topology files", topology.RULES),
 )
 RULES: tuple[Rule, ...] = tuple(rule for _, rules in THEMES for rule in rules)

@@ -1,4 +1,4 @@
-"""Rules about quorum, cluster properties, nodes, ACLs and settings left over from maintenance."""
+"""Rules about quorum, cluster properties, nodes and settings left over from maintenance."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from quorate.cib.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import permitted_nodes, preferences
-from quorate.cib.query.values import INFINITY, boolean, number, score
+from quorate.cib.query.values import INFINITY, boolean, number
 from quorate.cib.quorum import lacks_third_vote, without_spare_member
 
 
@@ -191,32 +191,6 @@ def probes_off(context: Context) -> Iterator[Violation]:
 
 
 @rule(
-    "orphans-kept",
-    NOTE,
-    "orphaned resources are not stopped",
-    why="With stop-orphan-resources=false, resources deleted from the configuration keep running unmanaged.",
-    fix="remove stop-orphan-resources",
-)
-def orphans_kept(context: Context) -> Iterator[Violation]:
-    pair = context.cib.properties.get("stop-orphan-resources")
-    if pair is not None and boolean(pair.value) is False:
-        yield Violation(pair.element, f"{pair.name} is off")
-
-
-@rule(
-    "remove-after-stop",
-    WARNING,
-    "remove-after-stop is enabled",
-    why="The property is deprecated. Pacemaker's documentation calls it poorly tested and potentially dangerous.",
-    fix="delete the remove-after-stop property",
-)
-def remove_after_stop(context: Context) -> Iterator[Violation]:
-    pair = context.cib.properties.get("remove-after-stop")
-    if pair is not None and pair.is_true:
-        yield Violation(pair.element, "remove-after-stop is on")
-
-
-@rule(
     "opt-in-without-location",
     ERROR,
     "a resource in an opt-in cluster has no allowed node",
@@ -249,36 +223,6 @@ def _is_in_bundle(context: Context, containers: tuple[str, ...]) -> bool:
 
 
 @rule(
-    "recheck-off",
-    WARNING,
-    "time-based rules are used with cluster rechecks disabled",
-    why="With cluster-recheck-interval=0, a time-based rule may not take effect until another event runs the "
-    "scheduler.",
-    fix="remove cluster-recheck-interval, or set it to a few minutes",
-)
-def recheck_off(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    pair = cib.properties.get("cluster-recheck-interval")
-    date_expression = next(cib.configuration.iter("date_expression"), None)
-    if pair is not None and date_expression is not None and milliseconds(pair.value) == 0:
-        yield Violation(pair.element, "cluster-recheck-interval is 0, but there are time-based rules")
-
-
-@rule(
-    "batch-limit-low",
-    NOTE,
-    "batch-limit is very low",
-    why="Actions run almost serially across the cluster, which slows recovery.",
-    fix="remove batch-limit so that Pacemaker throttles by node load",
-)
-def batch_limit_low(context: Context) -> Iterator[Violation]:
-    pair = context.cib.properties.get("batch-limit")
-    limit = number(pair.value) if pair is not None else None
-    if pair is not None and limit is not None and 0 < limit < 4 and len(context.cib.nodes) > 2:
-        yield Violation(pair.element, f"batch-limit={limit} is low for {len(context.cib.nodes)} nodes")
-
-
-@rule(
     "dc-deadtime-short",
     WARNING,
     "dc-deadtime is too short",
@@ -291,46 +235,6 @@ def dc_deadtime_short(context: Context) -> Iterator[Violation]:
     time = milliseconds(pair.value) if pair is not None else None
     if pair is not None and time is not None and time < 2000:
         yield Violation(pair.element, f"dc-deadtime={pair.value} is shorter than 2s")
-
-
-@rule(
-    "stickiness-zero",
-    NOTE,
-    "a resource has no stickiness",
-    why="The resource can move back as soon as a failed node rejoins, causing a second, unnecessary outage.",
-    fix="set resource-stickiness in rsc_defaults, for example to 100",
-)
-def stickiness_zero(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    if len(cib.members) < 2:
-        return
-    for primitive in cib.services:
-        if primitive.containers and cib.container_by_id[primitive.top_level_id].kind != "group":
-            continue
-        if primitive.containers and cib.container_by_id[primitive.containers[0]].members[0] != primitive.id:
-            continue
-        pair = primitive.meta.get("resource-stickiness") or cib.properties.get("default-resource-stickiness")
-        if pair is None or (score(pair.value) == 0 and not pair.conditional):
-            yield Violation(primitive.element, f"{primitive.top_level_id} has no stickiness")
-
-
-@rule(
-    "utilization-without-placement",
-    NOTE,
-    "utilization is configured but ignored",
-    why="With placement-strategy=default, Pacemaker ignores utilization attributes and can overload nodes.",
-    fix="set placement-strategy=balanced (or minimal, or utilization)",
-)
-def utilization_without_placement(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    if (value(cib.properties, "placement-strategy") or "default").lower() != "default":
-        return
-    for primitive in cib.primitives:
-        if primitive.utilization:
-            yield Violation(
-                primitive.element, f"{primitive.id} declares utilization, but placement-strategy is default"
-            )
-            return
 
 
 @rule(
@@ -355,111 +259,6 @@ def utilization_too_big(context: Context) -> Iterator[Violation]:
                 yield Violation(pair.element, f"{primitive.id} needs {name}={pair.value}, more than any node has")
 
 
-@rule(
-    "node-name-twice",
-    ERROR,
-    "two nodes have the same name",
-    why="Constraints and fencing identify nodes by name, so they cannot distinguish the two.",
-    fix="remove the stale entry with `crm node delete NODE`",
-)
-def node_name_twice(context: Context) -> Iterator[Violation]:
-    seen: set[str] = set()
-    for node in context.cib.nodes:
-        if node.name and node.name in seen:
-            yield Violation(node.element, f"node {node.name} is defined more than once")
-        seen.add(node.name)
-
-
-@rule(
-    "alert-relative-path",
-    ERROR,
-    "an alert agent has a relative path",
-    why="Alert agents have no defined working directory, so the agent is not found and no alert is sent.",
-    fix="use an absolute path",
-)
-def alert_relative_path(context: Context) -> Iterator[Violation]:
-    for alert in context.cib.configuration.iterfind("alerts/alert"):
-        if not alert.get("path", "").startswith("/"):
-            yield Violation(alert, f"alert {alert.get('id')} has the relative path {alert.get('path')!r}")
-
-
-@rule(
-    "acl-role-unknown",
-    ERROR,
-    "an ACL refers to an undefined role",
-    why="The user or group does not get the intended permissions.",
-    fix="define the role, or correct its name",
-)
-def acl_role_unknown(context: Context) -> Iterator[Violation]:
-    acls = context.cib.configuration.find("acls")
-    roles = {role.get("id") for role in acls.iterfind("acl_role")} if acls is not None else set()
-    for target in acls if acls is not None else ():
-        for role in (*target.iterfind("role"), *target.iterfind("role_ref")):
-            if role.get("id") not in roles:
-                yield Violation(role, f"{target.get('id')} has the role {role.get('id')}, which is not defined")
-
-
-@rule(
-    "acl-target-without-role",
-    WARNING,
-    "an ACL user or group has no role",
-    why="The entry grants no permissions.",
-    fix="assign a role, or remove the entry",
-)
-def acl_target_without_role(context: Context) -> Iterator[Violation]:
-    for tag in ("acl_target", "acl_group", "acl_user"):
-        for target in context.cib.configuration.iterfind(f"acls/{tag}"):
-            if not any(isinstance(child.tag, str) for child in target):
-                yield Violation(target, f"{target.get('id')} has no role")
-
-
-@rule(
-    "acl-off",
-    WARNING,
-    "ACLs are defined but not enabled",
-    why="Without enable-acl=true, every member of the haclient group has full access to the CIB.",
-    fix="set enable-acl=true",
-)
-def acl_off(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    acls = cib.configuration.find("acls")
-    if acls is not None and len(acls) and boolean(value(cib.properties, "enable-acl")) is not True:
-        yield Violation(acls, "ACLs are defined, but enable-acl is not true")
-
-
-@rule(
-    "tag-unknown-member",
-    WARNING,
-    "a tag refers to an unknown id",
-    why="Constraints and commands that use the tag miss the intended resource.",
-    fix="correct the id, or remove it from the tag",
-)
-def tag_unknown_member(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    constraints = {each.get("id") for each in cib.configuration.iterfind("constraints/*")}
-    for reference in cib.configuration.iterfind("tags/tag/obj_ref"):
-        name = reference.get("id", "")
-        if name not in cib.resource_ids and name not in cib.node_names and name not in constraints:
-            tag = reference.getparent()
-            yield Violation(reference, f"tag {tag.get('id') if tag is not None else ''} refers to unknown id {name}")
-
-
-@rule(
-    "migration-threshold-one",
-    NOTE,
-    "one failure bans a resource from its node",
-    why="A single monitor timeout moves the resource. Without failure-timeout, the ban lasts until a manual cleanup.",
-    fix="set migration-threshold=3 and a failure-timeout",
-)
-def migration_threshold_one(context: Context) -> Iterator[Violation]:
-    seen = set()
-    for primitive in context.cib.services:
-        pair = primitive.meta.get("migration-threshold")
-        if pair is not None and pair.value.strip() == "1" and pair.element not in seen:
-            seen.add(pair.element)
-            yield Violation(pair.element, f"migration-threshold=1 for {primitive.id}")
-
-
 RULES = (
     quorum_ignored,
     quorum_needs_third_vote,
@@ -472,20 +271,7 @@ RULES = (
     node_standby_left,
     node_maintenance_left,
     probes_off,
-    orphans_kept,
-    remove_after_stop,
     opt_in_without_location,
-    recheck_off,
-    batch_limit_low,
     dc_deadtime_short,
-    stickiness_zero,
-    utilization_without_placement,
     utilization_too_big,
-    node_name_twice,
-    alert_relative_path,
-    acl_role_unknown,
-    acl_target_without_role,
-    acl_off,
-    tag_unknown_member,
-    migration_threshold_one,
 )

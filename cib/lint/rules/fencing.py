@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterator
 
 from quorate.cib.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
-from quorate.cib.query.fencing import WATCHDOG, Device, Level
+from quorate.cib.query.fencing import WATCHDOG, Level
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.values import INFINITY, boolean
+from quorate.cib.query.values import boolean
 
 _TEST_AGENTS = ("ssh", "null", "external/ssh", "external/null", "dummy", "fence_dummy")
 
@@ -27,20 +26,6 @@ def fencing_off(context: Context) -> Iterator[Violation]:
     pair = context.cib.properties.get("stonith-enabled")
     if pair is not None and not pair.conditional and boolean(pair.value) is False:
         yield Violation(pair.element, f"{pair.name}={pair.value}: no node can be fenced")
-
-
-@rule(
-    "fencing-no-device",
-    ERROR,
-    "fencing is enabled but no device is configured",
-    why="Pacemaker starts no resources while fencing is enabled without a fencing device.",
-    fix="add a fencing device for every node, or sbd with stonith-watchdog-timeout",
-)
-def fencing_no_device(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    if cib.fencing_enabled and not cib.has_fencing_method and cib.primitives:
-        section = cib.configuration.find("resources")
-        yield Violation(cib.configuration if section is None else section, "no fencing device is configured")
 
 
 @rule(
@@ -158,87 +143,6 @@ def fencing_level_twice(context: Context) -> Iterator[Violation]:
 
 
 @rule(
-    "fencing-devices-without-levels",
-    NOTE,
-    "a node has several fencing devices but no fencing topology",
-    why="Pacemaker may try a slow or less reliable device first. It also stops after one success, which is not enough "
-    "for redundant power supplies.",
-    fix="define fencing levels to order the devices and to combine those that must all succeed",
-)
-def fencing_devices_without_levels(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    if not cib.fencing_enabled:
-        return
-    has_wildcard_level = any(level.target is None for level in cib.levels)
-    level_targets = {level.target for level in cib.levels}
-    device_counts: Counter[str] = Counter(name for device in cib.devices for name in device.hosts or ())
-    for node in cib.nodes:
-        if device_counts[node.name] > 1 and not has_wildcard_level and node.name not in level_targets:
-            yield Violation(
-                node.element, f"node {node.name} has {device_counts[node.name]} fencing devices but no fencing levels"
-            )
-
-
-@rule(
-    "fencing-on-its-victim",
-    NOTE,
-    "a fencing device may run on its own target",
-    why="Its monitor then tests access from the target, not from the nodes that would fence it. The device must also "
-    "be moved when that node fails.",
-    fix="ban the device from its target with a -INFINITY location constraint",
-)
-def fencing_on_its_victim(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    if boolean(value(cib.properties, "symmetric-cluster")) is False or not cib.fencing_enabled:
-        return
-    with_rules = {name for location in cib.locations if location.rules for name in location.resources}
-    banned = {
-        (name, location.node)
-        for location in cib.locations
-        if location.score is not None and location.score <= -INFINITY
-        for name in location.resources
-    }
-    for device in cib.devices:
-        target = _sole_target(device)
-        if (
-            target is None
-            or target not in cib.members
-            or with_rules.intersection((device.id, *device.primitive.containers))
-        ):
-            continue
-        ids = {device.id, *device.primitive.containers}
-        if not any((name, target) in banned for name in ids) and len(cib.members) > 1:
-            yield Violation(device.primitive.element, f"{device.id} is allowed to run on {target}, its only target")
-
-
-@rule(
-    "fencing-device-unmonitored",
-    NOTE,
-    "a fencing device has no monitor",
-    why="An unreachable device or a changed password goes unnoticed until fencing is needed.",
-    fix="add a monitor: op monitor interval=60s timeout=60s",
-)
-def fencing_device_unmonitored(context: Context) -> Iterator[Violation]:
-    for device in context.cib.devices:
-        if not device.primitive.monitored:
-            yield Violation(device.primitive.element, f"fencing device {device.id} has no recurring monitor")
-
-
-@rule(
-    "fencing-device-cloned",
-    NOTE,
-    "a fencing device is cloned",
-    why="Any node can use a device regardless of where it runs. Cloning only multiplies the monitors, and many devices "
-    "allow only one session at a time.",
-    fix="configure the device as a plain primitive",
-)
-def fencing_device_cloned(context: Context) -> Iterator[Violation]:
-    for device in context.cib.devices:
-        if any(context.cib.container_by_id[name].kind == "clone" for name in device.primitive.containers):
-            yield Violation(device.primitive.element, f"fencing device {device.id} is cloned")
-
-
-@rule(
     "fencing-device-stopped",
     ERROR,
     "a fencing device is disabled",
@@ -332,23 +236,6 @@ def fencing_not_required(context: Context) -> Iterator[Violation]:
 
 
 @rule(
-    "fencing-on-fail-without",
-    ERROR,
-    "on-fail=fence is used with fencing disabled",
-    why="The node cannot be fenced, so the failure is not recovered.",
-    fix="enable fencing, or choose another on-fail value",
-)
-def fencing_on_fail_without(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    for primitive in () if cib.fencing_enabled else cib.primitives:
-        for operation in primitive.operations:
-            if operation.on_fail == "fence":
-                yield Violation(
-                    operation.element, f"{primitive.id}: {operation.name} has on-fail=fence, but fencing is disabled"
-                )
-
-
-@rule(
     "fencing-action-parameter",
     WARNING,
     "a fencing device sets the action parameter",
@@ -399,10 +286,6 @@ def fencing_without_unfencing(context: Context) -> Iterator[Violation]:
                 yield Violation(device.primitive.element, text)
 
 
-def _sole_target(device: Device) -> str | None:
-    return next(iter(device.hosts)) if device.hosts is not None and len(device.hosts) == 1 else None
-
-
 def _target(level: Level) -> str:
     named = level.target or level.pattern
     return named or ("=".join(level.attribute) if level.attribute else "no target")
@@ -410,7 +293,6 @@ def _target(level: Level) -> str:
 
 RULES = (
     fencing_off,
-    fencing_no_device,
     fencing_node_unreachable,
     fencing_device_for_nobody,
     fencing_host_unknown,
@@ -418,17 +300,12 @@ RULES = (
     fencing_level_unknown_target,
     fencing_level_wrong_device,
     fencing_level_twice,
-    fencing_devices_without_levels,
-    fencing_on_its_victim,
-    fencing_device_unmonitored,
-    fencing_device_cloned,
     fencing_device_stopped,
     fencing_agent_for_tests,
     fencing_race,
     fencing_watchdog_missing,
     fencing_startup_off,
     fencing_not_required,
-    fencing_on_fail_without,
     fencing_action_parameter,
     fencing_host_map_bad,
     fencing_without_unfencing,

@@ -12,7 +12,7 @@ from quorate.cib.duration import canonical, milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import DEFAULT_TIMEOUT, Operation, Primitive
-from quorate.cib.query.values import INFINITY, boolean, score
+from quorate.cib.query.values import INFINITY, score
 
 ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "IPv6addr", "IPsrcaddr", "VIPArip")
 STANDARD_ACTIONS = (
@@ -83,27 +83,6 @@ def monitor_missing_remote(context: Context) -> Iterator[Violation]:
 
 
 @rule(
-    "monitor-same-interval",
-    ERROR,
-    "two operations have the same name and interval",
-    why="Pacemaker identifies an operation by name and interval, so it runs only one of them. Monitors for different "
-    "roles need different intervals.",
-    fix="use different intervals; one second apart is enough",
-)
-def monitor_same_interval(context: Context) -> Iterator[Violation]:
-    for primitive in context.cib.primitives:
-        seen: set[tuple[str, int]] = set()
-        for operation in primitive.operations:
-            key = (operation.name, operation.interval or 0)
-            if key in seen and operation.enabled:
-                interval = canonical(key[1])
-                yield Violation(
-                    operation.element, f"{primitive.id}: duplicate {operation.name} with interval {interval}"
-                )
-            seen.add(key)
-
-
-@rule(
     "monitor-missing-role",
     WARNING,
     "a promotable resource is not monitored in both roles",
@@ -139,23 +118,6 @@ def monitor_off(context: Context) -> Iterator[Violation]:
             elif operation.interval == 0:
                 yield Violation(
                     operation.element, f"{primitive.id}: the monitor has no interval, so it is never repeated"
-                )
-
-
-@rule(
-    "monitor-too-often",
-    NOTE,
-    "a monitor interval is shorter than 2 seconds",
-    why="Very frequent monitors add load for little benefit. Under load they can time out and trigger a needless "
-    "recovery.",
-    fix="use an interval of 5s to 30s",
-)
-def monitor_too_often(context: Context) -> Iterator[Violation]:
-    for primitive in context.cib.primitives:
-        for operation in primitive.operations_named("monitor"):
-            if operation.recurring and operation.interval and operation.interval < 2000:
-                yield Violation(
-                    operation.element, f"{primitive.id}: the monitor interval is only {canonical(operation.interval)}"
                 )
 
 
@@ -288,38 +250,6 @@ def on_fail_block(context: Context) -> Iterator[Violation]:
 
 
 @rule(
-    "on-fail-demote-misplaced",
-    ERROR,
-    "on-fail=demote is set on an operation that does not support it",
-    why="It is valid only for promote and for recurring monitors of the Promoted role. Elsewhere Pacemaker uses the "
-    "default.",
-    fix="move it to the monitor with role=Promoted, or choose another on-fail value",
-)
-def on_fail_demote_misplaced(context: Context) -> Iterator[Violation]:
-    for primitive in context.cib.primitives:
-        for operation in primitive.operations:
-            allowed = operation.name == "promote" or (operation.recurring and role_of(operation) == "promoted")
-            if operation.element.get("on-fail") == "demote" and not allowed:
-                yield Violation(operation.element, f"{primitive.id}: {operation.name} cannot have on-fail=demote")
-
-
-@rule(
-    "operation-interval",
-    ERROR,
-    "a non-recurring action has an interval",
-    why="A start, stop, promote, demote or notify with an interval is treated as a recurring operation, so its timeout "
-    "and on-fail do not apply to the real action.",
-    fix="set interval=0",
-)
-def operation_interval(context: Context) -> Iterator[Violation]:
-    for primitive in context.cib.primitives:
-        for operation in primitive.operations:
-            if operation.name in ("start", "stop", "promote", "demote", "notify") and operation.interval:
-                message = f"{primitive.id}: {operation.name} has an interval ({canonical(operation.interval)})"
-                yield Violation(operation.element, message)
-
-
-@rule(
     "operation-unknown",
     WARNING,
     "an operation is not supported by the agent",
@@ -336,22 +266,6 @@ def operation_unknown(context: Context) -> Iterator[Violation]:
             close_matches = difflib.get_close_matches(operation.name, STANDARD_ACTIONS, n=1, cutoff=0.75)
             if not metadata.has(operation.name) if metadata is not None else close_matches:
                 yield Violation(operation.element, f"{primitive.id}: {primitive.agent} has no action {operation.name}")
-
-
-@rule(
-    "operation-start-delay",
-    NOTE,
-    "an operation uses start-delay",
-    why="start-delay usually hides a start action that returns before the service is ready. Dependent resources still "
-    "start too early.",
-    fix="make the start action wait until the service is ready, and remove start-delay",
-)
-def operation_start_delay(context: Context) -> Iterator[Violation]:
-    for primitive in context.cib.primitives:
-        for operation in primitive.operations:
-            if milliseconds(operation.element.get("start-delay")):
-                text = operation.element.get("start-delay")
-                yield Violation(operation.element, f"{primitive.id}: {operation.name} has start-delay={text}")
 
 
 @rule(
@@ -421,59 +335,20 @@ def failure_timeout_in_start(context: Context) -> Iterator[Violation]:
             yield Violation(pair.element, f"{primitive.id}: {text}", advisory=primitive.provider != QUORATE_PROVIDER)
 
 
-@rule(
-    "operation-record-pending",
-    NOTE,
-    "pending operations are not recorded",
-    why="With record-pending=false, crm_mon does not show that a resource is starting or stopping.",
-    fix="remove record-pending",
-)
-def operation_record_pending(context: Context) -> Iterator[Violation]:
-    pair = context.cib.op_defaults.get("record-pending")
-    if pair is not None and boolean(pair.value) is False:
-        yield Violation(pair.element, "record-pending is disabled in op_defaults")
-
-
-@rule(
-    "operation-role-without-promotable",
-    NOTE,
-    "a non-promotable resource has a monitor for the Promoted role",
-    why="No instance is ever promoted, so the monitor never runs.",
-    fix="make the clone promotable, or remove the role",
-)
-def operation_role_without_promotable(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    for primitive in cib.services:
-        if any(cib.container_by_id[name].promotable for name in primitive.containers):
-            continue
-        for operation in primitive.operations:
-            if operation.recurring and role_of(operation) == "promoted":
-                yield Violation(
-                    operation.element, f"{primitive.id} has a monitor for role Promoted but is not promotable"
-                )
-
-
 RULES = (
     monitor_missing,
     monitor_missing_address,
     monitor_missing_remote,
-    monitor_same_interval,
     monitor_missing_role,
     monitor_off,
-    monitor_too_often,
     monitor_lost_behind_others,
     timeout_below_advice,
     timeout_zero,
     on_fail_stop_ignored,
     on_fail_ignored,
     on_fail_block,
-    on_fail_demote_misplaced,
-    operation_interval,
     operation_unknown,
-    operation_start_delay,
     failure_timeout_missing,
     failure_timeout_short,
     failure_timeout_in_start,
-    operation_record_pending,
-    operation_role_without_promotable,
 )

@@ -17,20 +17,6 @@ from quorate.cib.query.values import boolean
 from quorate.cib.yaml_source import suggest
 from quorate.lib.ocf.params import problem_with
 
-_DEPRECATED_AGENTS = {
-    "ocf:heartbeat:IPaddr": "ocf:heartbeat:IPaddr2",
-    "ocf:heartbeat:LVM": "ocf:heartbeat:LVM-activate",
-    "ocf:heartbeat:clvm": "ocf:heartbeat:lvmlockd",
-    "ocf:heartbeat:pingd": "ocf:pacemaker:ping",
-    "ocf:pacemaker:pingd": "ocf:pacemaker:ping",
-    "ocf:heartbeat:drbd": "ocf:linbit:drbd",
-    "ocf:heartbeat:Evmsd": "ocf:heartbeat:LVM-activate",
-    "ocf:heartbeat:EvmsSCC": "ocf:heartbeat:LVM-activate",
-    "ocf:heartbeat:rkt": "ocf:heartbeat:podman",
-    "ocf:heartbeat:ClusterMon": "an alert",
-    "ocf:pacemaker:ClusterMon": "an alert",
-    "ocf:heartbeat:AudibleAlarm": "an alert",
-}
 # Parameters that Pacemaker and its tools can pass to any agent.
 _GENERIC_PARAMETERS = ("OCF_CHECK_LEVEL", "trace_ra", "trace_file", "trace_dir")
 
@@ -65,23 +51,6 @@ def _find_meta_flag(context: Context, name: str, bad_value: bool, text: str) -> 
         pair = meta.get(name)
         if pair is not None and not pair.conditional and boolean(pair.value) is bad_value:
             yield Violation(pair.element, f"{owner} {text}")
-
-
-@rule(
-    "resource-stopped",
-    NOTE,
-    "a resource is disabled",
-    why="target-role=Stopped is often left over from a manual stop.",
-    fix="run `crm resource start RESOURCE`, or remove the resource",
-)
-def resource_stopped(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    owners = [(container.id, container.own_meta) for container in cib.containers]
-    owners += [(primitive.id, primitive.own_meta) for primitive in cib.services]
-    for owner, meta in owners:
-        pair = meta.get("target-role")
-        if pair is not None and pair.value.lower() == "stopped":
-            yield Violation(pair.element, f"{owner} has target-role=Stopped")
 
 
 @rule(
@@ -138,20 +107,6 @@ def agent_not_installed(context: Context) -> Iterator[Violation]:
         metadata = context.agents.find(primitive.standard, primitive.provider, primitive.type)
         if metadata is None and context.agents.provides(primitive.provider):
             yield Violation(primitive.element, f"{primitive.id}: {primitive.agent} is not installed on this machine")
-
-
-@rule(
-    "agent-deprecated",
-    NOTE,
-    "an agent is deprecated",
-    why="The agent is no longer maintained and is missing from newer releases.",
-    fix="migrate to the replacement",
-)
-def agent_deprecated(context: Context) -> Iterator[Violation]:
-    for primitive in context.cib.services:
-        replacement = _DEPRECATED_AGENTS.get(primitive.agent)
-        if replacement is not None:
-            yield Violation(primitive.element, f"{primitive.id}: {primitive.agent} is replaced by {replacement}")
 
 
 def _with_agent_parameters(context: Context) -> Iterator[tuple[Primitive, dict[str, AgentParameter]]]:
@@ -222,20 +177,6 @@ def _violated_type(parameter: AgentParameter, text: str) -> str | None:
     if parameter.type == "select" and parameter.choices and text not in parameter.choices:
         return f"one of {', '.join(parameter.choices)}"
     return None
-
-
-@rule(
-    "parameter-deprecated",
-    NOTE,
-    "a parameter is deprecated",
-    why="A future release of the agent may remove it.",
-    fix="see the agent's metadata for the replacement",
-)
-def parameter_deprecated(context: Context) -> Iterator[Violation]:
-    for primitive, known in _with_agent_parameters(context):
-        for name, pair in primitive.parameters.items():
-            if name in known and known[name].deprecated:
-                yield Violation(pair.element, f"{primitive.id}: {name} is deprecated")
 
 
 @rule(
@@ -343,39 +284,18 @@ def remote_name_taken(context: Context) -> Iterator[Violation]:
             yield Violation(primitive.element, f"guest node {name} has the id of a resource")
 
 
-@rule(
-    "migration-agent-cannot",
-    WARNING,
-    "allow-migrate is set for an agent without live migration",
-    why="Every move attempts migrate_to, fails, and falls back to a stop and start.",
-    fix="remove allow-migrate",
-)
-def migration_agent_cannot(context: Context) -> Iterator[Violation]:
-    for primitive in context.cib.services:
-        pair = primitive.own_meta.get("allow-migrate")
-        metadata = context.agents.find(primitive.standard, primitive.provider, primitive.type)
-        if pair is not None and pair.is_true and metadata is not None and not metadata.has("migrate_to"):
-            yield Violation(
-                pair.element, f"{primitive.id} has allow-migrate=true, but {primitive.agent} cannot migrate"
-            )
-
-
 RULES = (
     resource_unmanaged,
     resource_maintenance,
-    resource_stopped,
     resource_never_promoted,
     agent_unknown,
     agent_not_installed,
-    agent_deprecated,
     parameter_unknown,
     parameter_missing,
     parameter_bad_value,
-    parameter_deprecated,
     parameter_not_unique,
     address_twice,
     address_bad,
     remote_parameter_unknown,
     remote_name_taken,
-    migration_agent_cannot,
 )

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from quorate.cib import secret
 from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.query.nvpairs import Pair
-from quorate.lib.redact import find_secrets
 
 _DEFAULT_PASSWORDS = {
     "password",
@@ -94,20 +93,4 @@ def secret_in_attribute(context: Context) -> Iterator[Violation]:
                 yield Violation(element, f"{name} contains a plain-text secret")
 
 
-@rule(
-    "secret-in-container-options",
-    WARNING,
-    "a bundle's options or run command contain a secret",
-    why="The secret is in the CIB and on the command line of every replica, where any local user can read it.",
-    fix="mount a file with the secret (storage-mapping), or use the container engine's secret store",
-)
-def secret_in_container_options(context: Context) -> Iterator[Violation]:
-    for bundle in context.cib.containers:
-        for child in bundle.element if bundle.kind == "bundle" else ():
-            for name in ("options", "run-command"):
-                secrets = find_secrets(child.get(name, ""))
-                if secrets:
-                    yield Violation(child, f"bundle {bundle.id}: {name} contains a secret ({secrets[0][0]})")
-
-
-RULES = (secret_in_parameter, secret_default, secret_in_attribute, secret_in_container_options)
+RULES = (secret_in_parameter, secret_default, secret_in_attribute)

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from quorate.cib import options
 from quorate.cib.duration import milliseconds
-from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
-from quorate.cib.lint.rules.schema import OLD_PROPERTIES
+from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.options import FLAG, NUMBER, SCORE, TIME, Kind, one_of
 from quorate.cib.query.nvpairs import Pair
 from quorate.cib.query.properties import RENAMED_PROPERTIES, accepts_new_names
@@ -19,18 +18,18 @@ from quorate.cib.yaml_source import suggest
 _ANY = Kind("anything", r"(?s).*")
 _ROLES = one_of("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")
 
-PROPERTIES: Mapping[str, Kind] = {
-    **options.CLUSTER,
-    **dict.fromkeys(options.RESERVED_PROPERTIES, _ANY),
-    "stonith-enabled": FLAG,
-    "have-watchdog": FLAG,
-    "stonith-action": one_of("reboot", "off", "poweroff"),
-    "no-quorum-policy": one_of("stop", "freeze", "ignore", "demote", "suicide", "fence"),
-    "fence-remote-without-quorum": FLAG,
-    "node-pending-timeout": TIME,
-    "remove-after-stop": FLAG,
-    "node-health-base": NUMBER,
-}
+PROPERTIES = (
+    *options.CLUSTER,
+    *options.RESERVED_PROPERTIES,
+    "stonith-enabled",
+    "have-watchdog",
+    "stonith-action",
+    "no-quorum-policy",
+    "fence-remote-without-quorum",
+    "node-pending-timeout",
+    "remove-after-stop",
+    "node-health-base",
+)
 META: Mapping[str, Kind] = {
     **options.CLONE_META,
     "allow-migrate": FLAG,
@@ -58,7 +57,6 @@ META: Mapping[str, Kind] = {
     "isolation-instance": _ANY,
     "isolation-wrapper": _ANY,
 }
-_CLONE_ONLY = ("interleave", "ordered", "globally-unique", "promotable", "clone-max", "clone-node-max", "notify")
 _ON_FAIL = ("ignore", "block", "stop", "restart", "standby", "fence", "demote", "restart-container")
 
 
@@ -87,22 +85,8 @@ def property_unknown(context: Context) -> Iterator[Violation]:
             if not accepts_new_names(context.cib.properties):
                 text = f"{name} requires Pacemaker 3.0.2, and this cluster reads only {RENAMED_PROPERTIES[name]}"
                 yield Violation(pair.element, text)
-        elif name not in OLD_PROPERTIES and _is_misspelled(name, PROPERTIES):
+        elif _is_misspelled(name, PROPERTIES):
             yield Violation(pair.element, f"unknown cluster property {name}{suggest(name, PROPERTIES)}")
-
-
-@rule(
-    "property-bad-value",
-    ERROR,
-    "a cluster property has an invalid value",
-    why="Pacemaker uses the default instead and reports this only in its log.",
-    fix="set a valid value",
-)
-def property_bad_value(context: Context) -> Iterator[Violation]:
-    for name, pair in _properties(context):
-        kind = PROPERTIES.get(RENAMED_PROPERTIES.get(name, name))
-        if kind is not None and not _is_valid(kind, pair.value):
-            yield Violation(pair.element, f"{name}={pair.value} must be {kind.description}")
 
 
 def _properties(context: Context) -> Iterator[tuple[str, Pair]]:
@@ -111,7 +95,7 @@ def _properties(context: Context) -> Iterator[tuple[str, Pair]]:
         yield pair.name, pair
 
 
-def _is_misspelled(name: str, known: Mapping[str, Kind]) -> bool:
+def _is_misspelled(name: str, known: Collection[str]) -> bool:
     spelling = name.lower().replace("_", "-")
     return name not in known and bool(difflib.get_close_matches(spelling, known, n=1, cutoff=0.75))
 
@@ -177,24 +161,6 @@ def meta_among_parameters(context: Context) -> Iterator[Violation]:
 
 
 @rule(
-    "meta-of-clone-on-primitive",
-    NOTE,
-    "a clone option is set on a resource that is not cloned",
-    why="The meta attribute has no effect outside a clone.",
-    fix="set it on a clone, or remove it",
-)
-def meta_of_clone_on_primitive(context: Context) -> Iterator[Violation]:
-    cib = context.cib
-    for primitive in cib.primitives:
-        if cib.clone_of(primitive.id) is not None:
-            continue
-        for name in _CLONE_ONLY:
-            pair = primitive.own_meta.get(name)
-            if pair is not None:
-                yield Violation(pair.element, f"{primitive.id} has {name}={pair.value} but is not cloned")
-
-
-@rule(
     "operation-bad-value",
     ERROR,
     "an operation has an invalid value",
@@ -216,21 +182,6 @@ def operation_bad_value(context: Context) -> Iterator[Violation]:
 
 
 @rule(
-    "score-bad",
-    ERROR,
-    "a score is invalid",
-    why="Pacemaker treats the score as 0, so the constraint has no effect.",
-    fix="use an integer, INFINITY or -INFINITY",
-)
-def score_bad(context: Context) -> Iterator[Violation]:
-    for tag in ("rsc_location", "rsc_colocation", "rsc_order", "rule"):
-        for element in context.cib.configuration.iter(tag):
-            text = element.get("score")
-            if text is not None and score(text) is None:
-                yield Violation(element, f"{element.get('id')} has the invalid score {text!r}")
-
-
-@rule(
     "defaults-unknown",
     WARNING,
     "op_defaults contains an unknown option",
@@ -246,12 +197,9 @@ def defaults_unknown(context: Context) -> Iterator[Violation]:
 
 RULES = (
     property_unknown,
-    property_bad_value,
     meta_unknown,
     meta_bad_value,
     meta_among_parameters,
-    meta_of_clone_on_primitive,
     operation_bad_value,
-    score_bad,
     defaults_unknown,
 )

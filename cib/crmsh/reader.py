@@ -1,0 +1,98 @@
+"""Read crmsh text, as printed by ``crm configure show``, with the installed crmsh."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from lxml import etree
+
+from quorate.cib.generate.xml import new_cib
+from quorate.cib.safe_xml import parse_xml
+from quorate.cib.schemas import newest_schema
+from quorate.cib.source_line import set_source_line
+from quorate.lib.errors import Problem, Unavailable
+
+TIMEOUT = 120
+"""Seconds allowed for one conversion."""
+
+_CONVERTER = Path(__file__).with_name("converter.py")
+_USE_XML = "use the XML from `cibadmin --query` instead"
+
+
+def read_crm(text: str, name: str) -> etree._Element:
+    """Convert *text* to a ``<cib>`` element. Each element's ``sourceline`` is the first line of its command.
+
+    This runs crmsh's library in a child process, which starts no program and does not contact a cluster.
+
+    Raises:
+        Problem: crmsh rejects the text. The message starts with the file *name* and the line.
+        Unavailable: crmsh or Pacemaker's schemas are not installed, or crmsh fails or takes too long.
+    """
+    empty = parse_xml("<configuration><crm_config/><nodes/><resources/><constraints/></configuration>")
+    request = {"text": text, "cib": etree.tostring(new_cib(empty), encoding="unicode")}
+    try:
+        answer = json.loads(run_converter(json.dumps(request)))
+    except Unavailable as error:
+        raise Unavailable(f"{name}: {error}") from None
+    if "error" in answer:
+        raise Problem(f"{name}:{answer['line']}: crmsh reports: {' '.join(answer['error'].split())}")
+    root = parse_xml(answer["cib"], remove_blank_text=True, remove_comments=True)
+    _restore_source_lines(root, answer["lines"])
+    # crmsh 4.4 gives this element an id, which the schema forbids (fix_node_ids in its cibconfig.py).
+    for podman in root.iter("podman"):
+        podman.attrib.pop("id", None)
+    return root
+
+
+def crmsh_python() -> list[str]:
+    """Return the command for the Python that has crmsh. Raises :class:`Unavailable` if crmsh cannot be used."""
+    program = shutil.which("crm") or shutil.which("crm", path="/usr/sbin")
+    if program is None or newest_schema() is None:
+        raise Unavailable(
+            f"reading crmsh syntax needs crmsh; run `apt-get install crmsh pacemaker-cli-utils`, or {_USE_XML}"
+        )
+    first_line = Path(program).read_text(encoding="utf-8", errors="replace").partition("\n")[0]
+    if not first_line.startswith("#!") or "python" not in first_line:
+        raise Unavailable(f"{program} is not crmsh's Python program; {_USE_XML}")
+    return [*first_line.removeprefix("#!").split(), "-I", "-B"]
+
+
+def run_converter(request: str) -> str:
+    """Return the answer of :mod:`.converter` to *request*, both JSON. Raises :class:`Unavailable` if there is none."""
+    # An empty home directory keeps the user's crmsh settings out of the result.
+    with tempfile.TemporaryDirectory(prefix="quorate-crmsh-") as home:
+        try:
+            result = subprocess.run(
+                [*crmsh_python(), str(_CONVERTER)],
+                input=request,
+                capture_output=True,
+                text=True,
+                timeout=TIMEOUT,
+                check=False,
+                cwd=home,
+                env={"PATH": os.defpath, "HOME": home},
+            )
+        except subprocess.TimeoutExpired:
+            raise Unavailable(f"crmsh did not finish within {TIMEOUT} s; {_USE_XML}") from None
+        except OSError as error:
+            raise Unavailable(f"crmsh cannot be started: {error.strerror}; {_USE_XML}") from None
+    if result.returncode != 0:
+        cause = result.stderr.strip().rpartition("\n")[2] or f"exit code {result.returncode}"
+        raise Unavailable(f"crmsh failed: {cause}; {_USE_XML}")
+    return result.stdout
+
+
+def _restore_source_lines(root: etree._Element, lines: dict[str, int]) -> None:
+    """Apply the line numbers, given by XPath, and restore the file's order. The scheduler uses it to break ties."""
+    tree = root.getroottree()
+    for element in root.iter(etree.Element):
+        parent = element.getparent()
+        inherited = None if parent is None else parent.sourceline
+        set_source_line(element, lines.get(tree.getpath(element), inherited))
+    for section in root.iterfind("configuration/*"):
+        section[:] = sorted(section, key=lambda element: element.sourceline or 0)
