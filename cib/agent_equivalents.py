@@ -9,27 +9,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from quorate.agents import registry
-from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.rpc import RpcService
+from quorate.agents.equivalents import APACHE, service_of_type, service_of_unit
 from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Primitive
 from quorate.lib.system.addresses import ANY_IPV4, split_port
 
-_APACHE = "apache"
-_UNITS = {
-    **dict.fromkeys(("mariadb", "mysql", "mysqld"), "galera"),
-    **dict.fromkeys(("apache2", "httpd"), _APACHE),
-    "rabbitmq-server": "rabbitmq",
-    **{
-        name: each.name
-        for each in registry.SERVICE_AGENTS
-        if issubclass(each, (ApiService, RpcService))
-        for name in (each.name, each.default_unit)
-    },
-    "neutron-server": "neutron-api",
-}
-"""Services by unit name, without the prefix ``openstack-`` of RPM distributions."""
 _OPENSTACK_AGENTS = {"cinder-schedule": "cinder-scheduler", "nova-novnc": "nova-novncproxy"}
 """The ``ocf:openstack`` agents that are not named like their program and unit."""
 _APACHE_HINTS = {
@@ -81,22 +66,24 @@ def translate(resource: Primitive) -> Translation | None:
     if resource.provider == QUORATE_PROVIDER and resource.type in registry.SERVICE_CLASSES:
         service, steps = resource.type, _quorate
     elif resource.standard in ("systemd", "service"):
-        service, steps = _UNITS.get(_unit_name(resource).removeprefix("openstack-"), ""), _unit
+        service, steps = service_of_unit(resource.type), _unit
     elif (resource.standard, resource.provider) == ("ocf", "openstack"):
-        service, steps = _UNITS.get(_OPENSTACK_AGENTS.get(resource.type, resource.type), ""), _openstack
+        service, steps = service_of_unit(_OPENSTACK_AGENTS.get(resource.type, resource.type)), _openstack
     elif resource.agent == "ocf:heartbeat:anything":
         command = " ".join(value(resource.parameters, name) or "" for name in ("binfile", "cmdline_options"))
         match = _API_COMMAND.match(command)
         service, steps = (match[1] or match[2]) if match else "", _anything
+    elif resource.agent in _OCF_AGENTS:
+        service, steps = service_of_type(resource.type), _OCF_AGENTS[resource.agent]
     else:
-        service, steps = _OCF_AGENTS.get(resource.agent, ("", _unit))
+        return None
     if not service:
         return None
     result = Translation(service, {name: each.value for name, each in resource.parameters.items()})
-    if service == _APACHE:
+    if service == APACHE and resource.provider != QUORATE_PROVIDER:
         text = f"{resource.id} {result.remaining.get('statusurl')} {result.remaining.get('testurl')}".lower()
         hinted = [name for name, hints in _APACHE_HINTS.items() if any(hint in text for hint in hints)]
-        result.service, result.assumed = (*hinted, "dashboard")[0], not hinted
+        result.service, result.assumed = (*hinted, APACHE)[0], not hinted
     steps(result, resource)
     if resource.provider != QUORATE_PROVIDER:
         defaults = {each.name: each.default for each in registry.load(result.service).parameters}
@@ -109,12 +96,8 @@ def _quorate(result: Translation, _: Primitive) -> None:
     result.carry(*result.remaining)
 
 
-def _unit_name(resource: Primitive) -> str:
-    return resource.type.removesuffix(".service")
-
-
 def _unit(result: Translation, resource: Primitive) -> None:
-    name = _unit_name(resource)
+    name = resource.type.removesuffix(".service")
     result.parameters["unit"] = f"{name}.service"
     if name == "httpd":
         result.parameters |= {"binary": "/usr/sbin/httpd", _apache_config(result): "/etc/httpd/conf/httpd.conf"}
@@ -220,8 +203,8 @@ def _anything(result: Translation, _: Primitive) -> None:
     result.notes += (f"option --{name} is not imported; move it to the configuration file" for name in options)
 
 
-_OCF_AGENTS: dict[str, tuple[str, Callable[[Translation, Primitive], None]]] = {
-    "ocf:heartbeat:galera": ("galera", _galera),
-    "ocf:heartbeat:rabbitmq-cluster": ("rabbitmq", _rabbitmq),
-    "ocf:heartbeat:apache": (_APACHE, _apache),
+_OCF_AGENTS: dict[str, Callable[[Translation, Primitive], None]] = {
+    "ocf:heartbeat:galera": _galera,
+    "ocf:heartbeat:rabbitmq-cluster": _rabbitmq,
+    "ocf:heartbeat:apache": _apache,
 }

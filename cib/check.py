@@ -108,8 +108,8 @@ def _new_findings(before: CibView | None, after: CibView, allowed: set[str], age
         # Such a cluster loses nothing, and disabling fencing always takes an explicit setting.
         allowed = allowed | {"fencing-off"}
     rules = select_rules(ignore=allowed, min_severity=Severity.WARNING)
-    found = lint(Document("", after.root, "xml"), rules, agents, Severity.WARNING)
-    old = lint(Document("", before.root, "xml"), rules, agents, Severity.WARNING) if before and found else []
+    found = lint(Document("", after.root), rules, agents, Severity.WARNING)
+    old = lint(Document("", before.root), rules, agents, Severity.WARNING) if before and found else []
     if before and not before.primitives and after.primitives:
         # crm_verify reports the lack of a fencing device even in an empty cluster, where it did no harm yet.
         old = [finding for finding in old if finding.rule is not crm_verify.crm_verify_error]

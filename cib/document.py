@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from lxml import etree
 
@@ -36,14 +35,11 @@ class Document:
     """A parsed CIB and its origin.
 
     *root* is the ``<cib>`` element; copy it before changing it. *name* identifies the source in messages (a file name,
-    or ``live``). *form* is ``xml`` or ``crm``. *lines* maps ids to source line numbers, where known. *topology*
-    is set if the CIB was generated from one.
+    or ``live``). *topology* is set if the CIB was generated from one.
     """
 
     name: str
     root: etree._Element
-    form: str
-    lines: Mapping[str, int] = field(default_factory=dict)
     topology: Topology | None = None
 
     @property
@@ -72,14 +68,14 @@ def parse_document(text: str, name: str) -> Document:
     crmsh text raises :class:`Unavailable` if crmsh is not installed.
     """
     if text.lstrip("\ufeff \t\r\n").startswith("<"):
-        root, form = _parse_cib_xml(text.lstrip("\ufeff \t\r\n"), text, name), "xml"
+        root = _parse_cib_xml(text.lstrip("\ufeff \t\r\n"), text, name)
     else:
-        root, form = read_crm(text, name), "crm"
+        root = read_crm(text, name)
         if not any(len(section) for section in root[0]):
             raise Problem(f"{name}: contains no configuration")
         # crmsh text does not name its schema, and may come from a cluster of any age.
         root.set("validate-with", matching_schema(root))
-    return Document(name, root, form, _lines_by_id(root))
+    return Document(name, root)
 
 
 def load_document(source: str, cluster: Gateway | None = None) -> Document:
@@ -103,7 +99,7 @@ def document_of_text(text: str, name: str) -> Document:
         # Drop the line numbers: they refer to the generated XML, not to the user's file.
         for element in generated.root.iter():
             set_source_line(element, 0)
-        return Document(name, generated.root, "xml", {}, topology)
+        return Document(name, generated.root, topology)
     return parse_document(text, name)
 
 
@@ -162,12 +158,3 @@ def _without_declaration(data: str) -> str:
     end = data.find("?>")
     declaration = data[: end + 2]
     return "\n" * declaration.count("\n") + data[end + 2 :]
-
-
-def _lines_by_id(root: etree._Element) -> dict[str, int]:
-    lines: dict[str, int] = {}
-    for element in root.iterfind("configuration//*[@id]"):
-        identifier = element.get("id", "")
-        if element.sourceline and element.tag not in ("resource_ref", "obj_ref", "role") and identifier not in lines:
-            lines[identifier] = int(element.sourceline)
-    return lines

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 
 from quorate.cib.agent_equivalents import translate
 from quorate.cib.query.cluster import CibView, replicas
+from quorate.cib.query.fencing import nodes_without_device
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import permitted_nodes
 from quorate.cib.query.resources import Primitive
@@ -30,7 +31,7 @@ def two_node(nodes: Collection[str], devices: Iterable[tuple[str, Collection[str
         for agent, targets in devices
         if agent not in _WITHOUT_POWER and (agent in _SBD_WITH_DISK or not watchdog)
     ]
-    return len(nodes) == 2 and all(any(each is None or node in each for each in usable) for node in nodes)
+    return len(nodes) == 2 and not nodes_without_device(nodes, usable)
 
 
 def lacks_third_vote(cib: CibView) -> bool:

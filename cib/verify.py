@@ -20,6 +20,8 @@ from quorate.cib.schemas import SCHEMAS, with_required_parts
 from quorate.lib.errors import Failed, Unavailable
 
 PACKAGE = "pacemaker-cli-utils"
+SBIN = "/usr/sbin"
+"""Where Debian installs crm_verify. It is not in the PATH of an ordinary user."""
 TIMEOUT = 120
 """Seconds allowed for crm_verify. It takes a second for 100 nodes, and minutes only beyond 1000."""
 
@@ -97,7 +99,7 @@ def _validate_schema(root: etree._Element, name: str) -> None:
 
 def _run(xml: str, verbosity: str) -> tuple[int, str]:
     """Return the exit code and the output of crm_verify."""
-    program = shutil.which("crm_verify")
+    program = shutil.which("crm_verify") or shutil.which("crm_verify", path=SBIN)
     if program is None:
         raise Unavailable(f"crm_verify is not installed; install it with: apt-get install {PACKAGE}")
     with tempfile.TemporaryDirectory(prefix="quorate-verify-") as directory:

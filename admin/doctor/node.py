@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
 
 from quorate.admin.doctor.resources import QUORATE, Resource, members, read_cib, resources_on
+from quorate.agents.equivalents import service_of_type
 from quorate.lib.ocf.agent import Agent, Context
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.log import Log
@@ -27,15 +28,6 @@ TIMEOUT = 30.0
 """Seconds for one command or query."""
 COROSYNC_CONF = "/etc/corosync/corosync.conf"
 HORIZON = "/etc/openstack-dashboard"
-
-# Resources that run one of our services through another agent, as before a migration, by their type.
-_EQUIVALENTS = {
-    **dict.fromkeys(("galera", "mariadb", "mysql", "mysqld"), "galera"),
-    **dict.fromkeys(("rabbitmq-cluster", "rabbitmq-server"), "rabbitmq"),
-    **dict.fromkeys(("apache", "apache2", "httpd"), "dashboard"),
-    "keystone": "keystone",
-    "nova-api": "nova-api",
-}
 
 
 @dataclass(frozen=True)
@@ -183,7 +175,7 @@ class Node:
     def _service(self, resource: Resource) -> Service | None:
         name = resource.agent.rpartition(":")[2]
         if not resource.agent.startswith(QUORATE):
-            name = _EQUIVALENTS.get(name.removeprefix("openstack-").removesuffix(".service"), "")
+            name = service_of_type(name)
         if name not in self._agents:
             return None
         agent = self._agents[name]

@@ -1,7 +1,7 @@
 """A program that converts crmsh text to XML with crmsh's own library. :mod:`.reader` runs it with crmsh's Python.
 
 Each line of standard input is a JSON object with the ``text`` and the empty ``cib`` to load it into. The answer is one
-line of JSON, with the resulting ``cib`` and the source ``lines`` of its elements, or with an ``error`` and its ``line``.
+line of JSON: the resulting ``cib`` and the source ``lines`` of its elements, or an ``error`` and its ``line``.
 
 The command ``crm configure load`` is unfit for a file from somebody else. It passes the names of agents to a shell
 (``ra_providers`` and ``ra_meta`` in crmsh's ra.py), runs the agents, and lets XML entities read local files. In
@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -36,8 +37,8 @@ class ErrorLog(logging.Handler):
         self._messages: list[str] = []
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Keep the message without the command that it quotes, which can contain a password."""
-        message = record.getMessage().partition(" parsing '")[0]
+        """Keep the message up to the first value or XML that it quotes, which can contain a password."""
+        message = re.split(r" parsing '|(?<=\w)=|: <", record.getMessage())[0]
         # The target may be defined further down. If it is not, the schema rejects the result.
         if not message.startswith("Reference not found"):
             self._messages.append(message)

@@ -20,7 +20,7 @@ from quorate.lib.errors import Problem, Unavailable
 TIMEOUT = 120
 """Seconds allowed for one conversion."""
 
-_CONVERTER = Path(__file__).with_name("converter.py")
+CONVERTER = Path(__file__).with_name("converter.py")
 _USE_XML = "use the XML from `cibadmin --query` instead"
 
 
@@ -68,7 +68,7 @@ def run_converter(request: str) -> str:
     with tempfile.TemporaryDirectory(prefix="quorate-crmsh-") as home:
         try:
             result = subprocess.run(
-                [*crmsh_python(), str(_CONVERTER)],
+                [*crmsh_python(), str(CONVERTER)],
                 input=request,
                 capture_output=True,
                 text=True,

@@ -193,9 +193,12 @@ class InvariantChecker:
             for node in sorted(phase.lost - phase.fenced):
                 reason = fencing_problem(self._cib) or "the scheduler does not schedule fencing"
                 yield Violation(FENCING, node, node, f"{node} is lost and not fenced: {reason}", index)
-        if phase.quorate and self._cib.fencing_enabled and not self._cib.has_fencing_method:
+        if phase.quorate and self._cib.fencing_enabled:
+            # The scheduler assumes that fencing succeeds, even without a device.
             for node in sorted(phase.lost & phase.fenced):
-                yield Violation(FENCING, node, node, f"{node} cannot be fenced: no fencing device is configured", index)
+                if not self._cib.has_fencing_method or node in self._cib.unfenceable_members:
+                    reason = fencing_problem(self._cib) or "no device lists it as a target"
+                    yield Violation(FENCING, node, node, f"{node} cannot be fenced: {reason}", index)
 
     def _check_unique(self, index: int, phase: Phase) -> Iterator[Violation]:
         reported = set()

@@ -199,6 +199,13 @@ class CibView:
         """Whether a fencing device or watchdog self-fencing is configured."""
         return self.watchdog or bool(self.devices)
 
+    @cached_property
+    def unfenceable_members(self) -> list[str]:
+        """The cluster nodes that neither a device nor the watchdog can fence."""
+        if self.watchdog:
+            return []
+        return fencing.nodes_without_device(self.members, (device.hosts for device in self.devices))
+
     @property
     def no_quorum_policy(self) -> str:
         """The effective ``no-quorum-policy``."""

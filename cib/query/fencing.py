@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from lxml import etree
@@ -66,6 +66,20 @@ def device(primitive: Primitive) -> Device:
     if check in ("dynamic-list", "status") or (not check and listed is None and mapped is None):
         return Device(primitive, None)
     return Device(primitive, frozenset(hosts))
+
+
+def nodes_without_device(nodes: Iterable[str], targets: Iterable[Collection[str] | None]) -> list[str]:
+    """Return the *nodes* that no device can fence, in their order.
+
+    *targets* has the target list of each device. None stands for a device that finds its targets at run time, and is
+    assumed to reach every node.
+    """
+    covered: set[str] = set()
+    for hosts in targets:
+        if hosts is None:
+            return []
+        covered.update(hosts)
+    return [node for node in nodes if node not in covered]
 
 
 def _parse_host_list(text: str) -> set[str]:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 
 from quorate.cib import duration, options
 from quorate.cib.generate.model import Operation, Pairs
+from quorate.cib.query.fencing import nodes_without_device
 from quorate.cib.topology import keys
 from quorate.cib.topology.fencing_templates import TEMPLATES, WATCHDOG, WATCHDOG_DEFAULT, Template
 from quorate.cib.topology.model import FencingDevice
@@ -70,12 +71,10 @@ def read_fencing(entry: Entry, members: tuple[str, ...], remotes: tuple[str, ...
             # The monitor must test access from a node that would use the device, if there is such a node.
             avoids_target = len(device.nodes) == 1 and device.nodes != members
             devices[device.name] = replace(device, avoids=device.nodes[0]) if avoids_target else device
-    covered = {name for device in devices.values() for name in device.nodes} | set(members if watchdog else ())
-    for node in nodes:
-        if node not in covered:
-            raise entry.place.problem(
-                f"no device can fence node {node!r}; add it to the 'nodes' or 'hosts' of a device"
-            )
+    if uncovered := nodes_without_device(remotes if watchdog else nodes, (device.nodes for device in devices.values())):
+        raise entry.place.problem(
+            f"no device can fence node {uncovered[0]!r}; add it to the 'nodes' or 'hosts' of a device"
+        )
     return Fencing(tuple(devices.values()), watchdog)
 
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from urllib.parse import parse_qs, unquote, urlsplit
 
+from quorate.agents.equivalents import service_of_type
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import permitted_nodes
@@ -20,15 +21,8 @@ from quorate.lib.untrusted import is_plain_name
 
 Server = tuple[str, int]
 
-_NAMES = {
-    **{each.name: each.name for each in SERVICES},
-    **dict.fromkeys(("mariadb", "mysql", "mysqld"), "galera"),
-    **dict.fromkeys(("rabbitmq-cluster", "rabbitmq-server", "rabbitmq-server-ha"), "rabbitmq"),
-    **dict.fromkeys(("apache", "apache2", "httpd", "horizon"), "dashboard"),
-    "neutron-server": "neutron-api",
-    "placement-api": "placement",
-}
-"""The service that an agent, a systemd unit or a resource with this name manages."""
+_NAMES = {**{service.name: service.name for service in SERVICES}, "horizon": "dashboard"}
+"""The services that a drill can test, by the names that their resources commonly have."""
 _PROJECTS = ("keystone", "nova", "placement", "glance", "neutron", "cinder", "heat")
 _NEED_MAJORITY = ("galera", "rabbitmq")
 _WITHOUT_BROKER = ("keystone", "placement")
@@ -40,7 +34,7 @@ def _is_enabled(cib: CibView, resource: str) -> bool:
 
 def _service_of(primitive: Primitive) -> str:
     names = (re.sub(r"^(p_)?(openstack-)?|\.service$", "", each) for each in (primitive.type, primitive.id))
-    return next((_NAMES[each] for each in names if each in _NAMES), "")
+    return next(filter(None, (_NAMES.get(service_of_type(name) or name) for name in names)), "")
 
 
 def process_owner(cib: CibView, name: str) -> Owner:

@@ -96,10 +96,9 @@ def queues(found: Sequence[Client], mirrored: Mapping[str, bool]) -> Iterator[We
 
 def fencing(cib: CibView) -> Iterator[Weakness]:
     """Check that the CIB has a way to fence every node."""
-    bare = [node for node in cib.members if all(device.can_fence(node) is False for device in cib.devices)]
     if not cib.fencing_enabled:
         yield Weakness("no-fencing", "fencing", "Fencing is disabled, so a lost node may keep running its resources.")
-    elif bare and not cib.watchdog:
+    elif bare := cib.unfenceable_members:
         message = f"No fence device can fence {listed(bare)}, so Pacemaker recovers nothing after such a node is lost."
         yield Weakness("no-fencing", "fencing", message)
 

@@ -37,14 +37,10 @@ def fencing_off(context: Context) -> Iterator[Violation]:
 )
 def fencing_node_unreachable(context: Context) -> Iterator[Violation]:
     cib = context.cib
-    if not cib.fencing_enabled or not cib.devices or cib.watchdog:
-        return
-    if any(device.hosts is None for device in cib.devices):
-        return
-    covered = {name for device in cib.devices for name in device.hosts or ()}
-    for node in cib.nodes:
-        if node.name in cib.members and node.name not in covered:
-            yield Violation(node.element, f"no device can fence node {node.name}")
+    # crm_verify reports a cluster without any device.
+    if cib.fencing_enabled and cib.devices:
+        for name in cib.unfenceable_members:
+            yield Violation(cib.node_by_name[name].element, f"no device can fence node {name}")
 
 
 @rule(

@@ -8,9 +8,11 @@ import os
 import subprocess
 from pathlib import Path
 
+from quorate.cib.crmsh.reader import crmsh_python
 from quorate.cli.main import main
 
 CASES = Path(__file__).with_name("cases")
+_CRM = Path(__file__).with_name("crm.py")
 
 
 def run_cib(*arguments: str | Path) -> tuple[int, str]:
@@ -24,9 +26,10 @@ def run_cib(*arguments: str | Path) -> tuple[int, str]:
     return code, output.getvalue()
 
 
-def crm_load(cib: Path, text: str) -> None:
-    """Load *text* into the CIB file *cib* with the real ``crm configure load update``."""
-    command = ["crm", "--force", "configure", "load", "update", "-"]
-    environment = {**os.environ, "CIB_file": str(cib)}
+def crm_load(cib: Path, text: str, method: str = "update") -> None:
+    """Load *text* into the CIB file *cib* with the real ``crm configure load METHOD``."""
+    # --force: crmsh counts an agent that is not installed on this machine as an error.
+    command = [*crmsh_python(), str(_CRM), "--force", "configure", "load", *method.split(), "-"]
+    environment = {"PATH": os.environ["PATH"], "HOME": str(cib.parent), "CIB_file": str(cib)}
     done = subprocess.run(command, input=text, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

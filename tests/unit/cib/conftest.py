@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import os
+import subprocess
+from collections.abc import Callable, Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
+
+from quorate.cib.crmsh import reader
 
 Write = Callable[..., Path]
 
@@ -20,3 +25,23 @@ def write(tmp_path: Path) -> Write:
         return path
 
     return write_file
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _shared_converter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Send all crmsh text to one converter process, because starting crmsh takes far longer than a conversion."""
+    command = [*reader.crmsh_python(), str(reader.CONVERTER)]
+    environment = {"PATH": os.defpath, "HOME": str(tmp_path_factory.mktemp("crmsh"))}
+    with (
+        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment) as process,
+        pytest.MonkeyPatch.context() as monkeypatch,
+    ):
+
+        @cache
+        def run_converter(request: str) -> str:
+            print(request, file=process.stdin, flush=True)
+            return process.stdout.readline()
+
+        monkeypatch.setattr(reader, "run_converter", run_converter)
+        yield
+        process.kill()

@@ -30,6 +30,9 @@ def check(before: str, added: str, *allowed: str) -> list[str]:
     [
         ("order o a b", "order p b a", "ordering cycle", "order-cycle"),
         ("", "property stonith-enabled=false", "no node can be fenced", "fencing-off"),
+        ("", "property no-quorum-policy=ignor", "no-quorum-policy", "crm-verify-error"),
+        # An old error does not hide a new one.
+        ("property no-quorum-policy=ignor", "primitive c Dummy op start interval=5s", "c-start", "crm-verify-error"),
         ("group g a b", "order p b a", r"start of . on n. is blocked: .* cycle .*\(order p\)", "cold-start"),
         (CLONES + APART, "order o ac bc", "b would not start", "cold-start"),
         ("", "location l a rule -inf: defined #uname", "a would not start", "cold-start"),
@@ -55,6 +58,7 @@ def test_a_new_fault_is_refused_unless_allowed(before: str, added: str, message:
     ("before", "added"),
     [
         ("order o a b\norder p b a", "location l a 10: n1"),
+        ("property no-quorum-policy=ignor", "location l a 10: n1"),
         ("", "group g a meta target-role=Stopped"),
         ("", "rsc_ticket t site: a"),
     ],
@@ -66,8 +70,16 @@ def test_old_faults_and_deliberate_stops_are_accepted(before: str, added: str) -
 def test_lost_instances_and_a_skipped_simulation_are_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     assert check(CLONES, "location l ac -inf: n1") == ["after a cold start, a has 2 instead of 3 instances"]
     monkeypatch.setenv("PATH", "/nonexistent")
-    (warning,) = check(CLONES, "location l ac -inf: n1")
-    assert warning.startswith("the cold start was not checked")
+    monkeypatch.setattr("quorate.cib.verify.SBIN", "/nonexistent")
+    assert [warning.partition(":")[0] for warning in check(CLONES, "location l ac -inf: n1")] == [
+        "the configuration was not checked with crm_verify",
+        "the cold start was not checked",
+    ]
+
+
+def test_the_first_resource_of_a_cluster_needs_a_fencing_device() -> None:
+    with pytest.raises(Problem, match="--allow crm-verify-error"):
+        check_change(parse_document(N3, "old").root, parse_document(N3 + A, "new").root)
 
 
 @pytest.mark.parametrize("command", ["generate", "plan"])

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.cib.canonical.exact import difference
 from quorate.cib.crmsh.render import render_crm
-from quorate.cib.document import document_of, load_document, parse_document
+from quorate.cib.document import Document, document_of, load_document, parse_document
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
@@ -39,31 +39,27 @@ XML = """<?xml version="1.0"?>
 """
 
 
+def line_of_node(document: Document) -> int | None:
+    return document.line(next(document.root.iter("node")))
+
+
 def test_xml_line_numbers() -> None:
     document = parse_document(XML, "cib.xml")
     node = document.root.find("configuration/nodes/node")
     assert node is not None
-    assert (document.form, document.line(node), document.lines["1"]) == ("xml", 6, 6)
+    assert document.line(node) == 6
     assert parse_document(document.xml(), "again").xml() == document.xml()
 
 
 def test_lines_count_from_the_top_of_the_file() -> None:
-    assert parse_document("\n\n" + XML, "cib.xml").lines["1"] == 8
+    assert line_of_node(parse_document("\n\n" + XML, "cib.xml")) == 8
 
 
 def test_configuration_element_is_accepted_as_root() -> None:
     start, end = XML.index("<configuration>"), XML.index("</cib>")
     document = parse_document(XML[start:end], "part.xml")
     assert document.root.tag == "cib"
-    assert document.lines["1"] == 4
-
-
-def test_crmsh_line_numbers() -> None:
-    document = parse_document("node 1: n1\n\nprimitive p Dummy \\\n\top monitor interval=10s\n", "c.crm")
-    operation = document.root.find(".//op")
-    assert operation is not None
-    assert (document.form, document.lines["p"], document.lines["p-monitor-10s"]) == ("crm", 3, 4)
-    assert document.line(operation) == 4
+    assert line_of_node(document) == 4
 
 
 @pytest.mark.parametrize(
@@ -74,7 +70,7 @@ def test_crmsh_line_numbers() -> None:
         ("<cib/>", "f: is not a CIB: it has no <configuration>"),
         ("", "f: contains no configuration"),
         ("# nothing\n", "f: contains no configuration"),
-        ("nodes:\n- n1\n", "f:1: unknown command 'nodes:'; did you mean 'node'?"),
+        ("nodes:\n- n1\n", "f:1: crmsh reports: syntax: Unknown command"),
     ],
 )
 def test_invalid_input_is_rejected(text: str, message: str) -> None:
@@ -88,7 +84,6 @@ def test_a_topology_is_generated_first(write: Write) -> None:
     document = document_of(path)
     expected = render_cib(build(parse_topology(starter())))
     assert difference(expected, document.xml()) == ""
-    assert document.lines == {}
     node = document.root.find("configuration/nodes/node")
     assert node is not None
     assert document.line(node) is None
@@ -102,7 +97,7 @@ def test_both_renderings_of_a_topology_are_the_same_cib(write: Write) -> None:
 def test_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stdin", SimpleNamespace(buffer=io.BytesIO(XML.encode())))
     document = load_document("-")
-    assert (document.name, document.lines["1"]) == ("standard input", 6)
+    assert (document.name, line_of_node(document)) == ("standard input", 6)
 
 
 def test_live_source_runs_cibadmin() -> None:

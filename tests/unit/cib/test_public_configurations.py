@@ -18,6 +18,7 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.topology.reader import parse_topology, read_topology
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import CASES, run_cib
+from tests.support.cib.lint_cases import FENCE, N3, A
 from tests.support.cib.topologies import changed
 from tests.unit.cib.conftest import Write
 
@@ -223,3 +224,13 @@ def test_plan_shows_a_stalled_cluster() -> None:
 def test_prove_accepts_what_on_fail_asks_for(policy: str, only: str, write: Write) -> None:
     code, output = prove(write(case("good-gfs2.crm", "on-fail=fence", f"on-fail={policy}")), only)
     assert code == 0, output
+
+
+# -- fencing --
+
+
+def test_prove_and_lint_agree_on_a_node_that_no_device_lists(write: Write) -> None:
+    path = write(N3 + A + FENCE.replace("n1 n2 n3", "n1 n2"))
+    assert "no device can fence node n3" in run_cib("lint", "--no-agents", path)[1]
+    code, output = prove(path, "loss of n?")
+    assert (code, "n3 cannot be fenced" in output, "n1 cannot" in output) == (1, True, False), output

@@ -64,7 +64,11 @@ def test_topology_with_embedded_secret_is_refused(text: str) -> None:
 @pytest.mark.parametrize("dtd", ['[<!ENTITY x SYSTEM "file:///etc/passwd">]', '[<!ENTITY x "y">]', 'SYSTEM "/x.dtd"'])
 def test_entities_are_refused(dtd: str) -> None:
     xml = f"<!DOCTYPE cib {dtd}><cib><configuration>&x;</configuration></cib>"
-    for read, text in ((parse_document, xml), (parse_document, f"xml {xml}"), (verify, xml)):
+    for read, text in (
+        (parse_document, xml),
+        (parse_document, f'xml <!DOCTYPE tag {dtd}><tag id="t">&x;</tag>'),
+        (verify, xml),
+    ):
         with pytest.raises(Problem, match="entities"):
             read(text, "input")
 

@@ -67,6 +67,7 @@ def test_fencing_without_a_device_is_rejected() -> None:
 
 def test_no_crm_verify(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("quorate.cib.verify.SBIN", str(tmp_path))
     with pytest.raises(Unavailable, match="apt-get install pacemaker-cli-utils") as caught:
         verify(VALID)
     assert caught.value.exit_code == 3

@@ -1,4 +1,4 @@
-"""Converting third-party CIBs to crmsh text and back does not change what the scheduler does.
+"""Converting third-party CIBs to crmsh text, and back with the real crmsh, does not change what the scheduler does.
 
 The CIBs are a sample of Pacemaker's scheduler regression tests. QUORATE_CORPUS=all (``make corpus``) uses them all.
 """
@@ -7,15 +7,18 @@ from __future__ import annotations
 
 import copy
 import re
+from pathlib import Path
 
 import pytest
 from lxml import etree
 
+from quorate.cib.canonical.exact import difference
 from quorate.cib.canonical.normalize import normalize
-from quorate.cib.crmsh.parser import read_crm
+from quorate.cib.crmsh.reader import read_crm
 from quorate.cib.crmsh.render import crm_text
 from quorate.cib.document import load_document
 from quorate.cib.scheduler.runner import simulate
+from tests.support.cib.commands import crm_load
 from tests.support.cib.corpus import PORTIONS, sample
 
 SAMPLE = 12
@@ -76,8 +79,7 @@ def without_set_ids(lines: tuple[object, ...]) -> list[str]:
         '<constraints><rsc_order id="o"><resource_set id="s"><resource_ref id="a"/><resource_ref id="b"/>'
         '</resource_set></rsc_order><rsc_colocation id="c" score="INFINITY"><resource_set id-ref="s"/>'
         "</rsc_colocation></constraints>",
-        # An ACL user may have the same id as a role.
-        '<acls><acl_target id="admin"><role id="admin"/></acl_target>'
+        '<acls><acl_target id="alice"><role id="admin"/></acl_target>'
         '<acl_role id="admin"><acl_permission id="p" kind="write" xpath="/cib"/></acl_role></acls>',
         # A no-break space in an element that must be written as raw XML.
         '<constraints><rsc_order id="o" first="a" then="b" require-all="false" description="d\u00a0e"/></constraints>',
@@ -89,3 +91,16 @@ def test_round_trip_edge_cases(inside: str) -> None:
     assert normalize(converted) == normalize(root)
     ids = {each.get("id") for each in converted.iter()}
     assert {each.get("id-ref") for each in converted.iter()} - {None} <= ids
+
+
+def test_crm_configure_load_restores_what_has_no_exact_command(tmp_path: Path) -> None:
+    document = load_document(str(Path(__file__).with_name("inexpressible.xml")))
+    expected, text = document.xml(), crm_text(document.root[0])
+    assert all(line.startswith(("node ", "primitive plain-", "xml ")) for line in text.splitlines())
+    for section in document.root[0]:
+        section.clear()
+    etree.strip_elements(document.root, "fencing-topology")
+    cib = tmp_path / "cib.xml"
+    cib.write_text(document.xml())
+    crm_load(cib, text)
+    assert difference(expected, cib.read_text()) == ""

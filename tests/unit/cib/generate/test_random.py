@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from lxml import etree
 
 from quorate.cib.canonical.exact import difference
-from quorate.cib.crmsh.parser import read_crm
+from quorate.cib.crmsh.reader import read_crm
 from quorate.cib.crmsh.render import render_crm
 from quorate.cib.document import parse_document
 from quorate.cib.generate.pcs import render_pcs

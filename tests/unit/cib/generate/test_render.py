@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 import os
 import random
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -28,6 +27,7 @@ from quorate.cib.topology.starter import starter
 from quorate.cib.verify import verify
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.declare import Action
+from tests.support.cib.commands import crm_load
 from tests.support.cib.topologies import EVERY_AGENT, LAB, SERVICES, VIP, WITH_SENTINEL, changed
 
 SPECIAL_CHARACTERS = r"""a "quoted" 'word' \ back # hash $dollar x=y; |&<>{}()[]  two  blanks \\end"""
@@ -293,9 +293,8 @@ def test_equivalent_spellings_give_identical_output() -> None:
 # Loading with the real crmsh, using CIB_file instead of a cluster.
 
 
-def crm(folder: Path, *arguments: str) -> str:
+def crm(folder: Path, method: str, text: str) -> str:
     """Run ``crm configure load`` on an empty three-node CIB and return the resulting XML."""
-    assert shutil.which("crm"), "crmsh is not installed: apt-get install crmsh"
     cib_file = folder / "held.xml"
     empty = subprocess.run(["cibadmin", "--empty"], capture_output=True, text=True, check=True).stdout
     nodes = "".join(f'<node id="{number}" uname="n{number}"/>' for number in (1, 2, 3))
@@ -308,20 +307,7 @@ def crm(folder: Path, *arguments: str) -> str:
             "<crm_config/>", f"<crm_config>{bootstrap_options}</crm_config>"
         )
     )
-    environment = {**os.environ, "CIB_file": str(cib_file), "HOME": str(folder), "PYTHONDONTWRITEBYTECODE": "1"}
-    for name in ("XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_DATA_HOME"):
-        environment.pop(name, None)
-    # -F: the agents themselves are not installed on this machine, which crmsh counts as an error.
-    result = subprocess.run(
-        ["crm", "-F", "configure", "load", *arguments],
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=120,
-        env=environment,
-        cwd=folder,
-    )
-    assert result.returncode == 0, result.stdout + result.stderr
+    crm_load(cib_file, text, method)
     return cib_file.read_text()
 
 
@@ -333,15 +319,12 @@ RICH = LAB.replace(
 ) + VIP.replace('value="172.30.77.10"', 'value="two  blanks, &quot;quotes&quot; and &lt;tags&gt;"')
 
 
-@pytest.mark.parametrize("text", [LAB, RICH], ids=["lab", "rich"])
-@pytest.mark.root  # crmsh always writes to /var/log/crmsh
+@pytest.mark.parametrize("text", [pytest.param(LAB, marks=pytest.mark.slow), RICH], ids=["lab", "rich"])
 def test_xml_and_crmsh_text_load_as_the_same_cib(tmp_path: Path, text: str) -> None:
     cib = build(parse_topology(text))
     generated = render_cib(cib)
-    (tmp_path / "cib.xml").write_text(generated)
-    (tmp_path / "cib.crm").write_text(render_crm(cib))
-    assert difference(generated, crm(tmp_path, "xml", "replace", str(tmp_path / "cib.xml"))) == ""
-    assert difference(generated, crm(tmp_path, "update", str(tmp_path / "cib.crm"))) == ""
+    assert difference(generated, crm(tmp_path, "xml replace", generated)) == ""
+    assert difference(generated, crm(tmp_path, "update", render_crm(cib))) == ""
 
 
 def test_render_configuration_matches_render_cib() -> None:

@@ -11,15 +11,15 @@ from quorate.cib.document import document_of, document_of_text, parse_document
 from quorate.cib.lint.rules import BY_ID, dependencies
 from quorate.cib.lint.run import lint
 from quorate.cib.topology.starter import starter
-from tests.bench import cib_scale
 from tests.support.cib.commands import CASES, run_cib
 from tests.support.cib.lint_cases import N3
+from tests.support.cib.topologies import changed
 from tests.unit.cib.conftest import Write
 
 NO_ORDER, NO_COLOCATION = "promoted-colocation-without-order", "promoted-colocation-missing"
 REVERSED, NOTIFY, LEFTOVER = "colocation-reversed", "clone-notify-missing", "constraint-leftover"
 RESOURCES = f"{N3}primitive d ocf:pacemaker:Stateful;primitive vip IPaddr2;primitive app Dummy;primitive fs Filesystem;"
-BUNDLE = "podman image=i replicas=3 promoted-max=1 network control-port=3123 primitive"
+BUNDLE = "docker image=i replicas=3 promoted-max=1 network control-port=3123 primitive"
 
 
 def found(text: str) -> str:
@@ -149,11 +149,11 @@ def test_generate_warns_about_a_shared_bmc() -> None:
 
 def test_repeated_findings_are_grouped(write: Write) -> None:
     path = write("".join(f"primitive p{number} lsb:p{number}\n" for number in range(20)))
-    output = run_cib("lint", "--only", "class-lsb", path)[1]
-    assert output.count("class-lsb") == 1
+    output = run_cib("lint", "--only", "monitor-missing", path)[1]
+    assert output.count("monitor-missing") == 1
     assert "and 15 more" in output
-    assert "20 notes" in output
-    assert run_cib("lint", "--only", "class-lsb", "--no-group", path)[1].count("class-lsb") == 20
+    assert "20 warnings" in output
+    assert run_cib("lint", "--only", "monitor-missing", "--no-group", path)[1].count("monitor-missing") == 20
 
 
 GENERATED = {
@@ -162,7 +162,7 @@ GENERATED = {
     "virtual-ip": (CASES / "round-robin.yaml").read_text().replace("round-robin", "virtual-ip"),
     "haproxy": starter().replace("# frontend:", "frontend:"),
     "round-robin": (CASES / "round-robin.yaml").read_text(),
-    "remotes": cib_scale.topology(10),
+    "remotes": changed(remotes=[{"name": "c[1-7]", "roles": ["compute"]}], fencing=[{"name": "f", "agent": "fence_x"}]),
 }
 
 

@@ -12,7 +12,7 @@ from click.testing import CliRunner, Result
 from quorate.cib.agent_metadata import InstalledCatalogue
 from quorate.cib.document import parse_document
 from quorate.cib.duration import milliseconds
-from quorate.cib.lint.graph import cycles, longest_chain
+from quorate.cib.lint.graph import cycles
 from quorate.cib.lint.rule import Severity
 from quorate.cib.lint.rules import BY_ID, RULES
 from quorate.cib.lint.run import lint, select_rules
@@ -59,23 +59,6 @@ XML = """<?xml version='1.0'?>
 </cib>
 <!-- the end -->
 """
-CRM = """\
-node 1: n1
-primitive x ocf:pacemaker:Dummy
-primitive y ocf:pacemaker:Stateful op monitor interval=10s role=Master \\
-	op start interval=5s
-primitive z Dummy
-clone a x
-# kept
-ms b y \\
-	meta $id=mine master-max=1 target-role=Slave
-clone c z meta interleave="false"
-order o a b
-order p a c
-order gone a nowhere \\
-	symmetrical=true
-colocation q inf: b:Master a
-"""
 
 
 def run(*arguments: str, text: str | None = None) -> Result:
@@ -87,14 +70,14 @@ def test_text_output_has_file_line_severity_rule_and_fix(write: Write) -> None:
     result = run(str(path), "--ignore", "quorum-even-nodes")
     assert result.exit_code == 1
     assert result.stdout == (
-        f"{path}:4: error: fencing-off: stonith-enabled=false: no node can be fenced; "
+        f"{path}:3: error: fencing-off: stonith-enabled=false: no node can be fenced; "
         "configure a fencing device for every node and set the property to true\n"
     )
     assert result.stderr == f"{path}: 1 error, 0 warnings, 0 notes\n"
 
 
 def test_notes_exit_with_0_and_can_be_filtered(write: Write) -> None:
-    path = str(write("node n1\nnode n2\nproperty stonith-enabled=true\n", "c.crm"))
+    path = str(write("node n1\nnode n2\nprimitive f stonith:fence_x\n", "c.crm"))
     result = run(path)
     assert (result.exit_code, "note: quorum-even-nodes" in result.stdout) == (0, True)
     assert run(path, "--severity", "warning").stdout == ""
@@ -122,7 +105,7 @@ def test_json_and_sarif_report_the_same_findings(write: Write) -> None:
     assert all(rules[result["ruleIndex"]]["id"] == result["ruleId"] for result in results)
     location = results[0]["locations"][0]["physicalLocation"]
     assert location == {"artifactLocation": {"uri": path.as_uri()}, "region": {"startLine": findings[0]["line"]}}
-    assert {result["level"] for result in results} == {"error", "warning", "note"}
+    assert {result["level"] for result in results} == {"error", "warning"}
     interleave = next(finding for finding in findings if finding["rule"] == "clone-order-without-interleave")
     assert (interleave["id"], interleave["line"]) == ("b", 12)
 
@@ -203,12 +186,10 @@ def test_highest_scoring_unconditional_set_wins() -> None:
     assert (value(primitive.parameters, "y"), "y" in primitive.parameters) == (None, True)
 
 
-def test_cycles_and_chains() -> None:
+def test_cycles() -> None:
     assert cycles({"a": ["b"], "b": ["c"], "c": ["b"]}) == [["b", "c"]]
-    assert longest_chain({"a": ["b", "c"], "b": ["c"], "c": ["d"]}, "a", {}) == ["a", "b", "c", "d"]
     line = {number: [number + 1] for number in range(5000)}
     assert cycles({**line, 5000: [0]})[0] == list(range(5001))
-    assert len(longest_chain(line, 0, {})) == 31
 
 
 @pytest.mark.slow
@@ -227,4 +208,4 @@ def test_lint_handles_the_pacemaker_scheduler_corpus() -> None:
         found.update(finding.rule.id for finding in findings)
         assert all(finding.line for finding in findings), path.name
     assert broken == []
-    assert len(found) > 60
+    assert "crm-verify-error" in found

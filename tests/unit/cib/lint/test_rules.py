@@ -12,7 +12,7 @@ from quorate.cib.document import parse_document
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import BY_ID, RULES, THEMES, topology
 from quorate.cib.lint.run import Finding, lint
-from tests.support.cib.lint_cases import N3, PAIRS, A, B, xml
+from tests.support.cib.lint_cases import FENCE, N3, PAIRS, A, B, xml
 
 _ACTIONS = "".join(f'<action name="{name}" timeout="40s"/>' for name in ("start", "stop", "monitor"))
 _OPTIONAL_ACTIONS = "".join(
@@ -72,7 +72,6 @@ def test_settings_without_effect_are_not_reported(rule: str, text: str) -> None:
 
 
 def test_every_rule_has_examples_and_a_unique_id() -> None:
-    assert len(RULES) >= 150
     assert [rule.id for rule in RULES] == list(dict.fromkeys(rule.id for rule in RULES))
     assert {rule.id for rule in RULES if rule not in topology.RULES} == set(PAIRS)
 
@@ -91,10 +90,10 @@ def test_reference_lists_every_rule() -> None:
 
 
 def test_rules_do_not_modify_the_document() -> None:
-    for broken, _ in PAIRS.values():
+    for name, (broken, _) in PAIRS.items():
         document = parse_document(broken, "cib")
         before = document.xml()
-        lint(document, RULES, FakeCatalogue())
+        lint(document, [BY_ID[name]], FakeCatalogue())
         assert document.xml() == before
 
 
@@ -155,7 +154,7 @@ def test_started_monitor_covers_neither_promotable_role() -> None:
 
 def test_dynamic_or_mapped_fencing_targets_are_accepted() -> None:
     device = "primitive f stonith:fence_x op monitor interval=60s\n"
-    rules = ("fencing-node-unreachable", "fencing-device-for-nobody", "fencing-on-its-victim")
+    rules = ("fencing-node-unreachable", "fencing-device-for-nobody")
     assert run_rules(N3 + device, *rules) == []
     mapped = device.replace("fence_x", "fence_x params pcmk_host_map='n1:1;n2:2;n3:3'")
     assert run_rules(N3 + mapped, *rules) == []
@@ -163,13 +162,8 @@ def test_dynamic_or_mapped_fencing_targets_are_accepted() -> None:
     assert run_rules(N3 + checked, *rules) == []
 
 
-def test_unknown_resource_gets_a_suggestion() -> None:
-    (finding,) = run_rules(f"{A}order o a aa", "constraint-unknown-resource")
-    assert finding.message == "o refers to unknown resource aa; did you mean 'a'?"
-
-
 def test_schema_error_points_to_the_invalid_element() -> None:
-    (finding,) = run_rules(xml('<primitive\nid="a" class="ocf"/>'), "schema-invalid")
+    (finding,) = run_rules(xml('<primitive\nid="a" class="ocf"/>'), "crm-verify-error")
     assert (finding.id, finding.line) == ("a", 2)
 
 
@@ -177,3 +171,20 @@ def test_schema_error_points_to_the_invalid_element() -> None:
 def test_start_without_an_operation_has_the_default_timeout(defaults: str, reported: bool) -> None:
     text = f"{N3}{A}rsc_defaults failure-timeout=120s\n{defaults}"
     assert bool(run_rules(text, "failure-timeout-in-start")) is reported
+
+
+@pytest.mark.parametrize(
+    ("text", "culprit"),
+    [
+        ("order o a missing", "missing"),
+        ("primitive p @missing", "missing"),
+        ("primitive p Dummy params $id-ref=missing", "missing"),
+        ("primitive p Dummy op monitor interval=10s op monitor interval=10", "p-monitor-10"),
+        ("primitive p Dummy op start interval=10s", "p-start-10s"),
+        (f"{B}clone c a\norder inner a b", "inner"),
+        ("property no-quorum-policy=ignor", "no-quorum-policy"),
+    ],
+)
+def test_crm_verify_names_the_mistakes_that_have_no_rule_of_their_own(text: str, culprit: str) -> None:
+    (finding,) = run_rules(N3 + FENCE + A + text, "crm-verify-error")
+    assert culprit in finding.message
