@@ -51,7 +51,6 @@ class AgentParameter:
     required: bool
     unique: str
     choices: tuple[str, ...]
-    deprecated: bool
     default: str | None
     reloadable: bool
 
@@ -250,7 +249,6 @@ def parse_metadata(root: etree._Element) -> Metadata:
             required=boolean(element.get("required")) is True,
             unique=unique,
             choices=tuple(option.get("value", "") for option in element.iterfind("content/option")),
-            deprecated=element.find("deprecated") is not None or boolean(element.get("deprecated")) is True,
             default=content.get("default") if content is not None else None,
             reloadable=boolean(element.get("reloadable")) is True,
         )

@@ -96,3 +96,5 @@ def _restore_source_lines(root: etree._Element, lines: dict[str, int]) -> None:
         set_source_line(element, lines.get(tree.getpath(element), inherited))
     for section in root.iterfind("configuration/*"):
         section[:] = sorted(section, key=lambda element: element.sourceline or 0)
+        if len(section):
+            set_source_line(section, section[0].sourceline)

@@ -43,11 +43,6 @@ class Pair:
         """Whether Pacemaker reads the value as true."""
         return boolean(self.value) is True
 
-    @property
-    def is_transient(self) -> bool:
-        """Whether this is a node attribute from the status section (lifetime ``reboot``)."""
-        return next(self.element.iterancestors("transient_attributes"), None) is not None
-
 
 Pairs = Mapping[str, Pair]
 

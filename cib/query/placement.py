@@ -16,7 +16,6 @@ from quorate.cib.query.constraints import (
     direct_edges,
     kind_of,
     needs_any_instance,
-    referenced_resources,
 )
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import PROMOTED_ROLES
@@ -43,8 +42,6 @@ class Colocation:
     primary: str
     score: int
     group: bool = False
-    dependent_role: str = ""
-    primary_role: str = ""
     attribute: str = "#uname"
 
 
@@ -115,15 +112,6 @@ def rule_attributes(cib: CibView, location: Location) -> set[str]:
     }
 
 
-def inactive_date_rules(cib: CibView, resource: str, now: datetime) -> Iterator[tuple[str, str]]:
-    """Yield (constraint id, rule id) for each date-based location rule of *resource* that matches no node *now*."""
-    nodes = [_testable_attributes(cib, node.name) for node in cib.nodes]
-    for location in locations_of(cib, resource):
-        for rule in map(cib.resolver.follow, location.rules):
-            if has_date_expression(rule) and not any(rule_applies(rule, attributes, now) for attributes in nodes):
-                yield location.id, rule.get("id", "")
-
-
 def all_colocations(cib: CibView) -> Iterator[Colocation]:
     """Yield the colocations implied by groups, then those defined by constraints."""
     for container in cib.containers:
@@ -132,9 +120,7 @@ def all_colocations(cib: CibView) -> Iterator[Colocation]:
                 yield Colocation(container.id, dependent, primary, INFINITY, group=True)
     for edge in resource_edges(cib, cib.colocations):
         attribute = edge.element.get("node-attribute", "#uname")
-        yield Colocation(
-            edge.id, edge.first, edge.then, edge.score, False, edge.first_detail, edge.then_detail, attribute
-        )
+        yield Colocation(edge.id, edge.first, edge.then, edge.score, attribute=attribute)
 
 
 def resource_edges(cib: CibView, edges: Iterable[Edge]) -> Iterator[Edge]:
@@ -162,17 +148,6 @@ def is_paired(cib: CibView, order: Edge) -> bool:
     """Return whether *order* makes an interleaved clone wait for the instance on its own node, not for any or all."""
     any_node = needs_any_instance(order.element) or cib.meta(order.first, "clone-min")
     return cib.clone_of(order.first) is not None and not any_node
-
-
-def required_tickets(cib: CibView, resource: str, *, promoted: bool = False) -> Iterator[tuple[str, str]]:
-    """Yield (constraint id, ticket) for each ticket that *resource* needs in order to run, or to be *promoted*."""
-    names = cib.constraint_names(resource)
-    for constraint in cib.configuration.iterfind("constraints/rsc_ticket"):
-        for name, element in referenced_resources(constraint):
-            role = element.xpath("string(@rsc-role | ../@role)")
-            # Only loss-policy=demote leaves the unpromoted instances running.
-            if name in names and (promoted or role not in PROMOTED_ROLES or constraint.get("loss-policy") != "demote"):
-                yield constraint.get("id", ""), constraint.get("ticket", "")
 
 
 def _testable_attributes(cib: CibView, node: str) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Read fail counts, operation history and ticket state from the status section."""
+"""Read the operation history from the status section."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from lxml import etree
 
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.resources import Operation, base_id
-from quorate.cib.query.values import INFINITY, as_score, boolean, number
+from quorate.cib.query.values import number
 
 FAILURE_ATTRIBUTE = re.compile(r"(?P<kind>fail-count|last-failure)-(?P<resource>[^#]+)(?:#.*)?")
 """Matches the names of the node attributes that record failures."""
@@ -34,16 +34,6 @@ class FailedOperation:
     rc: int
     exit_reason: str
     definition: Operation | None
-
-
-def count_failures(cib: CibView, resource: str, node: str) -> int:
-    """Return the fail count of a primitive on *node*, summed over all operations and capped at INFINITY."""
-    return min(INFINITY, sum(map(as_score, _failure_attributes(cib, resource, node, "fail-count"))))
-
-
-def last_failure(cib: CibView, resource: str, node: str) -> int:
-    """Return the Unix time of a primitive's last failure on *node*, or 0 if none is recorded."""
-    return max((number(text) or 0 for text in _failure_attributes(cib, resource, node, "last-failure")), default=0)
 
 
 def failed_operations(cib: CibView, resource: str, node: str) -> Iterator[FailedOperation]:
@@ -76,24 +66,6 @@ def recorded_resources(cib: CibView) -> Iterator[tuple[str, str]]:
     for node, state in cib.node_states.items():
         for history in state.iterfind("lrm/lrm_resources/lrm_resource"):
             yield base_id(history.get("id", "")), node
-
-
-def recorded_tickets(cib: CibView) -> set[str]:
-    """Return the ids of the tickets that have a state, whether granted or revoked."""
-    return {state.get("id", "") for state in cib.root.iterfind("status/tickets/ticket_state")}
-
-
-def ticket_has_flag(cib: CibView, ticket: str, flag: str) -> bool:
-    """Return whether *flag* (``granted`` or ``standby``) is set on *ticket*."""
-    states = cib.root.iterfind("status/tickets/ticket_state")
-    return any(state.get("id") == ticket and boolean(state.get(flag)) for state in states)
-
-
-def _failure_attributes(cib: CibView, resource: str, node: str, kind: str) -> Iterator[str]:
-    for name, pair in cib.node_attributes(node).items():
-        match = FAILURE_ATTRIBUTE.fullmatch(name)
-        if match and match["kind"] == kind and base_id(match["resource"]) == resource:
-            yield pair.value
 
 
 def _history(cib: CibView, resource: str, node: str) -> list[etree._Element]:

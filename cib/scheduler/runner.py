@@ -121,11 +121,6 @@ def ticket_grant(ticket: str) -> Injection:
     return Injection("--ticket-grant", ticket)
 
 
-def ticket_revoke(ticket: str) -> Injection:
-    """Revoke *ticket* from this site."""
-    return Injection("--ticket-revoke", ticket)
-
-
 def simulate(
     cib: str | etree._Element,
     injections: Iterable[Injection] = (),

@@ -5,14 +5,17 @@ from __future__ import annotations
 import os
 import subprocess
 from collections.abc import Callable, Iterator
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 
 import pytest
 
 from quorate.cib.crmsh import reader
+from quorate.cib.scheduler.runner import _CrmSimulate
 
 Write = Callable[..., Path]
+
+_simulate_once = lru_cache(maxsize=500)(_CrmSimulate.run)
 
 
 @pytest.fixture
@@ -45,3 +48,15 @@ def _shared_converter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None
         monkeypatch.setattr(reader, "run_converter", run_converter)
         yield
         process.kill()
+
+
+@pytest.fixture(autouse=True)
+def _shared_simulations(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Run crm_simulate once for the same input, because many tests start from the same cluster.
+
+    The runner's own tests are exempt. They check that the result depends on nothing else.
+    """
+    if request.path.name != "test_runner.py":
+        monkeypatch.setattr(
+            _CrmSimulate, "run", lambda tool, cib, events, *options: _simulate_once(tool, cib, tuple(events), *options)
+        )

@@ -1,30 +1,31 @@
-"""Output and exit codes of ``quorate cib``, run as a subprocess."""
+"""Output and exit codes of ``quorate cib``."""
 
 from __future__ import annotations
 
+import io
 import json
-import os
 import subprocess
-import sys
 from collections.abc import Callable
+from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
 import pytest
 
+from quorate.cli.main import main
 from tests.support.cib.topologies import LAB, changed
 
 Write = Callable[..., Path]
 
 
-def quorate(*arguments: object, **environment: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, "-c", "from quorate.cli.main import main; main()", "cib", *map(str, arguments)],
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=120,
-        env={**os.environ, **environment},
-    )
+def quorate(*arguments: object) -> subprocess.CompletedProcess[str]:
+    """Run the command in this process, which saves the imports."""
+    argv, stdout, stderr, code = ["cib", *map(str, arguments)], io.StringIO(), io.StringIO(), 0
+    with redirect_stdout(stdout), redirect_stderr(stderr):
+        try:
+            main(argv)
+        except SystemExit as error:
+            code = int(error.code or 0)
+    return subprocess.CompletedProcess(argv, code, stdout.getvalue(), stderr.getvalue())
 
 
 def test_init_generate_verify(write: Write, tmp_path: Path) -> None:
@@ -122,8 +123,12 @@ def test_verify_a_bad_cib(write: Write) -> None:
     assert "bad.xml: not valid under pacemaker-3.7: " in result.stderr
 
 
-def test_without_crm_verify(write: Write, tmp_path: Path) -> None:
-    result = quorate("verify", write(LAB), "--json", PATH=str(tmp_path))
+def test_without_crm_verify(write: Write, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("quorate.cib.verify.SBIN", str(tmp_path))
+    assert quorate("lint", write(LAB)).returncode == 3
+    assert quorate("lint", write(LAB), "--no-agents", "--ignore", "crm-verify-error,crm-verify-warning").returncode == 0
+    result = quorate("verify", write(LAB), "--json")
     assert result.returncode == 3
     assert json.loads(result.stdout)["valid"] is None
     assert "apt-get install pacemaker-cli-utils" in result.stderr

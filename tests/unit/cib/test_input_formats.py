@@ -67,7 +67,7 @@ def test_other_tool_output_names_the_export_command(write: Write, text: str, com
     [
         "",
         'node $id="4" d:normal\nproperty $id="cib-bootstrap-options" default-resource-stickiness="5"',
-        "primitive d ocf:pacemaker:Stateful op start requires=nothing\nms m d meta master-max=1\n"
+        "primitive d ocf:pacemaker:Stateful op start interval=0 requires=nothing\nms m d meta master-max=1\n"
         "colocation k inf: vip m:Master\norder o inf: m:promote vip:start",
     ],
 )

@@ -19,6 +19,7 @@ from quorate.cib.topology.reader import parse_topology, read_topology
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import CASES, run_cib
 from tests.support.cib.lint_cases import FENCE, N3, A
+from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import changed
 from tests.unit.cib.conftest import Write
 
@@ -65,7 +66,10 @@ def prove(path: Path, only: str, *options: str) -> tuple[int, str]:
         (case("good-gfs2.crm", "op_defaults timeout=100s", PGSQL), ["timeout-below-advice"] * 2),
         (case("good-gfs2.crm"), []),
         (case("good-gfs2.crm", "op_defaults timeout=100s\n"), []),
-        (case("require-all-starting.xml", 'name="interleave" value="true"', 'name="interleave" value="no"'), []),
+        (
+            case("require-all-starting.xml", 'name="interleave" value="true"', 'name="interleave" value="no"'),
+            ["crm-verify-warning"],
+        ),
     ],
     ids=lambda value: "+".join(value) if isinstance(value, list) else "",
 )
@@ -158,7 +162,10 @@ def test_an_ipv6_floating_address_does_not_become_the_source_address(tmp_path: P
 # -- quorum --
 
 
-@pytest.mark.parametrize(("fencing", "survives"), [(WATCHDOG, False), (IPMI, True), (IPMI + WATCHDOG, False)])
+@pytest.mark.parametrize(
+    ("fencing", "survives"),
+    slow_except([(WATCHDOG, False), (IPMI, True), (IPMI + WATCHDOG, False)], (IPMI, True), (IPMI + WATCHDOG, False)),
+)
 def test_prove_lint_and_render_agree_on_two_nodes(fencing: str, survives: bool, write: Write, tmp_path: Path) -> None:
     topology = write(case("site-b-two-nodes-watchdog.yaml", WATCHDOG, fencing))
     render_to(read_topology(topology), tmp_path / "out")
@@ -173,7 +180,7 @@ def test_only_the_operator_knows_of_a_quorum_device() -> None:
     assert prove(CASES / "two-nodes-diskless-sbd.crm", "loss of a", "--even-split=one")[0] == 0
 
 
-@pytest.mark.parametrize("service", ["galera", "rabbitmq"])
+@pytest.mark.parametrize("service", slow_except(["galera", "rabbitmq"], "galera"))
 def test_two_members_have_no_majority_after_a_loss(service: str, write: Write) -> None:
     nodes = [{"name": f"n{n}", "address": f"192.0.2.{n}", "roles": ["data"] * (n < 3)} for n in (1, 2, 3)]
     topology = write(changed(nodes=nodes, services={service: {"on": ["data"]}}))

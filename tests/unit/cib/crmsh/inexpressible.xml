@@ -12,9 +12,6 @@
       <primitive id="final-colon" class="ocf" provider="pacemaker" type="Dummy">
         <instance_attributes id="f"><nvpair id="f-fake" name="fake" value="host:"/></instance_attributes>
       </primitive>
-      <primitive id="line-break" class="ocf" provider="pacemaker" type="Dummy">
-        <instance_attributes id="l"><nvpair id="l-fake" name="fake" value="a&#10;node  n2"/></instance_attributes>
-      </primitive>
       <group id="not-ascii" description="caf&#233;">
         <primitive id="plain-member" class="ocf" provider="pacemaker" type="Dummy"/>
       </group>

@@ -81,6 +81,8 @@ def without_set_ids(lines: tuple[object, ...]) -> list[str]:
         "</rsc_colocation></constraints>",
         '<acls><acl_target id="alice"><role id="admin"/></acl_target>'
         '<acl_role id="admin"><acl_permission id="p" kind="write" xpath="/cib"/></acl_role></acls>',
+        # A line break in a value must not start another command.
+        '<alerts><alert id="a" path="/x&#10;node  n2"/></alerts>',
         # A no-break space in an element that must be written as raw XML.
         '<constraints><rsc_order id="o" first="a" then="b" require-all="false" description="d\u00a0e"/></constraints>',
     ],

@@ -20,6 +20,7 @@ from quorate.cib.topology.schema import topology_schema
 from quorate.cib.verify import verify
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import run_cib
+from tests.support.cib.matrix import slow_except
 
 BASE = """\
 nodes: [{name: a, address: 192.0.2.11}, {name: b, address: 192.0.2.12}, {name: c, address: 192.0.2.13}]
@@ -58,7 +59,7 @@ def steps(transition: Simulation, node: str) -> list[tuple[str, str]]:
 )
 def test_alias_follows_the_server(frontend: str, service: str, follows: str, addresses: str, port: str) -> None:
     source = text(frontend, f"id: {service}")
-    jsonschema.validate(yaml.safe_load(source), topology_schema())
+    jsonschema.Draft202012Validator(topology_schema()).validate(yaml.safe_load(source))
     topology = parse_topology(source)
     alias = topology.resources[-1]
     assert (alias.top_id, alias.colocated_with) == ("dns-id-clone", ((follows, ""),))
@@ -72,7 +73,10 @@ def test_alias_follows_the_server(frontend: str, service: str, follows: str, add
     assert topology.frontend.names == ("id.cloud.test",)
 
 
-@pytest.mark.parametrize(("frontend", "server"), [(LOCAL, "keystone"), (PROXIED, "haproxy"), (DIRECT, "keystone")])
+@pytest.mark.parametrize(
+    ("frontend", "server"),
+    slow_except([(LOCAL, "keystone"), (PROXIED, "haproxy"), (DIRECT, "keystone")], (PROXIED, "haproxy")),
+)
 def test_record_exists_only_while_the_server_runs(frontend: str, server: str) -> None:
     running = steady_state(render_cib(build(parse_topology(text(frontend)))))
     restart = simulate(running.after, [op_failed(server, "monitor", "a", interval=10_000)])

@@ -47,12 +47,10 @@ def test_output_passes_crm_verify(cib: Cib) -> None:
     verify(render_cib(cib))
 
 
-@pytest.mark.root  # crmsh always writes to /var/log/crmsh
 def test_crmsh_text_leads_to_the_same_content(tmp_path: Path) -> None:
     # Rule-based defaults are covered by test_defaults_with_rules.
     cib = build(parse_topology(FULL_TOPOLOGY))
-    (tmp_path / "cib.crm").write_text(render_crm(cib))
-    assert difference(render_cib(cib), crm(tmp_path, "update", str(tmp_path / "cib.crm"))) == ""
+    assert difference(render_cib(cib), crm(tmp_path, "update", render_crm(cib))) == ""
 
 
 def test_remote_nodes(topology: Topology, root: etree._Element) -> None:

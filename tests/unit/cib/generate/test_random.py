@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 import yaml
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -127,6 +128,7 @@ quick = settings(max_examples=150, deadline=None, derandomize=True, suppress_hea
 
 @quick
 @given(TOPOLOGIES)
+@pytest.mark.slow
 def test_random_topology_is_valid_or_rejected_in_one_line(document: dict[str, Any]) -> None:
     xml = generate_or_none(document)
     if xml is not None:

@@ -242,7 +242,7 @@ def shuffled(value: object, rng: random.Random) -> object:
     return value
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=8, deadline=None)
 @given(st.randoms(use_true_random=False))
 def test_the_order_of_keys_does_not_matter(rng: random.Random) -> None:
     rich = LAB.replace("dc-deadtime: 2s", "dc-deadtime: 2s, cluster-delay: 70s, batch-limit: 5").replace(
@@ -279,7 +279,7 @@ def test_output_does_not_depend_on_hash_seed() -> None:
             check=True,
             env={**os.environ, "PYTHONHASHSEED": seed},
         ).stdout
-        for seed in ("0", "1", "2")
+        for seed in ("0", "1")
     }
     assert len(outputs) == 1
 

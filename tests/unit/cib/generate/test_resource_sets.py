@@ -12,6 +12,7 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.constraints import direct_edges
 from quorate.cib.scheduler.runner import settle
 from tests.support.cib.builders import cib, primitive
+from tests.support.cib.matrix import slow_except
 
 NAMES = "abcde"
 
@@ -46,7 +47,7 @@ def _stopped_by_scheduler(constraint: str, stopped: str) -> set[str]:
     return set(NAMES) - {each.resource for each in settle(text)[-1].active}
 
 
-@pytest.mark.parametrize("stopped", NAMES)
+@pytest.mark.parametrize("stopped", slow_except(NAMES, "b"))
 @pytest.mark.parametrize("sets", SETS.values(), ids=SETS)
 def test_scheduler_stops_exactly_the_dependents(sets: str, stopped: str) -> None:
     together = f'<rsc_colocation id="x" score="INFINITY">{sets}</rsc_colocation>'

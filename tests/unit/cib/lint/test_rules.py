@@ -21,7 +21,6 @@ _OPTIONAL_ACTIONS = "".join(
 _PARAMETERS = """
 <parameter name="file" required="1" unique-group="file"><content type="string"/></parameter>
 <parameter name="size"><content type="integer"/></parameter>
-<parameter name="old"><deprecated/><content type="string"/></parameter>
 <parameter name="mode"><content type="select"><option value="a"/><option value="b"/></content></parameter>
 <parameter name="on"><content type="boolean"/></parameter>
 """

@@ -16,6 +16,7 @@ from quorate.cib.plan.update import update
 from quorate.cib.scheduler.runner import parse, settle, steady_state
 from quorate.cib.scheduler.synthetic_status import node_states, remove_element
 from tests.support.cib.commands import run_cib
+from tests.support.cib.matrix import slow_except
 
 DNS = "frontend: {kind: local, dns: {server: 192.0.2.53, zone: cloud.test, aliases: {identity: keystone}}}"
 VIP = "frontend: {kind: virtual-ip, addresses: {vip: 192.0.2.250/24}}"
@@ -80,7 +81,7 @@ def set_standby(node: etree._Element) -> None:
     etree.SubElement(attributes, "nvpair", id=f"standby-{node.get('id')}-on", name="standby", value="on")
 
 
-@pytest.mark.parametrize("layout", LAYOUTS)
+@pytest.mark.parametrize("layout", slow_except(LAYOUTS, "clone-max"))
 def test_growing_from_three_to_five_only_reloads(layout: str) -> None:
     current = running(topology(3, LAYOUTS[layout]))
     for number in "45":
@@ -95,7 +96,7 @@ def test_growing_from_three_to_five_only_reloads(layout: str) -> None:
     assert {(kind, node) for kind, _, node in actions(loaded, five)} == {("start", "n4"), ("start", "n5")}
 
 
-@pytest.mark.parametrize("layout", LAYOUTS)
+@pytest.mark.parametrize("layout", slow_except(LAYOUTS, "vip"))
 def test_shrinking_from_five_to_three_only_reloads(layout: str) -> None:
     current = running(topology(5, LAYOUTS[layout]))
     leaving = current.xpath("configuration/nodes/node[@uname='n4' or @uname='n5']")

@@ -63,11 +63,11 @@ def needs(agent: str, rule: str) -> str:
         ("primary-good.crm", ["--only", "failure of db*"], 0, "all invariants hold"),
         ("promote-order-missing.crm", ["--only", "failure of db*"], 1, "violated: ordered: vip"),
         ("bundle.crm", ["--only", "loss of a"], 0, "hold in 1 case ("),
-        ("round-robin.yaml", ["--only", "loss of a"], 0, "all invariants hold"),
+        slow("round-robin.yaml", ["--only", "loss of a"], 0, "all invariants hold"),
         ("drbd-fence-leftover.crm", ["--only", "loss of a"], 1, "violated: active: db-clone"),
-        ("old-properties.crm", ["--only", "loss of b"], 0, "all invariants hold"),
-        ("score.xml", ["--only", "loss of n3"], 0, "all invariants hold"),
-        ("idref.xml", ["--only", "failure of b *"], 0, "all invariants hold"),
+        slow("old-properties.crm", ["--only", "loss of b"], 0, "all invariants hold"),
+        slow("score.xml", ["--only", "loss of n3"], 0, "all invariants hold"),
+        slow("idref.xml", ["--only", "failure of b *"], 0, "all invariants hold"),
     ],
 )
 def test_reported_cases(name: str, options: list[str], code: int, text: str) -> None:

@@ -15,22 +15,29 @@ from quorate.cib.scheduler.runner import op_failed, parse, simulate, steady_stat
 from quorate.cib.scheduler.synthetic_status import FEATURE_SET, clear_failures, set_running_status
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
+from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import LAB, SERVICES, Simulation, actions, started
 
 KINDS = ("optional", "mandatory")
 
 
-@pytest.fixture(params=KINDS)
+@pytest.fixture(scope="module", params=KINDS)
 def kind(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
 
-@pytest.fixture
-def running(tmp_path: Path, kind: str) -> Simulation:
+@pytest.fixture(scope="module")
+def running_cib(tmp_path_factory: pytest.TempPathFactory, kind: str) -> str:
     """Three nodes with every instance started."""
-    simulation = Simulation(tmp_path, render_cib(build(parse_topology(f"{LAB}ordering: {kind}\n"))))
+    cib = render_cib(build(parse_topology(f"{LAB}ordering: {kind}\n")))
+    simulation = Simulation(tmp_path_factory.mktemp(kind), cib)
     simulation.start_all()
-    return simulation
+    return simulation.current_cib()
+
+
+@pytest.fixture
+def running(tmp_path: Path, running_cib: str) -> Simulation:
+    return Simulation(tmp_path, running_cib)
 
 
 def test_cold_start_respects_the_order(tmp_path: Path, kind: str) -> None:
@@ -51,7 +58,7 @@ def test_cold_start_respects_the_order(tmp_path: Path, kind: str) -> None:
         assert max(starts(first)) < min(starts(then))
 
 
-@pytest.mark.parametrize("service", SERVICES)
+@pytest.mark.parametrize("service", slow_except(SERVICES, "galera"))
 @pytest.mark.parametrize("interval", ["shallow", "deep"])
 def test_a_failed_instance_restarts_nothing_on_another_node(
     running: Simulation, kind: str, service: str, interval: str
@@ -81,7 +88,7 @@ def test_failures_on_two_nodes_are_recovered_independently(running: Simulation) 
     assert "n3" not in {node for _, _, node in done}
 
 
-@pytest.mark.parametrize("lost", ["n1", "n2", "n3"])
+@pytest.mark.parametrize("lost", slow_except(["n1", "n2", "n3"], "n1"))
 def test_a_lost_node_is_fenced_and_survivors_are_left_alone(running: Simulation, lost: str) -> None:
     output = running.run(f"--node-fail={lost}")
     assert f"Fencing {lost} (reboot)" in output

@@ -23,7 +23,6 @@ from quorate.cib.scheduler.runner import (
     settle,
     simulate,
     steady_state,
-    ticket_revoke,
 )
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
@@ -203,7 +202,7 @@ def test_unknown_node_is_rejected(lab: str) -> None:
     for injection in (node_up("nx"), node_fail("nx"), op_failed("galera", "start", "nx")):
         with pytest.raises(Problem, match="no node 'nx'"):
             simulate(lab, [injection])
-    assert ticket_revoke("t").node == ""
+    assert ticket_grant("t").node == ""
 
 
 def test_injected_failure_is_not_treated_as_a_definition_change(baseline: Simulation) -> None:

@@ -35,7 +35,7 @@ def files(text: str) -> dict[str, dict[str, str]]:
 
 @pytest.mark.parametrize("text", [EXAMPLE, PACEMAKER])
 def test_schema_accepts_the_section(text: str) -> None:
-    jsonschema.validate(yaml.safe_load(re.sub(r"\bon:", '"on":', text)), topology_schema())
+    jsonschema.Draft202012Validator(topology_schema()).validate(yaml.safe_load(re.sub(r"\bon:", '"on":', text)))
 
 
 def test_hosts_get_their_files_and_stay_out_of_the_cib() -> None:

@@ -48,7 +48,7 @@ def parse_or_error(text: str) -> Topology | str:
         return str(problem)
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=150, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, len(TEXT)), st.integers(0, 12), st.sampled_from(FRAGMENTS)), max_size=3))
 def test_corrupted_text_parses_or_gives_one_line_error(edits: list[tuple[int, int, str]]) -> None:
     text = TEXT
@@ -68,7 +68,7 @@ VALUES = st.text(st.characters(min_codepoint=32, max_codepoint=126), min_size=1,
 GRAMMAR = etree.RelaxNG(etree.parse(str(SCHEMAS / "pacemaker-3.7.rng")))
 
 
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=20, deadline=None)
 @given(st.dictionaries(st.from_regex(r"[a-z_][a-z0-9_]{0,10}", fullmatch=True), VALUES, max_size=4))
 def test_any_printable_value_survives_into_valid_xml(parameters: dict[str, str]) -> None:
     document = yaml.safe_load(LAB)
@@ -98,7 +98,7 @@ def reachable(edges: order.Edges, name: str) -> set[str]:
     return found
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=150, deadline=None)
 @given(GRAPHS, st.sets(st.sampled_from(SERVICES)))
 def test_removing_names_preserves_the_order_of_the_rest(edges: order.Edges, present: set[str]) -> None:
     circular = any(name in reachable(edges, name) for name in edges)

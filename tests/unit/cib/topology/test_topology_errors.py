@@ -383,7 +383,7 @@ def test_missing_file(tmp_path: Path) -> None:
         (b"nodes: 1\n---\nnodes: 2\n", "t.yaml:2: invalid YAML: "),
         (b"- 1\n", "t.yaml:1: must be a mapping, not a list"),
         (b"? [a]\n: b\n", "t.yaml:1: a key must not be a list or mapping"),
-        (b"[" * 20000, "t.yaml: is nested too deeply"),
+        (b"- " * 2000, "t.yaml: is nested too deeply"),
         (b"\x00\x01\x02", "t.yaml:1: invalid YAML"),
         (b"cluster: !!map x\n", "t.yaml:1: cluster: unsupported YAML tag "),
         (b"cluster: !!python/object:os.system x\n", "t.yaml:1: cluster: unsupported YAML tag "),
