@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -49,12 +48,6 @@ class CibView:
     orders: tuple[Edge, ...]
     colocations: tuple[Edge, ...]
     levels: tuple[Level, ...]
-
-    @cached_property
-    def schema(self) -> tuple[int, int] | None:
-        """The (major, minor) version in ``validate-with``, or None if it has none (``none``, ``pacemaker-next``)."""
-        match = re.fullmatch(r"pacemaker-(\d+)\.(\d+)", self.root.get("validate-with", ""))
-        return None if match is None else (int(match[1]), int(match[2]))
 
     @cached_property
     def members(self) -> tuple[str, ...]:

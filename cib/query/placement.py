@@ -35,14 +35,11 @@ class Preference:
 
 @dataclass(frozen=True)
 class Colocation:
-    """*dependent* is placed relative to *primary*. *id* names the constraint, or the group if *group* is true."""
+    """*dependent* is placed relative to *primary*."""
 
-    id: str
     dependent: str
     primary: str
     score: int
-    group: bool = False
-    attribute: str = "#uname"
 
 
 def locations_of(cib: CibView, resource: str) -> Iterator[Location]:
@@ -117,10 +114,9 @@ def all_colocations(cib: CibView) -> Iterator[Colocation]:
     for container in cib.containers:
         if container.kind == "group":
             for primary, dependent in pairwise(container.members):
-                yield Colocation(container.id, dependent, primary, INFINITY, group=True)
+                yield Colocation(dependent, primary, INFINITY)
     for edge in resource_edges(cib, cib.colocations):
-        attribute = edge.element.get("node-attribute", "#uname")
-        yield Colocation(edge.id, edge.first, edge.then, edge.score, attribute=attribute)
+        yield Colocation(edge.first, edge.then, edge.score)
 
 
 def resource_edges(cib: CibView, edges: Iterable[Edge]) -> Iterator[Edge]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from lxml import etree
 
 from quorate.cib.query.cluster import CibView
-from quorate.cib.query.resources import Operation, base_id
+from quorate.cib.query.resources import base_id
 from quorate.cib.query.values import number
 
 FAILURE_ATTRIBUTE = re.compile(r"(?P<kind>fail-count|last-failure)-(?P<resource>[^#]+)(?:#.*)?")
@@ -23,22 +23,14 @@ _FAILED_OP_STATUSES = ("2", "4", "5", "6")  # timeout, error, hard error, fatal 
 
 @dataclass(frozen=True)
 class FailedOperation:
-    """A history entry (``lrm_rsc_op``) with an unexpected result.
+    """A history entry (``lrm_rsc_op``) with an unexpected result."""
 
-    *interval* is in milliseconds. *definition* is the matching operation in the configuration, if there is one.
-    """
-
-    id: str
-    operation: str
-    interval: int
     rc: int
     exit_reason: str
-    definition: Operation | None
 
 
 def failed_operations(cib: CibView, resource: str, node: str) -> Iterator[FailedOperation]:
     """Yield the failed operations of a primitive on *node*, oldest first."""
-    configured = cib.by_id[resource].operations if resource in cib.by_id else ()
     for entry in _history(cib, resource, node):
         name, interval = entry.get("operation", ""), number(entry.get("interval")) or 0
         rc = number(entry.get("rc-code")) or 0
@@ -47,8 +39,7 @@ def failed_operations(cib: CibView, resource: str, node: str) -> Iterator[Failed
         key = entry.get("transition-key", "").split(":")
         expected_rc = number(key[2]) if len(key) > 3 else 0
         if rc not in (*_NON_FAILURE_CODES, expected_rc) or entry.get("op-status") in _FAILED_OP_STATUSES:
-            definition = next((op for op in configured if (op.name, op.interval or 0) == (name, interval)), None)
-            yield FailedOperation(entry.get("id", ""), name, interval, rc, entry.get("exit-reason", ""), definition)
+            yield FailedOperation(rc, entry.get("exit-reason", ""))
 
 
 def count_last_failure_records(cib: CibView) -> Counter[str]:

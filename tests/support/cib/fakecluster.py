@@ -12,6 +12,7 @@ from lxml import etree
 from quorate.cib.plan.apply import SettleTimeout
 from quorate.cib.scheduler.agent_attributes import set_promotion_scores
 from quorate.cib.scheduler.runner import Injection, parse, simulate, steady_state
+from quorate.cib.scheduler.synthetic_status import FEATURE_SET
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.system.host import Result
 from tests.support.remote import FakeRemote
@@ -109,15 +110,19 @@ class FakeCluster(Gateway):
                 return Result(127, "", f"{argv[0]}: not found")
 
     def _patch(self, patch: str) -> Result:
+        # The installed cibadmin refuses the CIB of a newer Pacemaker.
+        actual, supported = (f'crm_feature_set="{name}"' for name in (self.root.get("crm_feature_set"), FEATURE_SET))
+        self.file.write_text(self.file.read_text().replace(actual, supported))
         environment = {**os.environ, "CIB_file": str(self.file), "PCMK_logfile": "none"}
         outcome = subprocess.run(
             ["cibadmin", "--patch", "--xml-pipe"],
-            input=patch,
+            input=patch.replace(actual, supported),
             capture_output=True,
             text=True,
             env=environment,
             check=False,
         )
+        self.file.write_text(self.file.read_text().replace(supported, actual))
         return Result(outcome.returncode, outcome.stdout, outcome.stderr)
 
     def _delete(self, xpath: str) -> Result:

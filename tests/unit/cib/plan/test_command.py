@@ -137,7 +137,7 @@ def test_invalid_arguments_are_rejected(arguments: tuple[str, ...], message: str
     assert message in str(result.exception)
 
 
-@pytest.mark.parametrize("command", ["diff {new}", "plan {new}", "why d", "lint live --no-agents", "import"])
+@pytest.mark.parametrize("command", ["diff {new}", "plan {new}", "lint live --no-agents", "import"])
 def test_a_cib_cannot_control_the_terminal(command: str, files: dict[str, str], live: FakeCluster) -> None:
     live.file.write_text(live.file.read_text().replace('"n1"', '"n1\x9b\u202e"').replace('"one"', '"\x9b\u202e"'))
     result = run(*command.format(**files).split())

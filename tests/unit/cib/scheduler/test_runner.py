@@ -23,6 +23,7 @@ from quorate.cib.scheduler.runner import (
     settle,
     simulate,
     steady_state,
+    ticket_grant,
 )
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
