@@ -88,7 +88,8 @@ def convert(text: str, empty_cib: str, errors: ErrorLog) -> dict[str, object]:
                 created.append((_create(element), line))
             else:
                 pending[element] = line
-    for element in xmlutil.processing_sort(list(pending)):
+    # crmsh 5.0 would merge the default set of properties or defaults into another set that already exists.
+    for element in xmlutil.processing_sort(sorted(pending, key=_is_further_set)):
         with errors.checking(pending[element]):
             created.append((_create(element), pending[element]))
     tree = factory.get_cib().getroottree()
@@ -116,6 +117,11 @@ def _parse(command: str) -> etree._Element:
     if element.getroottree().docinfo.doctype:
         raise ValueError("XML entities are not allowed")
     return element
+
+
+def _is_further_set(element: etree._Element) -> bool:
+    default_id = cibconfig.default_id_for_tag(element.tag)
+    return default_id is not None and any(name != default_id for name in element.xpath("@id | meta_attributes/@id"))
 
 
 def _create(element: etree._Element) -> object:

@@ -12,6 +12,7 @@ from quorate.lab import paths
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import run_cib
 from tests.support.cib.lint_cases import FENCE, N3, A, B
+from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import LAB
 from tests.unit.cib.conftest import Write
 
@@ -82,7 +83,7 @@ def test_the_first_resource_of_a_cluster_needs_a_fencing_device() -> None:
         check_change(parse_document(N3, "old").root, parse_document(N3 + A, "new").root)
 
 
-@pytest.mark.parametrize("command", ["generate", "plan"])
+@pytest.mark.parametrize("command", slow_except(["generate", "plan"], "plan"))
 def test_an_order_that_the_topology_states_is_refused_and_not_omitted(command: str, write: Write) -> None:
     cluster = write("", "cib.xml")
     assert run_cib("generate", write(LAB.replace("dashboard: {}", "dashboard: {after: []}")), "-o", cluster)[0] == 0

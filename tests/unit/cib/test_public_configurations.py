@@ -227,7 +227,10 @@ def test_plan_shows_a_stalled_cluster() -> None:
 # -- on-fail --
 
 
-@pytest.mark.parametrize(("policy", "only"), [("fence", "failure of dlm*"), ("standby", "fail* of fs on a")])
+@pytest.mark.parametrize(
+    ("policy", "only"),
+    slow_except([("fence", "failure of dlm*"), ("standby", "fail* of fs on a")], ("fence", "failure of dlm*")),
+)
 def test_prove_accepts_what_on_fail_asks_for(policy: str, only: str, write: Write) -> None:
     code, output = prove(write(case("good-gfs2.crm", "on-fail=fence", f"on-fail={policy}")), only)
     assert code == 0, output

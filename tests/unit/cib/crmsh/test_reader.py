@@ -33,6 +33,11 @@ def test_repeated_properties_are_merged() -> None:
     assert read_crm("property a=1 b=2\nproperty b=3", "c.crm").xpath("//nvpair/@value") == ["1", "3"]
 
 
+def test_sets_of_properties_stay_separate() -> None:
+    root = read_crm("property other: a=1\nproperty b=2", "c.crm")
+    assert root.xpath("//cluster_property_set/@id") == ["other", "cib-bootstrap-options"]
+
+
 def test_fencing_levels_without_a_target_apply_to_every_node() -> None:
     assert read_crm("node n1\nnode n2\nfencing_topology f", "c.crm").xpath("//@target") == ["n1", "n2"]
 

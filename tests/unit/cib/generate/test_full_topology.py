@@ -47,6 +47,7 @@ def test_output_passes_crm_verify(cib: Cib) -> None:
     verify(render_cib(cib))
 
 
+@pytest.mark.slow
 def test_crmsh_text_leads_to_the_same_content(tmp_path: Path) -> None:
     # Rule-based defaults are covered by test_defaults_with_rules.
     cib = build(parse_topology(FULL_TOPOLOGY))

@@ -263,6 +263,7 @@ def test_the_order_of_nodes_does_matter() -> None:
     assert render_cib(build(parse_topology(yaml.safe_dump(document)))) != render_cib(build(parse_topology(LAB)))
 
 
+@pytest.mark.slow
 def test_output_does_not_depend_on_hash_seed() -> None:
     program = (
         "import sys; from quorate.cib.topology.reader import parse_topology;"
@@ -279,7 +280,7 @@ def test_output_does_not_depend_on_hash_seed() -> None:
             check=True,
             env={**os.environ, "PYTHONHASHSEED": seed},
         ).stdout
-        for seed in ("0", "1")
+        for seed in ("0", "1", "2")
     }
     assert len(outputs) == 1
 

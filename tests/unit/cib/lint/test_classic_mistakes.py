@@ -13,12 +13,14 @@ from quorate.cib.lint.run import lint
 from quorate.cib.topology.starter import starter
 from tests.support.cib.commands import CASES, run_cib
 from tests.support.cib.lint_cases import N3
+from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import changed
 from tests.unit.cib.conftest import Write
 
 NO_ORDER, NO_COLOCATION = "promoted-colocation-without-order", "promoted-colocation-missing"
 REVERSED, NOTIFY, LEFTOVER = "colocation-reversed", "clone-notify-missing", "constraint-leftover"
 RESOURCES = f"{N3}primitive d ocf:pacemaker:Stateful;primitive vip IPaddr2;primitive app Dummy;primitive fs Filesystem;"
+CLONE = "clone db d meta promotable=true"
 BUNDLE = "docker image=i replicas=3 promoted-max=1 network control-port=3123 primitive"
 
 
@@ -44,7 +46,7 @@ def test_reported_case(name: str, expected: list[str]) -> None:
     assert [each.rule.id for each in lint(document_of(str(CASES / name))) if each.rule.severity.rank] == expected
 
 
-@pytest.mark.parametrize("db", ["clone db d meta promotable=true", "ms db d", f"bundle db {BUNDLE} d"])
+@pytest.mark.parametrize("db", slow_except([CLONE, "ms db d", f"bundle db {BUNDLE} d"], CLONE))
 @pytest.mark.parametrize(
     ("text", "expected"),
     [

@@ -17,7 +17,6 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import steady_state
 from tests.support.cib.commands import CASES, crm_load, run_cib
-from tests.support.cib.matrix import slow_except
 
 ADDRESSES = [f"--address={name}=192.0.2.{number}" for number, name in enumerate("abc", start=11)]
 CLUSTER = """\
@@ -98,7 +97,8 @@ def instances(state: Simulation) -> Counter[str]:
     return Counter(each.resource for each in state.active)
 
 
-@pytest.mark.parametrize("seed", slow_except(range(60), 0))
+@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.slow
 def test_everything_that_started_cold_still_does(seed: int, tmp_path: Path) -> None:
     cluster = random_cluster(seed)
     before, after, messages = migrated(cluster, tmp_path)

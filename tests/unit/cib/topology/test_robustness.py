@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -68,8 +69,9 @@ VALUES = st.text(st.characters(min_codepoint=32, max_codepoint=126), min_size=1,
 GRAMMAR = etree.RelaxNG(etree.parse(str(SCHEMAS / "pacemaker-3.7.rng")))
 
 
-@settings(max_examples=20, deadline=None)
+@settings(max_examples=50, deadline=None)
 @given(st.dictionaries(st.from_regex(r"[a-z_][a-z0-9_]{0,10}", fullmatch=True), VALUES, max_size=4))
+@pytest.mark.slow
 def test_any_printable_value_survives_into_valid_xml(parameters: dict[str, str]) -> None:
     document = yaml.safe_load(LAB)
     document["fencing"][0]["parameters"] = parameters

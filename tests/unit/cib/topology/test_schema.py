@@ -29,6 +29,7 @@ EXAMPLES = {
 VALIDATOR = jsonschema.Draft202012Validator(topology_schema())
 
 
+@pytest.mark.slow
 def test_schema_is_valid_json_schema() -> None:
     jsonschema.Draft202012Validator.check_schema(topology_schema())
 
