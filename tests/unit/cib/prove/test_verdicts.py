@@ -28,11 +28,11 @@ PROMOTE_ORDER = "order o Mandatory: galera-bundle:promote vip:start\n"
 PROMOTABLE_BUNDLE = f"""{VIP}\
 primitive galera ocf:heartbeat:galera meta container-attribute-target=host \
 op monitor interval=10s role=Promoted op monitor interval=30s role=Unpromoted
-bundle galera-bundle podman image=galera replicas=3 promoted-max=1 network control-port=3123 primitive galera
+bundle galera-bundle docker image=galera replicas=3 promoted-max=1 network control-port=3123 primitive galera
 colocation c inf: vip galera-bundle:Promoted
 """
 HAPROXY_BUNDLE = f"""{VIP}\
-bundle haproxy-bundle podman image=haproxy replicas=3
+bundle haproxy-bundle docker image=haproxy replicas=3
 colocation c inf: vip haproxy-bundle
 order o Optional: vip haproxy-bundle
 """
