@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import os
+import subprocess
+from collections.abc import Callable, Iterator
+from functools import cache, lru_cache
 from pathlib import Path
 
 import pytest
 
+from quorate.cib.crmsh import reader
+from quorate.cib.scheduler.runner import _CrmSimulate
+
 Write = Callable[..., Path]
+
+_simulate_once = lru_cache(maxsize=500)(_CrmSimulate.run)
 
 
 @pytest.fixture
@@ -20,3 +28,35 @@ def write(tmp_path: Path) -> Write:
         return path
 
     return write_file
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _shared_converter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Send all crmsh text to one converter process, because starting crmsh takes far longer than a conversion."""
+    command = [*reader.crmsh_python(), str(reader.CONVERTER)]
+    environment = {"PATH": os.defpath, "HOME": str(tmp_path_factory.mktemp("crmsh"))}
+    with (
+        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment) as process,
+        pytest.MonkeyPatch.context() as monkeypatch,
+    ):
+
+        @cache
+        def run_converter(request: str) -> str:
+            print(request, file=process.stdin, flush=True)
+            return process.stdout.readline()
+
+        monkeypatch.setattr(reader, "run_converter", run_converter)
+        yield
+        process.kill()
+
+
+@pytest.fixture(autouse=True)
+def _shared_simulations(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Run crm_simulate once for the same input, because many tests start from the same cluster.
+
+    The runner's own tests are exempt. They check that the result depends on nothing else.
+    """
+    if request.path.name != "test_runner.py":
+        monkeypatch.setattr(
+            _CrmSimulate, "run", lambda tool, cib, events, *options: _simulate_once(tool, cib, tuple(events), *options)
+        )

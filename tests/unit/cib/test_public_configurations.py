@@ -12,13 +12,14 @@ from pathlib import Path
 import pytest
 import yaml
 
-from quorate.cib.document import document_of, parse_document
+from quorate.cib.document import document_of
 from quorate.cib.nodeconfig.output import render_to
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.topology.reader import parse_topology, read_topology
-from quorate.cib.why import why
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import CASES, run_cib
+from tests.support.cib.lint_cases import FENCE, N3, A
+from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import changed
 from tests.unit.cib.conftest import Write
 
@@ -65,7 +66,10 @@ def prove(path: Path, only: str, *options: str) -> tuple[int, str]:
         (case("good-gfs2.crm", "op_defaults timeout=100s", PGSQL), ["timeout-below-advice"] * 2),
         (case("good-gfs2.crm"), []),
         (case("good-gfs2.crm", "op_defaults timeout=100s\n"), []),
-        (case("why-require-all-starting.xml", 'name="interleave" value="true"', 'name="interleave" value="no"'), []),
+        (
+            case("require-all-starting.xml", 'name="interleave" value="true"', 'name="interleave" value="no"'),
+            ["crm-verify-warning"],
+        ),
     ],
     ids=lambda value: "+".join(value) if isinstance(value, list) else "",
 )
@@ -158,7 +162,10 @@ def test_an_ipv6_floating_address_does_not_become_the_source_address(tmp_path: P
 # -- quorum --
 
 
-@pytest.mark.parametrize(("fencing", "survives"), [(WATCHDOG, False), (IPMI, True), (IPMI + WATCHDOG, False)])
+@pytest.mark.parametrize(
+    ("fencing", "survives"),
+    slow_except([(WATCHDOG, False), (IPMI, True), (IPMI + WATCHDOG, False)], (IPMI, True), (IPMI + WATCHDOG, False)),
+)
 def test_prove_lint_and_render_agree_on_two_nodes(fencing: str, survives: bool, write: Write, tmp_path: Path) -> None:
     topology = write(case("site-b-two-nodes-watchdog.yaml", WATCHDOG, fencing))
     render_to(read_topology(topology), tmp_path / "out")
@@ -173,7 +180,7 @@ def test_only_the_operator_knows_of_a_quorum_device() -> None:
     assert prove(CASES / "two-nodes-diskless-sbd.crm", "loss of a", "--even-split=one")[0] == 0
 
 
-@pytest.mark.parametrize("service", ["galera", "rabbitmq"])
+@pytest.mark.parametrize("service", slow_except(["galera", "rabbitmq"], "galera"))
 def test_two_members_have_no_majority_after_a_loss(service: str, write: Write) -> None:
     nodes = [{"name": f"n{n}", "address": f"192.0.2.{n}", "roles": ["data"] * (n < 3)} for n in (1, 2, 3)]
     topology = write(changed(nodes=nodes, services={service: {"on": ["data"]}}))
@@ -211,47 +218,29 @@ def test_prove_names_the_orders_of_a_cycle(write: Write) -> None:
     )
 
 
-def test_plan_and_why_show_a_stalled_cluster() -> None:
+def test_plan_shows_a_stalled_cluster() -> None:
     stalled = CASES / "minority-stalled.xml"
     code, output = run_cib("plan", stalled, "--against", stalled)
     assert (code, "No changes." in output, "The cluster is stalled" in output, STALL in output) == (0, True, True, True)
-    assert STALL in run_cib("why", "api", "--cib", stalled)[1]
 
 
 # -- on-fail --
 
 
-@pytest.mark.parametrize(("policy", "only"), [("fence", "failure of dlm*"), ("standby", "fail* of fs on a")])
+@pytest.mark.parametrize(
+    ("policy", "only"),
+    slow_except([("fence", "failure of dlm*"), ("standby", "fail* of fs on a")], ("fence", "failure of dlm*")),
+)
 def test_prove_accepts_what_on_fail_asks_for(policy: str, only: str, write: Write) -> None:
     code, output = prove(write(case("good-gfs2.crm", "on-fail=fence", f"on-fail={policy}")), only)
     assert code == 0, output
 
 
-# -- why --
+# -- fencing --
 
 
-def test_why_an_order_with_require_all_false_waits_for_any_instance() -> None:
-    (answer,) = why(document_of(str(CASES / "why-require-all-starting.xml")), "compute")
-    assert [each.kind for each in answer.causes] == ["planned", "order pending"]
-    assert "waits for any instance of conductor-clone" in answer.causes[1].message
-
-
-@pytest.mark.parametrize("exclusive", [True, False])
-def test_why_blames_no_node_that_was_never_meant_to_run_the_resource(exclusive: bool) -> None:
-    text = case("why-require-all-starting.xml")
-    if not exclusive:
-        for old, new in ((' resource-discovery="exclusive"', ""), ('score="0"', 'score="-INFINITY"'), ('"eq"', '"ne"')):
-            text = text.replace(old, new)
-    for name in "ab":
-        standby = f'<nvpair id="{name}-standby" name="standby" value="on"/>'
-        text = text.replace(f'id="{name}-instance_attributes">', f'id="{name}-instance_attributes">{standby}')
-    (answer,) = why(parse_document(text, "cib"), "compute", propose=False)
-    assert [(each.kind, each.node) for each in answer.root_causes] == [("standby", "a"), ("standby", "b")]
-
-
-def test_why_a_colocation_loses_to_stickiness() -> None:
-    (answer,) = why(document_of(str(CASES / "hana-vip-stays-behind.xml")), "front")
-    assert answer.causes[0].elements == ("vip-with-primary",)
-    assert "score 2000), on a, but that loses to stickiness 3000" in answer.causes[0].message
-    commands = [change.crm for proposal in answer.proposals for change in proposal.changes]
-    assert commands == ["crm resource meta front set resource-stickiness 0"]
+def test_prove_and_lint_agree_on_a_node_that_no_device_lists(write: Write) -> None:
+    path = write(N3 + A + FENCE.replace("n1 n2 n3", "n1 n2"))
+    assert "no device can fence node n3" in run_cib("lint", "--no-agents", path)[1]
+    code, output = prove(path, "loss of n?")
+    assert (code, "n3 cannot be fenced" in output, "n1 cannot" in output) == (1, True, False), output

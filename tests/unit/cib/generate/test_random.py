@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 import yaml
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from lxml import etree
 
 from quorate.cib.canonical.exact import difference
-from quorate.cib.crmsh.parser import read_crm
+from quorate.cib.crmsh.reader import read_crm
 from quorate.cib.crmsh.render import render_crm
 from quorate.cib.document import parse_document
 from quorate.cib.generate.pcs import render_pcs
@@ -127,6 +128,7 @@ quick = settings(max_examples=150, deadline=None, derandomize=True, suppress_hea
 
 @quick
 @given(TOPOLOGIES)
+@pytest.mark.slow
 def test_random_topology_is_valid_or_rejected_in_one_line(document: dict[str, Any]) -> None:
     xml = generate_or_none(document)
     if xml is not None:

@@ -97,7 +97,8 @@ def instances(state: Simulation) -> Counter[str]:
     return Counter(each.resource for each in state.active)
 
 
-@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(each, marks=pytest.mark.slow) for each in range(4, 60))])
+@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.slow
 def test_everything_that_started_cold_still_does(seed: int, tmp_path: Path) -> None:
     cluster = random_cluster(seed)
     before, after, messages = migrated(cluster, tmp_path)

@@ -28,11 +28,11 @@ PROMOTE_ORDER = "order o Mandatory: galera-bundle:promote vip:start\n"
 PROMOTABLE_BUNDLE = f"""{VIP}\
 primitive galera ocf:heartbeat:galera meta container-attribute-target=host \
 op monitor interval=10s role=Promoted op monitor interval=30s role=Unpromoted
-bundle galera-bundle podman image=galera replicas=3 promoted-max=1 network control-port=3123 primitive galera
+bundle galera-bundle docker image=galera replicas=3 promoted-max=1 network control-port=3123 primitive galera
 colocation c inf: vip galera-bundle:Promoted
 """
 HAPROXY_BUNDLE = f"""{VIP}\
-bundle haproxy-bundle podman image=haproxy replicas=3
+bundle haproxy-bundle docker image=haproxy replicas=3
 colocation c inf: vip haproxy-bundle
 order o Optional: vip haproxy-bundle
 """
@@ -62,12 +62,12 @@ def needs(agent: str, rule: str) -> str:
         slow("ping-hides-pin.crm", [], 1, "after loss of a"),
         ("primary-good.crm", ["--only", "failure of db*"], 0, "all invariants hold"),
         ("promote-order-missing.crm", ["--only", "failure of db*"], 1, "violated: ordered: vip"),
-        ("bundle.crm", ["--only", "loss of a"], 0, "hold in 1 case ("),
-        ("round-robin.yaml", ["--only", "loss of a"], 0, "all invariants hold"),
-        ("drbd-fence-leftover.crm", ["--only", "loss of a"], 1, "violated: active: db-clone"),
-        ("old-properties.crm", ["--only", "loss of b"], 0, "all invariants hold"),
-        ("score.xml", ["--only", "loss of n3"], 0, "all invariants hold"),
-        ("idref.xml", ["--only", "failure of b *"], 0, "all invariants hold"),
+        slow("bundle.crm", ["--only", "loss of a"], 0, "hold in 1 case ("),
+        slow("round-robin.yaml", ["--only", "loss of a"], 0, "all invariants hold"),
+        slow("drbd-fence-leftover.crm", ["--only", "loss of a"], 1, "violated: active: db-clone"),
+        slow("old-properties.crm", ["--only", "loss of b"], 0, "all invariants hold"),
+        slow("score.xml", ["--only", "loss of n3"], 0, "all invariants hold"),
+        slow("idref.xml", ["--only", "failure of b *"], 0, "all invariants hold"),
     ],
 )
 def test_reported_cases(name: str, options: list[str], code: int, text: str) -> None:
