@@ -44,33 +44,11 @@ PEERS = peers_parameter(
 DEAD_PEER_TIMEOUT = 3.0
 
 
-def absent_node_timeout_parameter(longdesc: str) -> Parameter:
-    """Declare how long to wait for an absent node after a total outage. *longdesc* explains what happens then."""
-    return Parameter(
-        "absent_node_timeout",
-        "time",
-        "0",
-        shortdesc="Time to wait for an absent node",
-        minimum=0,
-        maximum=86400,
-        longdesc=f"{longdesc} An invalid value counts as 0.",
-        reloadable=True,
-        safest="0",
-    )
-
-
 def disconnection_timeout_parameter(name: str, shortdesc: str, longdesc: str) -> Parameter:
     """Declare how long a service may be disconnected from its cluster before the monitor fails."""
     return Parameter(
         name, "time", "30s", shortdesc=shortdesc, minimum=0, maximum=3600, longdesc=longdesc, reloadable=True
     )
-
-
-DATABASE_ABSENT_NODE_TIMEOUT = absent_node_timeout_parameter(
-    "Opt-in to a forced start. After a total outage, the nodes wait for an absent node that may have newer "
-    "transactions. With 0, they wait until it returns or an operator runs quorate-recover. Otherwise they "
-    "start without it after this time, which can lose acknowledged writes."
-)
 
 
 TRANSFER_WAIT = Parameter(

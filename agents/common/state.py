@@ -9,7 +9,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.common.recovery import RecoveryState
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.params import Params
@@ -121,12 +120,6 @@ class DatabaseStore(StateStore):
         self._params = params
         self.node = node
         self.peers = peers
-
-    def absent(self) -> AbsentPeers:
-        """Return the timers for ``absent_node_timeout``."""
-        from quorate.agents.common.absent_peers import AbsentPeers
-
-        return AbsentPeers(self._host, self._context.instance, self._params.seconds("absent_node_timeout"))
 
     def recovery(self) -> RecoveryState:
         """Return the timeline and the state shared with ``quorate-recover``."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.agents.common.clustered import (
-    DATABASE_ABSENT_NODE_TIMEOUT,
     PEERS,
     TRANSFER_WAIT,
     Clustered,
@@ -123,7 +122,6 @@ class Galera(Clustered):
             "(5 s by default) applies from its next start.",
             reloadable=True,
         ),
-        DATABASE_ABSENT_NODE_TIMEOUT,
         TRANSFER_WAIT,
         Parameter(
             "transfer_stall_timeout",
@@ -252,7 +250,6 @@ class Galera(Clustered):
         except HealthCheckError as error:
             raise OcfError(ERR_GENERIC, error.detail) from None
         store = self.store()
-        store.absent().reset()
         store.forget_failed_starts()
         if self.datadir().joining:
             self._sync_datadir()

@@ -52,7 +52,7 @@ def decide(
         peers: All nodes, in the configured order.
         states: Each node's published state. A running node whose group port does not answer is UNREACHABLE.
         quorate: Whether this Pacemaker partition has quorum.
-        lost: Nodes whose newer data the operator accepts losing, by command or by timeout.
+        lost: Nodes whose newer data the operator accepts losing, with ``quorate-recover``.
         ineligible: Nodes that count as absent, because their data has diverged or was erased.
         timeline_is_current: Whether a forced bootstrap unknown to the best node can be ruled out.
     """

@@ -92,7 +92,6 @@ class Start:
         self._on_running = on_running
         self._me = store.node()
         self._peers = tuple(store.peers())
-        self._absent = store.absent()
         self._recovery = store.recovery()
         self._guard = divergence.Guard(context, store, datadir)
         self._published_as_starting = False
@@ -233,17 +232,12 @@ class Start:
 
     def _decide(self, states: dict[str, NodeState]) -> Decision:
         survey = self._survey(states)
-        timed_out = self._absent.timed_out(name for name in self._peers if name not in states)
-        lost = self._recovery.approved_absent(survey.position)
-        # A timeout never creates a new cluster, nor a fork that too few nodes would record.
-        if survey.position >= 0 and 2 * len(timed_out) <= len(self._peers):
-            lost |= timed_out
         decision = election.decide(
             self._me,
             self._peers,
             states,
             quorate=self._host.attributes.quorate(),
-            lost=lost,
+            lost=self._recovery.approved_absent(survey.position),
             ineligible=survey.ineligible,
             timeline_is_current=survey.is_current,
         )

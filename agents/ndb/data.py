@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import DATABASE_ABSENT_NODE_TIMEOUT, TRANSFER_WAIT, Diverged, Joining
+from quorate.agents.common.clustered import TRANSFER_WAIT, Diverged, Joining
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
@@ -85,7 +85,6 @@ class NdbData(NdbNode):
             maximum=config.MAX_REPLICAS,
             longdesc="How many data nodes store each row. Must match parameter replicas of ndb-mgmd.",
         ),
-        DATABASE_ABSENT_NODE_TIMEOUT,
         TRANSFER_WAIT,
         CERTIFICATES,
         Parameter(

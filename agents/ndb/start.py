@@ -25,8 +25,6 @@ from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 POLL_INTERVAL = 0.5
 # Wait for peers that are not being started. The start then fails, so that Pacemaker can start all nodes together.
 PEER_START_TIMEOUT = 15.0
-# No absent node times out this early in a start, because it may be starting just after this one.
-MIN_ABSENT_WAIT = 8.0
 # After this start phase, NDB has all the nodes that it needs.
 LAST_WAITING_PHASE = 1
 # A starting data node exits with this error when another one fails.
@@ -74,10 +72,8 @@ class Start:
         self._own = NodeState(WAIT)
         # Why its position is UNREADABLE.
         self._unreadable = ""
-        self._started_at = context.host.clock.monotonic()
         # The management nodes' last report, by node id. Empty if none responded.
         self._statuses: dict[int, NodeStatus] = {}
-        self._absent = store.absent()
         self._recovery = store.recovery()
 
     def run(self) -> None:
@@ -260,11 +256,7 @@ class Start:
 
     def _decide(self, states: dict[str, NodeState]) -> Decision:
         survey = self._survey(states)
-        timed_out = self._timed_out_peers(states)
         given_up = self._recovery.approved_absent(survey.position)
-        # A timeout never creates a fork that too few nodes would record.
-        if 2 * len(timed_out) <= len(self._peers):
-            given_up |= timed_out
         if given_up != self._own.given_up:
             state = self._own
             self._own = NodeState(WAIT, state.gci, state.down, given_up, state.attempt)
@@ -280,15 +272,6 @@ class Start:
             ineligible=survey.ineligible,
             timeline_is_current=survey.is_current,
         )
-
-    def _timed_out_peers(self, states: dict[str, NodeState]) -> frozenset[str]:
-        """Update the absent-node timers, and return the nodes that have exceeded ``absent_node_timeout``."""
-        others = [node for node in self._peers if node != self._me]
-        silent = [node for node in others if node not in states]
-        # A node whose starts keep failing publishes WAIT each time, which must not reset its timer.
-        waiting = [node for node in others if node in states and states[node].phase == WAIT]
-        timed_out = self._absent.update(silent, waiting)
-        return frozenset() if self._host.clock.monotonic() - self._started_at < MIN_ABSENT_WAIT else timed_out
 
     # --- running the data node
 

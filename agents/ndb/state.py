@@ -59,7 +59,7 @@ class NodeState:
     Attributes:
         gci: The last global checkpoint (GCI) that its files can restore, or EMPTY, or UNREADABLE.
         down: The nodes that were down at that checkpoint, each with its own last GCI.
-        given_up: The absent nodes that it no longer waits for, by timeout or by the operator's approval.
+        given_up: The absent nodes that it no longer waits for, by the operator's approval.
         attempt: Unix time in milliseconds, which distinguishes start attempts.
         shared: For each node, the last GCI that it shared with that node when it published this state.
     """
@@ -147,9 +147,8 @@ class DataNodeStore(DatabaseStore):
         return {node: system.last.get(number, EMPTY) for number, node in names.items() if system.last}
 
     def publish_running(self) -> None:
-        """Reset the absent-node timers, then publish the timeline and RUN. A monitor adds any missing checkpoints."""
+        """Publish the timeline and RUN. A monitor adds any missing checkpoints."""
         self.forget_failed_restart()
-        self.absent().reset()
         self.recovery().mark_running()
         shared = self.checkpoints()
         self.publish(NodeState(RUN, shared=shared).encode(self.config_digest()))

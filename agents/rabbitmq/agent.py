@@ -13,7 +13,6 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, SUCCE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
     from quorate.agents.rabbitmq.amqp_check import ReadinessCheck
@@ -133,7 +132,7 @@ class RabbitMQ(Clustered):
             # An existing cluster has its policy, and checking it slows the start. But a database that this version has
             # not configured yet may lack the policy, or have it at priority 0.
             policy_unchecked = data.has_data() and not self.state.policy_applied.exists()
-            start = Start(self.broker, self._absent_peers(), self.startup)
+            start = Start(self.broker, self.startup)
             action = start.run()
             if start.still_booting:
                 self.log.info("start: the broker is still restoring its queue replicas; the monitor takes over")
@@ -153,18 +152,12 @@ class RabbitMQ(Clustered):
     def on_running(self) -> None:
         self.state.clear_election_markers()
         self._store.clear_disconnection()
-        self._absent_peers().reset()
         self.broker.record_database()
         self.broker.try_synchronise_membership()
         self.state.publish(RUN)
         # A start that returned during the boot has left this copy.
         if self.state.feature_flags.exists():
             self.broker.data_directory().sync_feature_flags(self.state.feature_flags)
-
-    def _absent_peers(self) -> AbsentPeers:
-        from quorate.agents.common.absent_peers import AbsentPeers
-
-        return AbsentPeers(self.host, self.context.instance, self.params.seconds("absent_node_timeout"))
 
     def reload(self) -> None:
         # Without the cache, the next depth-20 monitor retries whatever cannot be applied now.

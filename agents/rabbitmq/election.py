@@ -105,7 +105,7 @@ def decide_after_removal(members: tuple[str, ...], statuses: States) -> Decision
 
 
 def elect_after_outage(me: str, peers: tuple[str, ...], states: States) -> Decision:
-    """Elect the node that boots first when no broker is running and no absent peer has timed out.
+    """Elect the node that boots first when no broker is running and no absent peer was given up.
 
     The winner needs ``force_boot``: even the last broker to stop waits for peers that it never saw leave.
 
@@ -138,24 +138,24 @@ def elect_after_outage(me: str, peers: tuple[str, ...], states: States) -> Decis
 
 
 def elect_without_absent(me: str, peers: tuple[str, ...], states: States) -> Decision:
-    """Elect the node that removes the timed-out peers and boots first. Requires quorum and no running broker.
+    """Elect the node that removes the given-up peers and boots first. Requires quorum and no running broker.
 
     Invariants:
         At most one node gets FORGET_ABSENT: the one with the newest data among the present nodes.
-        All present candidates must agree on who has timed out. One that still waits may have a booting broker.
+        All present candidates must agree on who was given up. One that still waits may have a booting broker.
     """
     candidates = _candidates(states)
-    timed_out = candidates[me].timed_out
-    present = [node for node in peers if node not in timed_out]
+    given_up = candidates[me].given_up
+    present = [node for node in peers if node not in given_up]
     if missing := [node for node in present if node not in states]:
         return wait(f"no state published yet by {', '.join(missing)}")
     with_data = [node for node in present if node in candidates]
-    if disagreeing := [node for node in with_data if candidates[node].timed_out != timed_out]:
-        return wait(f"{disagreeing[0]} is still waiting for {', '.join(sorted(timed_out))}")
+    if disagreeing := [node for node in with_data if candidates[node].given_up != given_up]:
+        return wait(f"{disagreeing[0]} is still waiting for {', '.join(sorted(given_up))}")
     newest = _written_last(_stopped_last(with_data, peers, candidates), peers, candidates)
     if newest != me:
         return wait(f"{newest} has the newest data and must boot first")
-    return Decision(StartAction.FORGET_ABSENT, "this node has the newest available data", tuple(sorted(timed_out)))
+    return Decision(StartAction.FORGET_ABSENT, "this node has the newest available data", tuple(sorted(given_up)))
 
 
 def elect_to_unpause(me: str, peers: tuple[str, ...], states: States) -> Decision:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import (
     PEERS,
-    absent_node_timeout_parameter,
     disconnection_timeout_parameter,
 )
 from quorate.agents.common.parameters import READINESS_TIMEOUT, supervision_parameters
@@ -128,14 +127,6 @@ PARAMETERS = (
         "'pause_minority' stops serving on the minority side and loses nothing. 'autoheal' serves on both sides, then "
         "restarts the side with fewer clients and loses the messages it accepted meanwhile. 'ignore' leaves the "
         "cluster partitioned. Changing it requires a restart of the brokers.",
-    ),
-    absent_node_timeout_parameter(
-        "Opt-in to a forced start. "
-        "After a total outage, how long to wait for a member that may have stopped last and whose node is offline. "
-        "Then, if the partition has quorum, the node with the newest data removes that member (forget_cluster_node) "
-        "and boots first. The cluster loses queues and messages that only the absent node had. When that node "
-        "returns, its data is moved aside and it joins as a new member. "
-        "0 waits for the node, or for a confirmation with quorate-recover."
     ),
     Parameter(
         "inject_code",

@@ -33,7 +33,6 @@ from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.rabbitmq.state import States
     from quorate.lib.ocf.startup import Startup
 
@@ -76,9 +75,8 @@ class Coordinator:
         peer_timeout: How long to wait for peers that are not starting, given the last poll.
     """
 
-    def __init__(self, broker: Broker, absent: AbsentPeers) -> None:
+    def __init__(self, broker: Broker) -> None:
         self._broker = broker
-        self._absent = absent
         self._host = broker.host
         self._state = broker.state
         self._me = broker.node()
@@ -146,7 +144,7 @@ class Coordinator:
         return states
 
     def next_state(self, states: States) -> str:
-        """Update the absent peers' timers, and return the state that this node should publish."""
+        """Return the state that this node should publish."""
         if status := self._non_member_status():
             return status
         peer_states = {value for node, value in states.items() if node != self._me}
@@ -157,10 +155,10 @@ class Coordinator:
             return self._candidate().encode()
         others = [node for node in self._peers if node != self._me]
         silent = {node for node in others if node not in states}
-        timed_out = self._absent.timed_out(silent) | self._given_up(silent)
+        given_up = self._given_up(silent)
         # The operator has given up the data of a rebuilt node, so Mnesia must not wait for it.
         rebuilt = {node for node in others if states.get(node) == FRESH and self._membership.is_removed(node)}
-        return self._candidate(timed_out | rebuilt).encode()
+        return self._candidate(given_up | rebuilt).encode()
 
     def _given_up(self, silent: set[str]) -> frozenset[str]:
         """Return the *silent* peers that are offline, and without which the operator has approved a start."""
@@ -184,7 +182,7 @@ class Coordinator:
         candidate = Candidate.decode(states[me])
         if decision.action is not StartAction.REJOIN or not candidate or RUN in statuses.values():
             return decision
-        if candidate.timed_out:
+        if candidate.given_up:
             return election.elect_without_absent(me, peers, states)
         return self._decide_after_outage(states) if candidate.last_write else decision
 
@@ -359,11 +357,11 @@ class Coordinator:
             return LEFT if self._data.has_database() else FRESH
         return LEFT if self.removed else None
 
-    def _candidate(self, timed_out: frozenset[str] = frozenset()) -> Candidate:
+    def _candidate(self, given_up: frozenset[str] = frozenset()) -> Candidate:
         if self._data.uses_khepri():
             # Khepri holds its own Raft election.
             return Candidate()
-        return Candidate(self._state.last_write_time(), timed_out, self.stopped_earlier)
+        return Candidate(self._state.last_write_time(), given_up, self.stopped_earlier)
 
     def _refresh_membership(self) -> None:
         self._broker.synchronise_membership()
@@ -393,10 +391,10 @@ class Start:
         still_booting: Whether the start has left the rest of the boot to the monitor.
     """
 
-    def __init__(self, broker: Broker, absent: AbsentPeers, startup: Startup) -> None:
+    def __init__(self, broker: Broker, startup: Startup) -> None:
         self._broker = broker
         self._startup = startup
-        self._coordinator = Coordinator(broker, absent)
+        self._coordinator = Coordinator(broker)
         self._clock = broker.host.clock
         self._log = broker.log
         self._state = broker.state

@@ -202,28 +202,27 @@ class Candidate:
     Attributes:
         last_write: When the database was last written (Unix time). 0 if the node does not take part in the election,
             for example because its tables are already loaded.
-        timed_out: The absent peers for which ``absent_node_timeout`` has expired on this node, or which the operator
-            has given up with ``quorate-recover``.
+        given_up: The absent peers that the operator has given up with ``quorate-recover``.
         stopped_earlier: The peers that this node's broker saw stop before it stopped itself.
     """
 
-    __slots__ = ("last_write", "stopped_earlier", "timed_out")
+    __slots__ = ("given_up", "last_write", "stopped_earlier")
 
     def __init__(
         self,
         last_write: float = 0.0,
-        timed_out: frozenset[str] = frozenset(),
+        given_up: frozenset[str] = frozenset(),
         stopped_earlier: frozenset[str] = frozenset(),
     ) -> None:
         self.last_write = last_write
-        self.timed_out = timed_out
+        self.given_up = given_up
         self.stopped_earlier = stopped_earlier
 
     def encode(self) -> str:
-        if not (self.last_write or self.timed_out or self.stopped_earlier):
+        if not (self.last_write or self.given_up or self.stopped_earlier):
             return DATA
-        timed_out, stopped_earlier = ",".join(sorted(self.timed_out)), ",".join(sorted(self.stopped_earlier))
-        return f"{DATA}:{self.last_write:.3f}:{timed_out}:{stopped_earlier}"
+        given_up, stopped_earlier = ",".join(sorted(self.given_up)), ",".join(sorted(self.stopped_earlier))
+        return f"{DATA}:{self.last_write:.3f}:{given_up}:{stopped_earlier}"
 
     @classmethod
     def decode(cls, value: str) -> Candidate | None:
@@ -232,9 +231,9 @@ class Candidate:
         if status != DATA:
             return None
         last_write, _, names = details.partition(":")
-        timed_out, _, stopped_earlier = names.partition(":")
+        given_up, _, stopped_earlier = names.partition(":")
         try:
-            return cls(float(last_write or 0), _split_names(timed_out), _split_names(stopped_earlier))
+            return cls(float(last_write or 0), _split_names(given_up), _split_names(stopped_earlier))
         except ValueError:
             return cls()
 

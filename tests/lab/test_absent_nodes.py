@@ -27,7 +27,6 @@ pytestmark = pytest.mark.usefixtures("polling")
 
 SURVIVORS = ("n1", "n2")
 ABSENT = "n3"
-ABSENT_NODE_TIMEOUT = 30
 MESSAGES = 50
 FIND_SET_ASIDE = ("find", "/var/lib/rabbitmq/mnesia", "-maxdepth", "1", "-name", "*.set-aside-*")
 
@@ -170,81 +169,36 @@ def test_galera_does_not_wait_for_a_node_that_left_before_the_outage(poweroff_la
 
 
 @pytest.mark.timeout(900)
-def test_galera_bootstraps_after_absent_node_timeout(poweroff_lab: Lab, password: str) -> None:
-    lab = poweroff_lab
-    before = cluster_uuid(lab, "n1")
-    lab.exec(
-        "n1",
-        [
-            "crm_resource",
-            "-r",
-            "galera",
-            "--set-parameter",
-            "absent_node_timeout",
-            "--parameter-value",
-            f"{ABSENT_NODE_TIMEOUT}s",
-        ],
-    )
-    try:
-        lab.settle()
-        lab.power.off(ABSENT)
-        kill(lab, *SURVIVORS)
-        found, elapsed = await_database(lab, SURVIVORS, password, 180)
-        print(f"all databases killed, and one node powered off: the others back after {elapsed:.1f} s")
-        assert elapsed > ABSENT_NODE_TIMEOUT
-        assert found == 150
-        assert cluster_uuid(lab, "n1") == cluster_uuid(lab, "n2") == before
-        assert f"without {ABSENT}" in "".join(grep_log(lab, node, "forced bootstrap") for node in SURVIVORS)
-        write(lab, "n1", password, 50)
-        # The absent node has no extra transactions, so it can rejoin.
-        lab.power.on(ABSENT)
-        health.wait_serving(lab, 300)
-        assert rows(lab, ABSENT, password) == 200
-        assert_one_primary_component(lab)
-    finally:
-        lab.exec("n1", ["crm_resource", "-r", "galera", "--delete-parameter", "absent_node_timeout"])
-
-
-@pytest.mark.timeout(900)
-@pytest.mark.parametrize("means", ["absent_node_timeout", "quorate-recover"])
-def test_rabbitmq_starts_without_an_absent_member(poweroff_lab: Lab, means: str) -> None:
+def test_rabbitmq_starts_without_an_absent_member(poweroff_lab: Lab) -> None:
     """Replicated queues keep their messages, and the node joins as a new member when it returns."""
     lab = poweroff_lab
     queues = {"led-by-the-lost": REPLICATED_TYPE, "led-by-another": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
         fill(lab, "n1" if queue == "led-by-another" else ABSENT, queue, MESSAGES, kind)
-    if means == "absent_node_timeout":
-        setting = ["--set-parameter", means, "--parameter-value", f"{ABSENT_NODE_TIMEOUT}s"]
-        lab.exec("n1", ["crm_resource", "-r", "rabbitmq", *setting])
-    try:
-        lab.settle()
-        for node in SURVIVORS:
-            # Suspend the survivors. If they saw the node leave, they would not wait for it.
-            lab.exec(node, ["pkill", "-STOP", "-u", "rabbitmq", "beam.smp"])
-        lab.power.off(ABSENT)
-        kill(lab, *SURVIVORS, name="rabbitmq")
-        if means == "quorate-recover":
-            confirm_start_of_brokers(lab)
-        elapsed = await_brokers(lab, SURVIVORS, 300)
-        print(f"all brokers killed, and one node powered off: the others back after {elapsed:.1f} s")
-        assert elapsed > ABSENT_NODE_TIMEOUT or means == "quorate-recover"
-        await_leader(lab, "quorum-queue", SURVIVORS, 30)
-        assert {queue: message_count(lab, node, queue) for queue in queues for node in SURVIVORS} == dict.fromkeys(
-            queues, MESSAGES
-        )
-        assert f"removing absent member {ABSENT}" in "".join(
-            grep_log(lab, node, "removing absent member") for node in SURVIVORS
-        )
-        lab.power.on(ABSENT)
-        health.wait_serving(lab, 300)
-        assert {queue: message_count(lab, ABSENT, queue) for queue in queues} == dict.fromkeys(queues, MESSAGES)
-        assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
-        remove_set_aside_data(lab)
-        assert_one_broker_cluster(lab)
-        # The survivor that booted second has copied the schema, and would otherwise depend on the first for good.
-        assert [master_nodes(lab, node) for node in SURVIVORS] == ["[]", "[]"]
-    finally:
-        lab.exec("n1", ["crm_resource", "-r", "rabbitmq", "--delete-parameter", "absent_node_timeout"])
+    lab.settle()
+    for node in SURVIVORS:
+        # Suspend the survivors. If they saw the node leave, they would not wait for it.
+        lab.exec(node, ["pkill", "-STOP", "-u", "rabbitmq", "beam.smp"])
+    lab.power.off(ABSENT)
+    kill(lab, *SURVIVORS, name="rabbitmq")
+    confirm_start_of_brokers(lab)
+    elapsed = await_brokers(lab, SURVIVORS, 300)
+    print(f"all brokers killed, and one node powered off: the others back after {elapsed:.1f} s")
+    await_leader(lab, "quorum-queue", SURVIVORS, 30)
+    assert {queue: message_count(lab, node, queue) for queue in queues for node in SURVIVORS} == dict.fromkeys(
+        queues, MESSAGES
+    )
+    assert f"removing absent member {ABSENT}" in "".join(
+        grep_log(lab, node, "removing absent member") for node in SURVIVORS
+    )
+    lab.power.on(ABSENT)
+    health.wait_serving(lab, 300)
+    assert {queue: message_count(lab, ABSENT, queue) for queue in queues} == dict.fromkeys(queues, MESSAGES)
+    assert members(lab, "n1", "quorum-queue") == list(lab.nodes)
+    remove_set_aside_data(lab)
+    assert_one_broker_cluster(lab)
+    # The survivor that booted second has copied the schema, and would otherwise depend on the first for good.
+    assert [master_nodes(lab, node) for node in SURVIVORS] == ["[]", "[]"]
 
 
 @pytest.mark.timeout(600)

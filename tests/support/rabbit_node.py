@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
+from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.cluster_status import string_list
 from quorate.agents.rabbitmq.datadir import DETS_MAGIC
@@ -303,3 +304,9 @@ def started(cluster: FakeCluster, release: str = "3.10.8", **params: str) -> Rab
     rc, reason = node.act("start", **params)
     assert (int(rc), reason) == (0, "")
     return node
+
+
+def approve_start_without(cluster: FakeCluster, node: str) -> None:
+    """Publish on n1 what ``quorate-recover`` does once the operator has given up *node*."""
+    approval = Approval((node,), DataState(), int(cluster.clock.time()) + 3600)
+    cluster.write("n1", APPROVAL_ATTRIBUTE.name("rabbitmq"), approval.encode())

@@ -30,6 +30,8 @@ PREVIOUS = {
     "fail-count-": "{id}#backoff-{node}_0",
 }
 RETIRED = {
+    # Only a removed parameter used these.
+    "{run}/{id}.absent",
     # The instance starts, and loses its traffic if it alone is not ready.
     "{run}/{id}.unusable",
     # The next SST is not delayed.

@@ -11,8 +11,6 @@ from quorate.agents.common import timeline
 from quorate.agents.common.recovery import Approval, Condition, DataState, Report
 from quorate.agents.common.timeline import Fork, Survey, Timeline
 from quorate.agents.galera.state import NO_UUID, WAIT, NodeState
-from quorate.agents.registry import BY_NAME
-from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.damage import DAMAGES
@@ -76,15 +74,7 @@ def test_all_nodes_compute_the_same_fork(recorded: tuple[str, ...]) -> None:
     assert Survey(3, dict.fromkeys(recorded, WITHOUT_N3), {"n1": 42, "n2": 41}).fork(["n3"]) == WITHOUT_N3
 
 
-@pytest.mark.parametrize("agent", ["galera", "ndb-data", "rabbitmq"])
-@pytest.mark.parametrize("value", ["48h", "never", "-1"])
-def test_an_invalid_timeout_never_forces_a_start(agent: str, value: str) -> None:
-    params = Params(BY_NAME[agent].parameters, {"peers": "n1=a", "absent_node_timeout": value}, tolerant=True)
-    assert params.seconds("absent_node_timeout") == 0
-    assert len(params.ignored) == 1
-
-
-def test_by_default_an_absent_node_is_awaited_indefinitely(waiting: GaleraNode) -> None:
+def test_an_absent_node_is_awaited_indefinitely(waiting: GaleraNode) -> None:
     for _ in range(10):
         waiting.host.clock.sleep(200)
         assert waiting.act("start")[1].endswith(HINT)

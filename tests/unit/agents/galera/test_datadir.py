@@ -1,4 +1,4 @@
-"""Galera's state files, the position derived from them, and the absent-node timers."""
+"""Galera's state files, and the position derived from them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ member: d9ebe839-faf5-11f1-8a87-1ad28211fd64 0
 #vwend
 """
 """As Galera 26.4 writes it."""
-PARAMETERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3", "absent_node_timeout": "60s"}
+PARAMETERS = {"peers": "n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3"}
 
 
 def grastate(uuid: str, seqno: int, safe: int = 0) -> str:
@@ -102,20 +102,6 @@ def test_crash_during_bootstrap_keeps_the_position(host: FakeHost, datadir: Data
     datadir.prepare_bootstrap(U, 42)
     host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"WSREP: Recovered position: {NO_UUID}:-1\n")
     assert agent(host).start_procedure().position().encode() == f"wait:{U}:42:safe-to-bootstrap"
-
-
-def test_only_a_continuously_offline_node_times_out(host: FakeHost) -> None:
-    host.cluster.partition(["n1", "n2"], ["n3"])
-    absent = agent(host).store().absent()
-    assert absent.timed_out(["n2", "n3"]) == frozenset()
-    host.clock.sleep(50)
-    assert absent.timed_out(["n2", "n3"]) == frozenset()
-    host.clock.sleep(11)
-    assert absent.timed_out(["n2", "n3"]) == {"n3"}, "n2 has no state, but is a cluster member"
-    assert absent.timed_out([]) == frozenset()
-    assert absent.timed_out(["n3"]) == frozenset(), "n3 was seen, which reset its timer"
-    host.clock.sleep(400)
-    assert absent.timed_out(["n3"]) == frozenset(), "a long gap between checks resets the timer"
 
 
 def test_no_truncation_of_a_state_file_changes_its_meaning(host: FakeHost, datadir: Datadir) -> None:

@@ -6,10 +6,10 @@ import pytest
 
 from quorate.agents.common.clustered import Diverged, Joining
 from quorate.agents.common.membership import Membership
+from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
 from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.ndb.start import MIN_ABSENT_WAIT
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, OcfError, Rc
@@ -214,21 +214,16 @@ def test_a_node_that_was_down_before_is_not_waited_for(site: Site) -> None:
     assert "--nowait-nodes=13" in site.hosts["n1"].spawned[0]
 
 
-def test_node_that_may_have_newer_data_is_awaited_for_absent_node_timeout(site: Site) -> None:
+def test_node_that_may_have_newer_data_is_awaited_until_the_operator_approves(site: Site) -> None:
     site.write_sysfile("n1", 90)
     site.publish("n2", "wait:1:90::")
-    attempts = 0
-    began = site.cluster.clock.now
-    while site.act(NdbData, "start", absent_node_timeout="50s")[0] != SUCCESS:
-        attempts += 1
-        assert site.hosts["n1"].spawned == []
-        assert attempts < 9
-    # Each start fails after 15 s, so that Pacemaker can begin a new transition.
-    assert attempts == 3
-    assert 50 <= site.cluster.clock.now - began < 50 + 25 + MIN_ABSENT_WAIT
+    assert site.act(NdbData, "start")[0] == ERR_GENERIC
+    assert site.hosts["n1"].spawned == []
+    approval = Approval(("n3",), DataState(position=90), int(site.cluster.clock.time()) + 600)
+    site.cluster.write("n1", APPROVAL_ATTRIBUTE.name("ndb-data"), approval.encode())
+    assert site.act(NdbData, "start") == (SUCCESS, "")
     assert "--nowait-nodes=13" in site.hosts["n1"].spawned[0]
     assert any("forced start from checkpoint 90 without n3" in line for line in site.log.lines)
-    assert "/run/quorate/ndb-data.absent" not in site.hosts["n1"].files.content
     assert site.hosts["n1"].files.content[f"{DATA}.timeline"] == b"[1@90@n3]\n"
 
 
@@ -242,17 +237,6 @@ def test_start_fails_early_if_a_peer_needs_recovery(site: Site) -> None:
     assert (rc, reason.partition(":")[0]) == (ERR_GENERIC, "Could not join or bootstrap in 3 s")
     assert site.cluster.clock.now - began < 5
     assert site.hosts["n1"].spawned == []
-
-
-def test_node_that_returns_at_the_last_moment_is_not_excluded(site: Site) -> None:
-    """Its timeout has expired, but it starts only a few seconds after the others."""
-    site.write_sysfile("n1", 90)
-    site.publish("n2", "wait:1:90::")
-    assert site.act(NdbData, "start", absent_node_timeout="60s")[0] == ERR_GENERIC
-    site.cluster.clock.sleep(60)
-    site.cluster.clock.at(MIN_ABSENT_WAIT - 2, lambda: site.publish("n3", "wait:1:200:n1=90,n2=90:"))
-    assert site.act(NdbData, "start", absent_node_timeout="60s") == (SUCCESS, "")
-    assert "--nowait-nodes=" in site.hosts["n1"].spawned[0]
 
 
 def test_data_of_another_node_id_is_not_treated_as_empty(site: Site) -> None:
@@ -410,39 +394,6 @@ def test_no_rolling_restart_without_attrd(site: Site) -> None:
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
 
 
-def test_node_whose_starts_keep_failing_times_out(site: Site) -> None:
-    """Each of its attempts publishes WAIT, which must not reset the timer."""
-    site.write_sysfile("n1", 50)
-    site.write_sysfile("n2", 50)
-    host = site.hosts["n1"]
-    site.hosts["n2"].on_spawn = lambda process: process.end(1)
-    host.on_spawn = lambda process: None if "--nowait-nodes=12" not in host.spawned[-1] else start_n1(process)
-    site.publish("n3", "wait:1:50::")
-    began = site.cluster.clock.now
-
-    def start_n1(process: FakeProcess) -> None:
-        site.start_data_node("n1", process)
-
-    def fail_start_on_n2() -> None:
-        assert site.act(NdbData, "start", "n2")[0] == ERR_GENERIC
-
-    while site.act(NdbData, "start", absent_node_timeout="60s", timeout=600)[0] != SUCCESS:
-        assert site.cluster.clock.now - began < 200
-        fail_start_on_n2()
-    assert any("no longer waiting for n2" in line for line in site.log.lines)
-    assert site.hosts["n1"].files.content[f"{DATA}.timeline"] == b"[1@50@n2]\n"
-
-
-def test_stale_absence_timer_is_ignored(site: Site) -> None:
-    site.write_sysfile("n1", 90)
-    site.publish("n2", "wait:1:90::")
-    assert site.act(NdbData, "start", absent_node_timeout="60s")[0] == ERR_GENERIC
-    site.act(NdbData, "stop")
-    site.cluster.clock.sleep(7 * 86400)
-    assert site.act(NdbData, "start", absent_node_timeout="60s")[0] == ERR_GENERIC
-    assert site.hosts["n1"].spawned == []
-
-
 def test_a_diverged_data_node_neither_starts_nor_joins(site: Site) -> None:
     host = site.hosts["n1"]
     site.write_sysfile("n1", 200, n2=90, n3=90)
@@ -455,12 +406,11 @@ def test_a_diverged_data_node_neither_starts_nor_joins(site: Site) -> None:
     assert host.spawned == []
 
 
-@pytest.mark.parametrize("given", [{}, {"absent_node_timeout": "48h"}, {"absent_node_timeout": "soon"}])
-def test_data_nodes_wait_for_an_absent_node_unless_a_valid_timeout_is_set(site: Site, given: dict[str, str]) -> None:
+def test_data_nodes_wait_for_an_absent_node_despite_the_timeout_of_version_0_2(site: Site) -> None:
     site.write_sysfile("n1", 90)
     site.publish("n2", "wait:1:90::")
     for _ in range(10):
-        assert site.act(NdbData, "start", **given)[1].endswith("Run: quorate-recover ndb-data")
+        assert site.act(NdbData, "start", absent_node_timeout="60s")[1].endswith("Run: quorate-recover ndb-data")
         site.cluster.clock.sleep(200)
     assert site.hosts["n1"].spawned == []
 

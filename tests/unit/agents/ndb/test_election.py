@@ -58,7 +58,7 @@ def decision(me: str, states: dict[str, NodeState], quorate: bool = True, **time
         ({"n1": at(90), "n2": at(90)}, "wait", ()),
         ({"n1": at(90), "n2": at(95, n1=90)}, "wait", ()),
         ({"n1": at(90, n2=70)}, "wait", ()),
-        # One node's timeout or approval is enough, if it covers every absent node.
+        # One node's approval is enough, if it covers every absent node.
         ({"n1": at(90), "n2": at(90, given_up="n3")}, "bootstrap", ("n3",)),
         ({"n1": at(90, given_up="n3")}, "wait", ()),
         ({"n1": at(90, given_up="n2 n3")}, "bootstrap", ("n2", "n3")),
@@ -66,7 +66,7 @@ def decision(me: str, states: dict[str, NodeState], quorate: bool = True, **time
         ({"n1": at(90), "n2": at(90, given_up="n3"), "n3": DIED}, "wait", ()),
         # An unreadable system file proves nothing.
         ({"n1": at(UNREADABLE), "n2": at(90, n3=20)}, "wait", ()),
-        # The absent node may have the only data, so no timeout applies.
+        # The absent node may have the only data, so no approval applies.
         ({"n1": at(0), "n2": at(0, given_up="n3")}, "wait", ()),
         # The node's own state is not visible yet.
         ({"n2": at(9), "n3": at(9)}, "wait", ()),
@@ -283,7 +283,7 @@ class Restarts(RuleBasedStateMachine):
 
     @rule(name=names)
     def give_up(self, name: str) -> None:
-        """Expire absent_node_timeout on node *name*."""
+        """Let node *name* read the operator's approval."""
         node = self.nodes[name]
         silent = frozenset(NODES) - self.view(name).keys() - {name}
         if node.stage == "published" and len(silent) == 1:

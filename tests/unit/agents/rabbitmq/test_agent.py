@@ -14,7 +14,7 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.calling import context
 from tests.support.fake_host import AMQP_START, FakeCluster
-from tests.support.rabbit_node import PEERS, RabbitNode, publish_states
+from tests.support.rabbit_node import PEERS, RabbitNode, approve_start_without, publish_states
 
 NAMES = ("n1", "n2", "n3")
 
@@ -278,11 +278,11 @@ def test_no_node_is_removed_while_a_broker_is_paused(cluster: FakeCluster) -> No
     """The paused broker may have the newest data, but does not publish its write time."""
     node = RabbitNode(cluster)
     node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
-    node.host.files.put("/run/quorate/rabbitmq.absent", f"{cluster.clock.now:.3f}\nn3 0.000\n")
     cluster.partition(["n1", "n2"], ["n3"])
     publish_states(cluster, n2="run")
     node.host.serve(("10.0.0.2", 25672))
-    node.act("start", absent_node_timeout="1s")
+    approve_start_without(cluster, "n3")
+    node.act("start")
     assert not node.calls_to("forget_cluster_node")
     assert "form" not in [value for _, _, value in cluster.history]
 

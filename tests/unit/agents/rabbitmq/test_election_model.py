@@ -88,11 +88,11 @@ def check_elections(state: State, clocks: tuple[int, ...]) -> None:
     """After a total outage, check that every quorate subset elects a node with the newest messages."""
     nodes, message, _ = state
 
-    def candidate_states(present: frozenset[int], timed_out: frozenset[str]) -> dict[str, str]:
+    def candidate_states(present: frozenset[int], given_up: frozenset[str]) -> dict[str, str]:
         return {
             PEERS[number]: Candidate(
                 1000.0 * clocks[number] + nodes[number][2] + 1,
-                timed_out,
+                given_up,
                 frozenset(PEERS[other] for other in ALL_NODES - nodes[number][3]),
             ).encode()
             for number in present
@@ -208,10 +208,10 @@ class Outages(RuleBasedStateMachine):
     def check_elections(self, present: set[str], absent: frozenset[str]) -> None:
         """Check that the winner has the newest messages, both before and after the *absent* nodes time out."""
 
-        def candidate_states(timed_out: frozenset[str]) -> dict[str, str]:
+        def candidate_states(given_up: frozenset[str]) -> dict[str, str]:
             brokers = {name: self.brokers[name] for name in present}
             return {
-                name: Candidate(broker.last_write or 1.0, timed_out, frozenset(self.names) - broker.view).encode()
+                name: Candidate(broker.last_write or 1.0, given_up, frozenset(self.names) - broker.view).encode()
                 for name, broker in brokers.items()
             }
 

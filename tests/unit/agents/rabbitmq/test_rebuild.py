@@ -13,9 +13,9 @@ from tests.support.rabbit_node import RabbitNode, publish_states
 from tests.unit.agents.rabbitmq.test_start import (
     MEMBERSHIP_ATTRIBUTE,
     PEERS,
+    given_up_state,
     is_removed,
     stopped_node,
-    timed_out_state,
     with_running_peers,
 )
 
@@ -161,7 +161,7 @@ def test_peers_do_not_wait_for_a_node_that_was_rebuilt_during_an_outage() -> Non
     cluster = FakeCluster(PEERS)
     node = stopped_node(cluster, "rabbit@n1,rabbit@n2,rabbit@n3")
     cluster.write("n3", MEMBERSHIP_ATTRIBUTE, "rabbit@n3/n3:1")
-    publish_states(cluster, n2=timed_out_state(1), n3="fresh")
+    publish_states(cluster, n2=given_up_state(1), n3="fresh")
     assert node.act("start") == (SUCCESS, "")
     assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
 

@@ -31,7 +31,7 @@ from quorate.agents.rabbitmq.state import (
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import AMQP_START, FakeCluster
-from tests.support.rabbit_node import RabbitNode, publish_states
+from tests.support.rabbit_node import RabbitNode, approve_start_without, publish_states
 
 PEERS = ("n1", "n2", "n3")
 ABSENT = frozenset({"n3"})
@@ -44,23 +44,23 @@ def is_removed(node: RabbitNode, peer: str) -> bool:
     return Membership(node.host, state, PEERS, node.name, f"rabbit@{node.name}").is_removed(peer)
 
 
-def timed_out_state(last_write: float, timed_out: frozenset[str] = ABSENT) -> str:
-    return Candidate(last_write, timed_out).encode()
+def given_up_state(last_write: float, given_up: frozenset[str] = ABSENT) -> str:
+    return Candidate(last_write, given_up).encode()
 
 
 @pytest.mark.parametrize(
     ("states", "expected"),
     [
-        ({"n1": timed_out_state(9), "n2": timed_out_state(8)}, "forget-absent"),
-        ({"n1": timed_out_state(8), "n2": timed_out_state(9)}, "wait"),
+        ({"n1": given_up_state(9), "n2": given_up_state(8)}, "forget-absent"),
+        ({"n1": given_up_state(8), "n2": given_up_state(9)}, "wait"),
         # Peer order breaks the tie.
-        ({"n1": timed_out_state(9), "n2": timed_out_state(9)}, "forget-absent"),
+        ({"n1": given_up_state(9), "n2": given_up_state(9)}, "forget-absent"),
         # n2 is still waiting for n3, so its broker may be booting.
-        ({"n1": timed_out_state(9), "n2": DATA}, "wait"),
-        ({"n1": timed_out_state(9)}, "wait"),
-        ({"n1": timed_out_state(9), "n2": FRESH}, "forget-absent"),
+        ({"n1": given_up_state(9), "n2": DATA}, "wait"),
+        ({"n1": given_up_state(9)}, "wait"),
+        ({"n1": given_up_state(9), "n2": FRESH}, "forget-absent"),
         # A removed node takes no part in the election.
-        ({"n1": timed_out_state(9), "n2": LEFT}, "forget-absent"),
+        ({"n1": given_up_state(9), "n2": LEFT}, "forget-absent"),
     ],
 )
 def test_election_without_an_absent_node(states: dict[str, str], expected: str) -> None:
@@ -79,7 +79,7 @@ def test_only_the_newest_node_forgets_absent_peers(
     peers = ("n1", "n2", "n3", "n4", "n5")
     present = {name: node for name, node in zip(peers, nodes, strict=False) if node[0]}
     states = {
-        name: timed_out_state(last_write, absent) if state == DATA else FRESH
+        name: given_up_state(last_write, absent) if state == DATA else FRESH
         for name, (state, last_write) in present.items()
     }
     write_times = {name: last_write for name, (state, last_write) in present.items() if state == DATA}
@@ -172,16 +172,16 @@ def test_removed_node_joins_only_a_running_majority(
 def test_candidate_encoding_round_trips(candidate: Candidate) -> None:
     decoded = Candidate.decode(candidate.encode())
     assert decoded is not None
-    assert (decoded.last_write, decoded.timed_out, decoded.stopped_earlier) == (
+    assert (decoded.last_write, decoded.given_up, decoded.stopped_earlier) == (
         candidate.last_write,
-        candidate.timed_out,
+        candidate.given_up,
         candidate.stopped_earlier,
     )
 
 
 def test_only_a_node_with_data_is_a_candidate() -> None:
     assert [Candidate.decode(state) for state in (FRESH, LEFT, FORM, RUN)] == [None] * 4
-    assert statuses_of({"n1": timed_out_state(9), "n2": RUN}) == {"n1": DATA, "n2": RUN}
+    assert statuses_of({"n1": given_up_state(9), "n2": RUN}) == {"n1": DATA, "n2": RUN}
 
 
 @pytest.fixture
@@ -213,18 +213,13 @@ def waiting_for_n3(cluster: FakeCluster, last_write: float) -> RabbitNode:
     return node
 
 
-def test_absent_node_is_removed_after_the_timeout(cluster: FakeCluster) -> None:
+def test_absent_node_is_removed_once_all_candidates_have_given_it_up(cluster: FakeCluster) -> None:
     node = waiting_for_n3(cluster, last_write=1000.0)
     publish_states(cluster, n2="data")
-    started_at = cluster.clock.now
-    while cluster.clock.now - started_at < 60:
-        rc, reason = node.act("start", timeout=240, absent_node_timeout="60s")
-        assert rc == ERR_GENERIC
-        assert reason == WAITS_FOR_N3
-        assert node.act("stop") == (SUCCESS, "")
-    assert node.act("start", timeout=240, absent_node_timeout="60s")[0] == ERR_GENERIC, "n2 still waits for it"
-    publish_states(cluster, n2=timed_out_state(999.0))
-    assert node.act("start", timeout=240, absent_node_timeout="60s") == (SUCCESS, "")
+    approve_start_without(cluster, "n3")
+    assert node.act("start", timeout=240)[0] == ERR_GENERIC, "n2 still waits for it"
+    publish_states(cluster, n2=given_up_state(999.0))
+    assert node.act("start", timeout=240) == (SUCCESS, "")
     assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
     assert is_removed(node, "n3")
     assert any("removing absent member n3" in line for line in node.log.lines)
@@ -243,7 +238,7 @@ def test_absent_node_is_removed_with_the_operators_approval(cluster: FakeCluster
     node.host.attributes.set(APPROVAL_ATTRIBUTE.name("rabbitmq"), approval.encode())
     if case == "the node is back":
         cluster.partition(PEERS)
-    publish_states(cluster, n2=timed_out_state(999.0))
+    publish_states(cluster, n2=given_up_state(999.0))
     assert (node.act("start", timeout=240)[0] == SUCCESS) == is_removed(node, "n3") == (case == "valid")
 
 
@@ -602,9 +597,8 @@ def test_khepri_database_is_not_fresh(cluster: FakeCluster) -> None:
 
 def test_node_with_older_data_lets_the_peer_boot_first(cluster: FakeCluster) -> None:
     node = waiting_for_n3(cluster, last_write=1000.0)
-    publish_states(cluster, n2=timed_out_state(1001.0))
-    node.act("start", timeout=240, absent_node_timeout="1s")
-    node.act("stop")
+    publish_states(cluster, n2=given_up_state(1001.0))
+    approve_start_without(cluster, "n3")
 
     def comes_up() -> None:
         publish_states(cluster, n2="run")
@@ -612,27 +606,26 @@ def test_node_with_older_data_lets_the_peer_boot_first(cluster: FakeCluster) -> 
         node.host.on_spawn = node.come_up
 
     cluster.clock.at(8, comes_up)
-    assert node.act("start", timeout=240, absent_node_timeout="1s") == (SUCCESS, "")
+    assert node.act("start", timeout=240) == (SUCCESS, "")
     assert not node.calls_to("forget_cluster_node")
 
 
 def test_concurrent_bootstrap_claim_is_withdrawn(cluster: FakeCluster) -> None:
     """The peer's claim arrives after this node has decided. A node that sees both claims backs off."""
     node = waiting_for_n3(cluster, last_write=1000.0)
-    publish_states(cluster, n2=timed_out_state(999.0))
-    node.act("start", timeout=240, absent_node_timeout="1s")
-    node.act("stop")
+    publish_states(cluster, n2=given_up_state(999.0))
+    approve_start_without(cluster, "n3")
     publish = cluster.write
 
     def write(name: str, attribute: str, value: str) -> None:
         publish(name, attribute, value)
         if (name, value) == ("n1", FORM):
             publish("n2", attribute, FORM)
-            cluster.clock.at(20, lambda: publish("n2", attribute, timed_out_state(999.0)))
+            cluster.clock.at(20, lambda: publish("n2", attribute, given_up_state(999.0)))
 
     cluster.write = write  # type: ignore[method-assign]
     started_at = cluster.clock.now
-    node.act("start", timeout=15, absent_node_timeout="1s")
+    node.act("start", timeout=15)
     assert cluster.clock.now - started_at >= 10
     assert not node.calls_to("forget_cluster_node")
     assert any("bootstrap cancelled: n2 is bootstrapping the cluster" in line for line in node.log.lines)
@@ -669,32 +662,31 @@ def test_removed_node_does_not_block_a_later_election(cluster: FakeCluster) -> N
     }
     node = waiting_for_n3(cluster, last_write=1000.0)
     publish_states(cluster, n2=LEFT)
-    node.act("start", timeout=240, absent_node_timeout="1s")
-    node.act("stop")
-    assert node.act("start", timeout=240, absent_node_timeout="1s") == (SUCCESS, "")
+    approve_start_without(cluster, "n3")
+    assert node.act("start", timeout=240) == (SUCCESS, "")
     assert node.calls_to("forget_cluster_node") == [["--offline", "rabbit@n3"]]
 
 
 def test_interrupted_removal_is_completed_with_force_boot(cluster: FakeCluster) -> None:
     node = waiting_for_n3(cluster, last_write=1000.0)
-    publish_states(cluster, n2=timed_out_state(999.0))
-    node.act("start", timeout=240, absent_node_timeout="1s")
-    node.act("stop")
+    publish_states(cluster, n2=given_up_state(999.0))
+    approve_start_without(cluster, "n3")
     node.members.remove("rabbit@n3")
-    assert node.act("start", timeout=240, absent_node_timeout="1s") == (SUCCESS, "")
+    assert node.act("start", timeout=240) == (SUCCESS, "")
     assert len(node.calls_to("force_boot")) == 1
     assert is_removed(node, "n3")
 
 
-def test_no_removal_without_timeout_or_quorum(cluster: FakeCluster) -> None:
+def test_no_removal_without_approval_or_quorum(cluster: FakeCluster) -> None:
     node = waiting_for_n3(cluster, last_write=1000.0)
-    publish_states(cluster, n2=timed_out_state(999.0))
+    publish_states(cluster, n2=given_up_state(999.0))
     for _ in range(30):
         node.act("start", timeout=240)
         node.act("stop")
     cluster.partition(["n1"], ["n2"], ["n3"])
+    approve_start_without(cluster, "n3")
     for _ in range(30):
-        node.act("start", timeout=240, absent_node_timeout="60s")
+        node.act("start", timeout=240)
         node.act("stop")
     assert not node.calls_to("forget_cluster_node")
 
