@@ -98,16 +98,11 @@ class RabbitMQ(Clustered):
         if not self.host.files.exists(cookie):
             raise OcfError(ERR_ARGS, f"{cookie} does not exist: install the same cookie on all nodes (parameter home)")
         require_supported(self.host, self.params, self.address_for_peers(), self.deadline.at_most(ENV_TIMEOUT))
-        # A problem with these files must not prevent a broker that has data from starting.
-        if self.context.action == "validate-all":
-            if path := self.params.text("credentials_file"):
-                from quorate.agents.rabbitmq.amqp_check import read_login
+        # A problem with this file must not prevent a broker that has data from starting.
+        if self.context.action == "validate-all" and (path := self.params.text("credentials_file")):
+            from quorate.agents.rabbitmq.amqp_check import read_login
 
-                read_login(self.host, path)
-            if path := self.params.text("definitions"):
-                from quorate.agents.rabbitmq import definitions
-
-                definitions.read(self.host, path)
+            read_login(self.host, path)
 
     # --- start and reload
 
@@ -167,14 +162,14 @@ class RabbitMQ(Clustered):
         self.broker.try_synchronise_membership()
 
     def _configure(self, *, with_policies: bool) -> None:
-        """Apply the definitions and policies. Only log errors: a failure would restart all brokers at once."""
-        from quorate.agents.rabbitmq import definitions, policies
+        """Apply the policies if asked to, and record that the database is configured.
+
+        Errors are only logged, because a failure would restart all brokers at once.
+        """
+        from quorate.agents.rabbitmq import policies
 
         try:
-            # Definitions come first, because they may create the virtual hosts.
-            problems = definitions.apply(self.broker, self.may_change)
-            if with_policies:
-                problems += policies.apply(self.broker, self.may_change)
+            problems = policies.apply(self.broker, self.may_change) if with_policies else []
             for problem in problems:
                 self.log.warning(f"{self.context.action}: {problem}")
             self.state.policy_applied.write()

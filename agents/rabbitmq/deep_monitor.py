@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from quorate.agents.rabbitmq import cluster_status, definitions, partitions, policies, stores
+from quorate.agents.rabbitmq import cluster_status, partitions, policies, stores
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_UNAVAILABLE, EX_USAGE, TOOL_TIMED_OUT, ControlError
 from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, OutOfTime, QueueCheck, run_check
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
@@ -254,8 +254,7 @@ class DeepMonitor:
 
     def _check_runtime_state(self, status: Status, queues: QueueCheck) -> list[str]:
         problems = cluster_status.maintenance_problems(status)
-        problems += run_check(self._deadline, "queues", queues.check_and_repair)
-        return problems + definitions.apply(self._broker, self._may_change)
+        return problems + run_check(self._deadline, "queues", queues.check_and_repair)
 
     def _check_configuration(self, status: Status) -> list[str]:
         """Check the settings that only an operator changes, and restore the policies."""

@@ -182,17 +182,6 @@ PARAMETERS = (
         reloadable=True,
     ),
     Parameter(
-        "definitions",
-        default="",
-        shortdesc="Definitions file",
-        longdesc="A file of users, virtual hosts, permissions and policies, as written by 'rabbitmqctl "
-        "export_definitions'. It must be identical on all nodes and readable only by root and its group. It is "
-        "imported into a new database, and after a change by the next start, reload or depth-20 monitor. If it defines "
-        "an administrator and no 'guest', the default user 'guest' is deleted. An unusable file prevents forming a new "
-        "cluster, but not the start of an existing member.",
-        reloadable=True,
-    ),
-    Parameter(
         "tls_port",
         "integer",
         "0",

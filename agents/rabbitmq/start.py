@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.recovery import read_approvals, recovery_advice
-from quorate.agents.rabbitmq import boot, definitions, election, removal, stores
+from quorate.agents.rabbitmq import boot, election, removal, stores
 from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
 from quorate.agents.rabbitmq.cluster_status import members_of
 from quorate.agents.rabbitmq.ctl import ControlError
@@ -515,18 +515,13 @@ class Start:
     def _prepare(self, decision: Decision) -> None:
         broker = self._broker
         if decision.action is StartAction.FORM:
-            if path := broker.params.text("definitions"):
-                # Fail now if the file is unusable: no client could log in to the new cluster.
-                definitions.read(broker.host, path)
             self._coordinator.publish(FORM)
-            self._state.definitions_checksum.remove()
         elif decision.action is StartAction.FORGET_ABSENT:
             removal.forget_absent(broker, decision.peers)
         elif decision.action is StartAction.FORCE_BOOT:
             self._log.warning(f"start: running force_boot to boot without waiting for peers: {decision.reason}")
             broker.control().text("force_boot")
         elif decision.action in JOINS:
-            self._state.definitions_checksum.remove()
             self._state.joining.write()
             self._coordinator.publish(DATA)
 
@@ -715,4 +710,3 @@ class Start:
         self._log.warning(f"start: broker formed its own cluster instead of joining {', '.join(peers)}; retrying")
         self._startup.terminate(self._deadline)
         removal.set_data_aside(self._broker)
-        self._state.definitions_checksum.remove()

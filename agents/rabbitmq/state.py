@@ -82,12 +82,6 @@ FEATURE_FLAGS = StateFile(
     lifetime="From before the boot until that file is on disk.",
     if_lost="If a power loss during the boot has emptied that file, the node needs a rebuild.",
 )
-DEFINITIONS_CHECKSUM = StateFile(
-    "{home}/quorate-{id}.definitions",
-    purpose="The SHA-256 of the definitions file that was imported last.",
-    lifetime="Until the node forms or joins a cluster.",
-    if_lost="The file is imported again, which undoes later changes to what it defines.",
-)
 LAST_WRITE = StateFile(
     "{home}/quorate-{id}.last-write",
     purpose="When the database was last written, saved before a boot attempt changes its files.",
@@ -287,7 +281,6 @@ class NodeState:
         self.last_database = marker(LAST_DATABASE)
         self.joining = marker(JOINING)
         self.policy_applied = marker(POLICY_APPLIED)
-        self.definitions_checksum = marker(DEFINITIONS_CHECKSUM)
         self.last_write = marker(LAST_WRITE)
         self.stopped_earlier = marker(STOPPED_EARLIER)
         self.candidates = marker(CANDIDATES)

@@ -55,12 +55,10 @@ class RabbitNode:
         self.queues: list[dict[str, object]] = []
         self.raft: list[dict[str, object]] = []
         self.certificates = Result(0, '{"result":"ok"}', "")
-        self.users = {"guest"}
         # The answer to the question why the broker accepts no clients.
         self.closed = Result(0, "paused\n", "")
         self.down_vhosts: list[str] = []
         self.vhost_restart = Result(0, "", "")
-        self.refuses_definitions = False
         # The number of queues that are stuck in mirror synchronisation.
         self.stuck = 0
         self.can_unblock = True
@@ -213,23 +211,6 @@ class RabbitNode:
 
     def ctl_check_if_node_is_mirror_sync_critical(self, args: list[str], vhost: str) -> Result:
         return self.critical("mirrors")
-
-    def ctl_import_definitions(self, args: list[str], vhost: str) -> Result:
-        path = args[0]
-        assert self.host.files.owners[path] == "rabbitmq", "the tool runs as the broker's user"
-        data = json.loads(self.host.files.read(path))
-        if self.refuses_definitions:
-            return Result(70, "", f"Error: cannot import {data}")
-        self.users |= {user["name"] for user in data.get("users", [])}
-        self.vhosts |= {row["name"]: "undefined" for row in data.get("vhosts", [])}
-        return Result(0, "", "")
-
-    def ctl_list_users(self, args: list[str], vhost: str) -> Result:
-        return Result(0, json.dumps([{"user": name, "tags": []} for name in sorted(self.users)]), "")
-
-    def ctl_delete_user(self, args: list[str], vhost: str) -> Result:
-        self.users.remove(args[0])
-        return Result(0, "", "")
 
     def ctl_forget_cluster_node(self, args: list[str], vhost: str) -> Result:
         if "--node" in args:

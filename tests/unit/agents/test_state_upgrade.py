@@ -32,6 +32,7 @@ PREVIOUS = {
 RETIRED = {
     # Only a removed parameter used these.
     "{run}/{id}.absent",
+    "{home}/quorate-{id}.definitions",
     # The instance starts, and loses its traffic if it alone is not ready.
     "{run}/{id}.unusable",
     # The next SST is not delayed.

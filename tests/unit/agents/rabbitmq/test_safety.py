@@ -161,10 +161,9 @@ def test_monitor_changes_nothing_while_unmanaged(cluster: FakeCluster) -> None:
         {"name": "a", "policy": "quorate-mirror", "state": "running", "slave_pids": ["x"]},
         {"name": "b", "type": "quorum", "members": node.members, "online": node.peer_members, "leader": "rabbit@n2"},
     ]
-    node.host.files.put("/etc/definitions.json", "{}", 0o600)
     for stuck in (0, 1):
         node.stuck = stuck
-        node.act("monitor", depth=20, recurring=True, definitions="/etc/definitions.json", default_queue_type="quorum")
+        node.act("monitor", depth=20, recurring=True, default_queue_type="quorum")
     assert {argv[4] for argv in node.host.ran if not argv[4].startswith("list_")} == {"cluster_status", "eval"}
     assert (node.stale_log_names, node.stuck) == (1, 1)
     node.host.attributes.unmanaged = ""
@@ -248,3 +247,10 @@ def test_feature_flags_that_a_boot_has_emptied_are_restored(cluster: FakeCluster
     assert ["sync", "--", path] in map(list, node.host.ran)
     # A flag that an operator enables later would be missing in the copy.
     assert not node.host.files.exists(f"{STATE}.feature-flags")
+
+
+def test_parameters_of_version_0_2_are_ignored(cluster: FakeCluster) -> None:
+    removed = {"absent_node_timeout": "60s", "definitions": "/etc/missing.json"}
+    node = started(cluster, **removed)
+    for action in ("validate-all", "monitor", "reload-agent", "stop"):
+        assert node.act(action, **removed) == (SUCCESS, "")
