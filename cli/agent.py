@@ -1,4 +1,4 @@
-"""``quorate agent``: install and describe the resource agents, and run their actions manually."""
+"""``quorate agent``: package and describe the resource agents, and run their actions manually."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 import click
 
 from quorate import __version__
-from quorate.admin.installer import contents, deb, operations
+from quorate.admin.installer import deb
 from quorate.agents.registry import AGENTS, BY_NAME
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.agent import Agent
@@ -21,12 +21,11 @@ from quorate.lib.rc import DEGRADED, SUCCESS, OcfError
 from quorate.lib.system.host import RealHost
 
 DIRECTORY = click.Path(file_okay=False, resolve_path=True, path_type=Path)
-ROOT = click.option("--root", type=DIRECTORY, default="/", help="Use this directory instead of /, like DESTDIR.")
 
 
 @click.group()
 def agent() -> None:
-    """Install, list and describe the OCF resource agents, or run an action manually.
+    """Package, list and describe the OCF resource agents, or run an action manually.
 
     \b
     Examples:
@@ -34,37 +33,6 @@ def agent() -> None:
       quorate agent show rabbitmq
       quorate agent run keystone monitor --port 5000 --depth 10
     """
-
-
-@agent.command()
-@ROOT
-def install(root: Path) -> None:
-    """Install or upgrade the agents, node commands, units and manual pages on this host, without a package.
-
-    No service is enabled or restarted. The agents use /usr/bin/python3, not this Python environment. Install its
-    pymysql and pika modules, iptables and iproute2 from the distribution.
-
-    \b
-    Examples:
-      sudo "$(command -v quorate)" agent install
-      quorate agent install --root staging/
-    """
-    operations.install(root)
-    click.echo(f"installed the agents of version {__version__} in {root / contents.PROVIDER}")
-
-
-@agent.command()
-@ROOT
-def uninstall(root: Path) -> None:
-    """Remove what `quorate agent install` or `make install` installed. Configuration, data and logs are kept.
-
-    Refused while Pacemaker runs a Quorate resource on this host.
-
-    \b
-    Examples:
-      sudo "$(command -v quorate)" agent uninstall
-    """
-    click.echo("removed the agents" if operations.uninstall(root) else f"the agents are not installed in {root}")
 
 
 @agent.command()

@@ -47,7 +47,7 @@ def test_the_package_passes_lintian_and_documents_every_parameter(tmp_path: Path
 
 @pytest.mark.slow
 def test_a_wheel_built_from_the_sdist_works_without_the_checkout(tmp_path: Path) -> None:
-    clone, venv, node = tmp_path / "clone", tmp_path / "venv", tmp_path / "node"
+    clone, venv = tmp_path / "clone", tmp_path / "venv"
     ignored = shutil.ignore_patterns(".git", ".venv", ".state", ".*_cache", "*.egg-info", "chaos-*")
     shutil.copytree(ROOT, clone, symlinks=True, ignore=ignored)
     run(sys.executable, "-m", "build", "--outdir", tmp_path, clone)
@@ -62,7 +62,3 @@ def test_a_wheel_built_from_the_sdist_works_without_the_checkout(tmp_path: Path)
 
     quorate = venv / "bin/quorate"
     assert Path(run(quorate, "agent", "package", "-o", tmp_path).strip()).is_file()
-    run(quorate, "agent", "install", "--root", node)
-    assert 'name="galera"' in run(node / "usr/lib/ocf/resource.d/quorate/galera", "meta-data")
-    run(quorate, "agent", "uninstall", "--root", node)
-    assert not list(node.rglob("*quorate*"))
