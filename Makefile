@@ -120,8 +120,6 @@ check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and buil
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
-	$(BIN)/vermin --target=3.9- --violations --no-tips admin agents lib
-	$(BIN)/python -I tests/support/python39.py admin agents lib
 
 .PHONY: coverage
 coverage: packages $(VENV)/.installed ## Measure the branch coverage of the tests that need no lab, for each package

@@ -24,7 +24,7 @@ def doctor(access: Access, topology: str | None, checks: tuple[str, ...], timeou
     """Check nodes for configuration faults, and print the fix for each. Nothing is changed.
 
     Without options, check this node. With --host, --lab or --topology, check each of those nodes, and also compare
-    their keys, clocks and settings. The nodes need only Python 3.9.
+    their keys, clocks and settings. The nodes need only Python 3.11.
 
     Exits with 1 if there are errors, and otherwise with 4 if a node was unreachable or a check did not finish.
 

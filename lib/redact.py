@@ -28,7 +28,7 @@ _SETTING_ABOUT_SECRET = re.compile(
 _PLACEHOLDERS = frozenset(("", "on", "off", "yes", "no", "true", "false", "none", "lrm://", "..."))
 _LONGEST_HARMLESS_VALUE = 100
 
-# The alternatives must not overlap, or backtracking takes exponential time. Python 3.9 has no possessive quantifiers.
+# The alternatives must not overlap, or backtracking takes exponential time.
 _QUOTED = r"""(?:'(?:\\.|\\$|[^'\\])*(?:'|$)|"(?:\\.|\\$|[^"\\])*(?:"|$))"""
 _WORD = rf"(?:[bu]?{_QUOTED}(?=[,;)\]}}>]|/>)|(?:[bu]?{_QUOTED})+\S*|(?::{_QUOTED}|\\.|\S)+)"
 _VALUE = re.compile(_WORD)

@@ -1,7 +1,7 @@
 """Compare Keystone with a description, correct it, or send a request through each endpoint. It runs on a node.
 
 It reads one JSON object from standard input, so that no password is on a command line, and prints a JSON list of
-sentences. :mod:`quorate.admin.deploy.identity` builds that object. Only the standard library of Python 3.9 is used.
+sentences. :mod:`quorate.admin.deploy.identity` builds that object. Only the standard library is used.
 See https://docs.openstack.org/api-ref/identity/v3/.
 """
 

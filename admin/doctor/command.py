@@ -79,7 +79,7 @@ def argument_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="quorate-doctor",
         description="Check this node for configuration faults, and print the fix for each. With --host, check "
-        "those nodes instead, and compare their keys, clocks and settings. They need only Python 3.9. "
+        "those nodes instead, and compare their keys, clocks and settings. They need only Python 3.11. "
         "Nothing is changed.",
         epilog="Exit code: 0 healthy or only warnings, 1 errors found, 2 invalid input, 3 not root or no ssh, "
         "4 no errors found, but a node or a check is unknown.",

@@ -1,4 +1,4 @@
-"""Inspect a node through a Remote. It needs only Python 3.9: the code is sent along, and never written to its disk.
+"""Inspect a node through a Remote. It needs only Python 3.11: the code is sent along, and never written to its disk.
 
 The node reads two lines, the code and the Request as JSON. Its last line of output is the Inspection as JSON.
 """
@@ -30,8 +30,8 @@ _FINDING = {
 _INSPECTION = {"source": frozenset({"", "topology", "cib", "installed"}), "findings": [_FINDING], "facts": dict}
 _BOOTSTRAP = "import base64, sys, zlib; exec(zlib.decompress(base64.b64decode(sys.stdin.readline())))"
 _LOADER = """
-if sys.version_info < (3, 9):
-    sys.exit("Python 3.9 or later is required")
+if sys.version_info < (3, 11):
+    sys.exit("Python 3.11 or later is required")
 import importlib.util
 class Loader:
     def find_spec(self, name, *_):
@@ -78,7 +78,7 @@ def inspect_remote(remote: Remote, node: str, program: bytes, request: Request, 
             inspection.facts[CLOCK.name] = clock_offset(remote, node)
     except (Failed, ValueError, TypeError, KeyError) as error:
         cause = error if isinstance(error, Failed) else "invalid response"
-        fix = f"make sure that {node} is up and has Python 3.9, and that you can become root there without a prompt"
+        fix = f"make sure that {node} is up and has Python 3.11, and that you can become root there without a prompt"
         return Inspection("", [Finding(node, f"the node was not checked: {cause}", fix, UNKNOWN, check="ssh")])
     return inspection
 

@@ -73,9 +73,9 @@ def site_directory() -> str:
     Raises:
         Unavailable: The system's Python is missing or too old for the agents.
     """
-    script = "import site, sys; assert sys.version_info >= (3, 9); print(*site.getsitepackages())"
+    script = "import site, sys; assert sys.version_info >= (3, 11); print(*site.getsitepackages())"
     try:
         found = subprocess.run([PYTHON, "-ISc", script], capture_output=True, text=True, check=True).stdout.split()
     except (OSError, subprocess.CalledProcessError):
-        raise Unavailable(f"the agents need Python 3.9 or later at {PYTHON}") from None
+        raise Unavailable(f"the agents need Python 3.11 or later at {PYTHON}") from None
     return next((path for path in found if path.startswith("/usr/lib/")), found[0]).lstrip("/")

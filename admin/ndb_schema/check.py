@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -132,7 +133,7 @@ def _check_collations(schema: Schema) -> Iterator[Finding]:
 def _check_reserved_words(table: Table) -> Iterator[Finding]:
     names = {table.name, *(column.name for column in table.columns), *(key.name for key in table.keys)}
     tokens = table.create.tokens
-    for before, token in zip(tokens, tokens[1:]):
+    for before, token in itertools.pairwise(tokens):
         if token.keyword in _RESERVED and token.text in names and before.keyword in _BEFORE_NAME:
             names.remove(token.text)
             reason = "MySQL reserves this word, so the file and the application must quote it"
@@ -274,7 +275,7 @@ def _check_foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) ->
 
 def mismatched_columns(table: Table, parent: Table, foreign_key: ForeignKey) -> tuple[tuple[Column, Column], ...]:
     """Return the (child, parent) string columns whose types or lengths differ. InnoDB allows this; NDB does not."""
-    pairs = zip(foreign_key.columns, foreign_key.target(parent))
+    pairs = zip(foreign_key.columns, foreign_key.target(parent), strict=False)
     joined = [(table.column(name), parent.column(other)) for name, other in pairs]
     return tuple(
         (column, other)

@@ -9,7 +9,6 @@ from graphlib import CycleError, TopologicalSorter
 from quorate.admin.ndb_schema.convert import Conversion
 from quorate.admin.ndb_schema.reading import read_schema
 from quorate.admin.ndb_schema.source import read_source
-from quorate.lib.compat import zip_strict
 
 _DATABASE = re.compile(r"^(?=USE |--\r?\n-- Current Database: )", re.MULTILINE)
 _TABLE = re.compile(r"(?:^--.*\n|^\r?\n)*^DROP TABLE IF EXISTS `", re.MULTILINE)
@@ -53,7 +52,7 @@ def parents_first(dump: str, parents: Mapping[str, Collection[str]]) -> str:
     # The trailer creates the views and restores the session variables, so it must stay last.
     end = _END.search(dump, begins[-1])
     stops = [*begins[1:], end.start() if end else len(dump)]
-    sections = [dump[begin:stop] for begin, stop in zip_strict(begins, stops)]
+    sections = [dump[begin:stop] for begin, stop in zip(begins, stops, strict=True)]
     names = [_table_name(section) for section in sections]
     dependencies = {
         child: {index for index, other in enumerate(names) if other != name and other in parents.get(name, ())}

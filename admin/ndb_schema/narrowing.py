@@ -13,7 +13,6 @@ from quorate.admin.ndb_schema.rewriting import quoted, quoted_table
 from quorate.admin.ndb_schema.rules import Finding
 from quorate.admin.ndb_schema.schema import Column, Schema, Table, Write
 from quorate.admin.ndb_schema.source import Token
-from quorate.lib.compat import zip_strict
 
 _ESCAPE = r"\\[^%_]|{0}{0}"
 """Two characters in a string literal that stand for one. The backslash before % and _ is kept."""
@@ -52,8 +51,8 @@ def narrowed_columns(before: Schema, after: Schema) -> tuple[Narrowing, ...]:
     """Compare a schema with its conversion."""
     return tuple(
         Narrowing(table, old, new.kind, new.arguments[0])
-        for table, converted in zip_strict(before.tables, after.tables)
-        for old, new in zip_strict(table.columns, converted.columns)
+        for table, converted in zip(before.tables, after.tables, strict=True)
+        for old, new in zip(table.columns, converted.columns, strict=True)
         if old.kind in ("TEXT", "BLOB") and new.kind in ("VARCHAR", "VARBINARY")
     )
 
@@ -108,7 +107,7 @@ def _values(cursor: Cursor, names: Sequence[str]) -> Iterator[tuple[str, Cursor]
             values = [] if row.done else row.items()
             if values and len(values) != len(names):
                 cursor.fail()
-            yield from zip(names, values)
+            yield from zip(names, values, strict=False)
             cursor.accept(",")
         if cursor.done:
             return

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 
 from quorate.admin.ndb_schema.edits import Edit
-from quorate.lib.compat import StrEnum
 
 
 class Severity(StrEnum):

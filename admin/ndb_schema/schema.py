@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 
 from quorate.admin.ndb_schema.rules import Finding
 from quorate.admin.ndb_schema.source import Source, Span, Statement
-from quorate.lib.compat import StrEnum
 
 
 class KeyKind(StrEnum):

@@ -170,7 +170,7 @@ def _table(title: str, columns: Sequence[str], cells: Mapping[str, Mapping[str, 
     """Return an empty line and a table, or nothing without *cells*. The cell of the column "" fills a line's gaps."""
     table = [[title, *columns]]
     table += [[name, *(line.get(each, line.get("", "-")) for each in columns)] for name, line in cells.items()]
-    widths = [max(map(len, column)) for column in zip(*table)]
+    widths = [max(map(len, column)) for column in zip(*table, strict=False)]
     return ["", *("  ".join(map(str.ljust, line, widths)).rstrip() for line in table)] if cells else []
 
 

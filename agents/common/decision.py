@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import NamedTuple
-
-from quorate.lib.compat import StrEnum
 
 
 class Step(StrEnum):

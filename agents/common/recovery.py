@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.agents.common import timeline as timelines
 from quorate.agents.common.decision import Decision, Step
 from quorate.agents.common.timeline import Survey, Timeline
-from quorate.lib.compat import StrEnum
 from quorate.lib.ocf.declare import NodeAttribute, StateFile
 from quorate.lib.rc import ERR_GENERIC, OcfError
 

@@ -150,7 +150,10 @@ class Uwsgi(Server):
 
     def _sockets(self, argv: list[str]) -> list[Endpoint]:
         """Return the HTTP and HTTPS sockets of a command line and its ini file."""
-        settings = [word[2:] if "=" in word else f"{word[2:]}={value}" for word, value in zip(argv, [*argv[1:], ""])]
+        settings = [
+            word[2:] if "=" in word else f"{word[2:]}={value}"
+            for word, value in zip(argv, [*argv[1:], ""], strict=False)
+        ]
         try:
             settings += self.host.files.read(_value(argv, "--ini")).decode("utf-8", "replace").splitlines()
         except OSError:

@@ -9,8 +9,9 @@ tables by timing or by node name. The tables of a broker that stopped earlier br
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 from quorate.agents.rabbitmq.state import DATA, FORM, FRESH, LEFT, PAUSED, RUN, Candidate
-from quorate.lib.compat import StrEnum
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

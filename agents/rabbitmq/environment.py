@@ -102,7 +102,7 @@ def read_variables(host: Host, params: Params, names: tuple[str, ...], timeout: 
     env = {"PATH": BASE_PATH, "HOME": params.text("home")}
     result = host.run(["/bin/sh", "-c", script, "sh", ENV_FILE], timeout=timeout, user=params.text("user"), env=env)
     values = result.out.split("\0")[:-1]
-    return dict(zip(("host", *names), values)) if len(values) == len(names) + 1 else {}
+    return dict(zip(("host", *names), values, strict=False)) if len(values) == len(names) + 1 else {}
 
 
 def _absolute(path: str, home: str) -> str:

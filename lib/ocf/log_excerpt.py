@@ -38,7 +38,7 @@ def first_error(lines: list[str]) -> str:
     Later errors are usually consequences. A message that ends with a colon is continued with the next line.
     """
     lines = [_COLOUR.sub("", line).strip() for line in lines]
-    for line, following in zip(lines, [*lines[1:], ""]):
+    for line, following in zip(lines, [*lines[1:], ""], strict=False):
         message = _PYTHON_PREFIX.sub("", _message(line))
         if _ERLANG_SERVER.fullmatch(message):
             report = " ".join(map(_message, lines[lines.index(line) :]))

@@ -56,7 +56,7 @@ def read_servers(host: Host, socket: str, deadline: Deadline) -> list[Server]:
     reply = ask(host, socket, "show stat -1 4 -1", deadline)
     heading, *rows = (line.split(",") for line in reply.splitlines() or [""])
     try:
-        servers = [Server(dict(zip(heading, row))) for row in rows]
+        servers = [Server(dict(zip(heading, row, strict=False))) for row in rows]
     except (KeyError, ValueError):
         raise HealthCheckError(f"{socket} sent invalid statistics: {reply[:60]}") from None
     return [each for each in servers if not each.name.startswith(UNCHECKED)]

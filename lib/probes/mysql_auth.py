@@ -27,4 +27,4 @@ def scramble(plugin: bytes, password: bytes, nonce: bytes) -> bytes | None:
         mask = sha256(sha256(digest).digest() + nonce).digest()
     else:
         return None
-    return bytes(left ^ right for left, right in zip(digest, mask))
+    return bytes(left ^ right for left, right in zip(digest, mask, strict=False))

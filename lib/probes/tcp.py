@@ -5,7 +5,6 @@ A failure of the service raises :class:`HealthCheckError`. A local lack of descr
 
 from __future__ import annotations
 
-import _socket
 import errno
 
 from quorate.lib.rc import ERR_GENERIC, OcfError
@@ -92,7 +91,7 @@ class Connection:
 
     def _failed(self, error: OSError) -> HealthCheckError:
         # These are different classes before Python 3.10.
-        if isinstance(error, (TimeoutError, _socket.timeout)):
+        if isinstance(error, TimeoutError):
             return HealthCheckError(
                 f"{self.label} accepted the connection but did not answer within {self.deadline.length:.1f} s",
                 timed_out=True,

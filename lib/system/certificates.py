@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ def expiry_times(pem: bytes) -> list[float]:
             raise ValueError("truncated certificate") from None
         century = b"" if tag == 0x18 else b"20" if value < b"50" else b"19"
         expiry = datetime.strptime((century + value).decode(), "%Y%m%d%H%M%SZ")
-        times.append(expiry.replace(tzinfo=timezone.utc).timestamp())
+        times.append(expiry.replace(tzinfo=UTC).timestamp())
     return times
 
 

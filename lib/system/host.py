@@ -390,7 +390,7 @@ def _connect(family: int, address: str | tuple[str, int], timeout: float) -> Soc
     try:
         sock.settimeout(timeout)
         sock.connect(address)
-    except _socket.timeout:
+    except TimeoutError:
         sock.close()
         raise OSError(errno.ETIMEDOUT, "connection timed out") from None
     except BaseException:

@@ -6,7 +6,7 @@ import sys
 
 
 def enable() -> None:
-    """Append the directories that Debian and RHEL packages install into to ``sys.path``."""
+    """Append the directories that Debian and a Python built from source install into to ``sys.path``."""
     version = f"python{sys.version_info.major}.{sys.version_info.minor}"
     directories = ["/usr/lib/python3/dist-packages"]
     directories += [f"{sys.base_prefix}/{lib}/{version}/site-packages" for lib in ("lib64", "lib")]

@@ -39,7 +39,7 @@ def main_processes(host: Host, binary: str, config: str) -> list[Process]:
 
 
 def _config_of(argv: list[str]) -> str:
-    options = dict(zip(argv, argv[1:]))
+    options = dict(zip(argv, argv[1:], strict=False))  # noqa: RUF007 (the monitor does not import itertools)
     root, name = DEFAULTS.get(basename(argv[0]), DEFAULTS["apache2"])
     return normpath(join(options.get("-d", root), options.get("-f", name)))
 
@@ -59,6 +59,10 @@ def daemon_processes(host: Host, main: Process, all_groups: list[str], groups: C
                 numbers[f"socket:[{fields[6]}]"] = int(number)
     if len(numbers) != len(all_groups):
         return []
-    wanted = [{each} for group, each in zip(all_groups, sorted(numbers, key=numbers.__getitem__)) if group in groups]
+    wanted = [
+        {each}
+        for group, each in zip(all_groups, sorted(numbers, key=numbers.__getitem__), strict=False)
+        if group in groups
+    ]
     children = [process for process in ownership.all_processes(host) if process.parent == main.pid]
     return [child for child in children if numbers.keys() & ownership.open_files(host, child.pid) in wanted]
