@@ -14,7 +14,7 @@ from quorate.lab.faults.base import Fault, unavailable_reason
 from quorate.lab.layout import has_hypervisor
 from quorate.lab.workloads.base import LoadProfile
 
-ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-bank")
+ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-register")
 SERVER_WORKLOADS = ("servers", "servers-strict")
 MIRRORED = "queue-mirrored"
 """The workload that needs mirrored queues."""

@@ -27,7 +27,7 @@ from quorate.lib.errors import Problem
 
 _APIS = ("keystone", "nova-api", "dashboard")
 _QUEUES = ("queue-mirrored", "queue-quorum")
-_SQL = ("sql-set", "sql-bank", "sql-register")
+_SQL = ("sql-set", "sql-register")
 _DATABASE = ("keystone", *_SQL)
 """Includes keystone, to show the effect on an application that uses the database."""
 _DATA = (*_QUEUES, "sql-set", "sql-register")

@@ -12,7 +12,6 @@ from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lab.workloads.queue import queue_mirrored, queue_quorum
 from quorate.lab.workloads.servers import Servers
-from quorate.lab.workloads.sql_bank import SqlBank
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lab.workloads.sql_set import ProxiedSqlSet, SqlSet
 from quorate.lib.errors import Problem
@@ -25,7 +24,6 @@ WORKLOADS: tuple[Callable[[], Workload], ...] = (
     queue_quorum,
     SqlSet,
     ProxiedSqlSet,
-    SqlBank,
     SqlRegister,
     Servers,
     partial(Servers, strict=True),

@@ -27,7 +27,7 @@ LOADS = {
     "queue-mirrored": 0.006,
     "queue-quorum": 0.009,
     "sql-set": 0.004,
-    "sql-bank": 0.007,
+    "sql-register": 0.007,
 }
 """Workloads and their usual latency (s)."""
 HOSTILE_TEXT = "<script>alert('&\"')</script>\x1b[31m\x00"
@@ -99,7 +99,7 @@ KILL = Plan(
     "kill-galera",
     "kill -9 of galera on one node",
     "SIGKILL: n2: 1 process",
-    {"sql-set": 5.4, "sql-bank": 5.2, "keystone": 0.9},
+    {"sql-set": 5.4, "sql-register": 5.2, "keystone": 0.9},
     all_recovered_s=14.3,
     events=(
         (3.9, "failed", "n2", "monitor of galera: not running (the process of galera is gone)"),
@@ -113,7 +113,7 @@ POWER = Plan(
     "power-off",
     "the power of one node is cut",
     "power: n2 is off",
-    {"keystone": 1.4, "nova-api": 3.2, "queue-mirrored": 5.8, "queue-quorum": 7.4, "sql-set": 6.3, "sql-bank": 6.1},
+    {"keystone": 1.4, "nova-api": 3.2, "queue-mirrored": 5.8, "queue-quorum": 7.4, "sql-set": 6.3, "sql-register": 6.1},
     hold=6.0,
     all_recovered_s=48.7,
     events=(

@@ -8,7 +8,6 @@ import pytest
 
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
-from quorate.lab.checkers.bank import BankChecker
 from quorate.lab.checkers.base import INVALID, MAX_QUOTED, UNKNOWN, VALID, Checker, Verdict, quote, run_checker, worst
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.checkers.queue import QueueChecker
@@ -23,7 +22,6 @@ from tests.support.histories import LOAD, HistoryBuilder
 ALL: tuple[Checker, ...] = (
     Audits(),
     Availability(LOAD),
-    BankChecker(LOAD, 30, 3),
     CatalogueChecker(LOAD),
     QueueChecker(LOAD),
     Recovery(),

@@ -16,7 +16,6 @@ from hypothesis import strategies as st
 
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
-from quorate.lab.checkers.bank import BankChecker
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Checker, Verdict
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.checkers.queue import QueueChecker
@@ -237,64 +236,6 @@ def erase_delivery(builder: HistoryBuilder, n: int) -> None:
             alter(builder, op, result=None, outcome=OK)
         elif op.f == "drain" and n in op.result:
             alter(builder, op, result=[m for m in op.result if m != n])
-
-
-# -- the bank --------------------------------------------------------------------------------------------
-
-BANK = BankChecker(LOAD, 500, 5)
-
-
-def bank_history(rng: Random) -> HistoryBuilder:
-    """All amounts are multiples of ten, so no subset of transfers can explain a difference of one."""
-    model, balances = Model(rng), [100] * 5
-
-    def transfer(start: int, end: int, amount: int) -> tuple[str, Any]:
-        if balances[start] < amount:
-            return FAIL, None
-        balances[start] -= amount
-        balances[end] += amount
-        return OK, None
-
-    def read_balances() -> tuple[str, Any]:
-        return OK, {str(account): balance for account, balance in enumerate(balances)}
-
-    for _ in range(60):
-        if rng.random() < 0.7:
-            start, end = rng.sample(range(5), 2)
-            amount = rng.randint(1, 4) * 10
-            model.invoke("transfer", [start, end, amount], lambda a=start, b=end, n=amount: transfer(a, b, n))
-        else:
-            model.invoke("read", None, read_balances, pure=True)
-    builder = model.apply_effects()
-    for node in NODES:
-        builder.ok("read", None, read_balances()[1], node=node, final=True)
-    return builder
-
-
-@FEW_EXAMPLES
-@given(SEEDS, st.sampled_from(["made", "account", "negative", "moved", "diverged", "unread"]))
-def test_bank(seed: int, violation: str) -> None:
-    rng = Random(seed)
-    builder = bank_history(rng)
-    assert_valid(BANK, builder)
-    final = ops_of(builder, "read", final=True)
-    read = pick(rng, final if violation in ("diverged", "unread") else ops_of(builder, "read"))
-    a, b = rng.sample(sorted(read.result), 2)
-    if violation == "unread":
-        builder.ops.remove(read)
-        assert BANK.check(builder.history).value == UNKNOWN
-        return
-    if violation == "made":
-        alter(builder, read, result={**read.result, a: read.result[a] + rng.choice((-10, -1, 1, 10))})
-    elif violation == "account":
-        alter(builder, read, result={account: n for account, n in read.result.items() if account != a})
-    elif violation == "negative":
-        total = read.result[a] + read.result[b]
-        alter(builder, read, result={**read.result, a: -1, b: total + 1})
-    else:
-        for op in final if violation == "moved" else [read]:
-            alter(builder, op, result={**op.result, a: op.result[a] + 1, b: op.result[b] - 1})
-    assert_invalid(replace(BANK, overdraft=violation != "negative"), builder)
 
 
 # -- the register ----------------------------------------------------------------------------------------

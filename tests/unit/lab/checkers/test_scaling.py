@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 
 from quorate.lab.checkers.availability import Availability
-from quorate.lab.checkers.bank import BankChecker
 from quorate.lab.checkers.base import VALID, Checker, run_checker
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.checkers.queue import QueueChecker
@@ -27,7 +26,6 @@ from tests.support.histories import NODES
 CHECKERS: tuple[Checker, ...] = (
     SetChecker("set", "insert", "read"),
     QueueChecker("queue"),
-    BankChecker("bank", 1600, 16),
     RegisterChecker("register"),
     TokenChecker("token"),
     CatalogueChecker("catalogue"),
@@ -36,13 +34,12 @@ KEPT = 8
 
 
 def calls(rounds: int) -> Iterator[tuple[str, str, Any, Any]]:
-    """Yield ``(workload, function, value, result)``, about eleven per round."""
+    """Yield ``(workload, function, value, result)``, about ten per round."""
     numbers = dict.fromkeys(range(12), 0)
     for n in range(rounds):
         yield "set", "insert", n, None
         yield "queue", "publish", n, None
         yield "queue", "consume", None, n - 100 if n >= 100 else None
-        yield "bank", "transfer", [n % 16, (n + 1) % 16, 1], None
         key = n % 12
         numbers[key] += 1
         yield "register", "write", [key, numbers[key]], None
@@ -57,7 +54,7 @@ def calls(rounds: int) -> Iterator[tuple[str, str, Any, Any]]:
 
 def write(path: Path, operations: int) -> int:
     """Write a valid history of about *operations* operations and return the exact number."""
-    rounds = operations // 11
+    rounds = operations // 10
     index, t, lines = 0, 0.0, [{"type": "run", "nodes": list(NODES), "workloads": [c.name for c in CHECKERS]}]
 
     def add(workload: str, f: str, value: Any, result: Any, node: str = "n1", final: bool = False) -> None:
@@ -85,9 +82,6 @@ def write(path: Path, operations: int) -> int:
     for node in NODES:
         for start in range(0, rounds, 5000):
             add("set", "read", [start, start + 5000], list(range(start, min(rounds, start + 5000))), node, True)
-        moved = [rounds // 16 + (account < rounds % 16) for account in range(16)]
-        balances = {str(account): 100 - moved[account] + moved[account - 1] for account in range(16)}
-        add("bank", "read", None, balances, node, True)
         for key in range(12):
             add("register", "read", key, len(range(key, rounds, 12)), node, True)
         add("catalogue", "list-keypairs", None, [f"k{m}" for m in range(rounds - KEPT, rounds)], node, True)
@@ -116,7 +110,7 @@ def check_valid(path: Path) -> None:
 
 def check_invalid(path: Path) -> None:
     history = read_history(path)
-    assert [checker.name for checker in CHECKERS if run_checker(checker, history).value == VALID] in ([], ["bank"])
+    assert [checker.name for checker in CHECKERS if run_checker(checker, history).value == VALID] == []
 
 
 @pytest.mark.slow

@@ -185,7 +185,7 @@ def test_a_scenario_is_skipped_if_the_cluster_lacks_what_it_needs() -> None:
     cluster, remote = real(FOREIGN.replace('id="l"', 'id="cli-ban-x"'), cloud=False)
     remote.on("systemctl is-enabled", Result(1, "disabled", ""), node="n2")
     runs, skipped = select(["kill-keystone", "ban-rabbitmq", "reset", "kill-galera"], plan.POWER, cluster=cluster)
-    assert runs == {"kill-galera": ("sql-set", "sql-bank", "sql-register")}
+    assert runs == {"kill-galera": ("sql-set", "sql-register")}
     assert ["--clouds" in skipped["kill-keystone"], "not enabled" in skipped["reset"]] == [True, True]
 
 
