@@ -152,7 +152,7 @@ chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbea
 	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/heartbeat --html $(REPORT)/index.html
 
 .PHONY: bench
-bench: $(VENV)/.installed ## List the benchmarks, or run one on the lab: make bench ARGS='detection --rounds 20'
+bench: $(VENV)/.installed ## List the benchmarks, or run one on the lab: make bench ARGS='idle-cpu --seconds 60'
 	$(BIN)/python -m tests.bench $(or $(ARGS),--help)
 
 .PHONY: prove

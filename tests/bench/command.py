@@ -18,15 +18,11 @@ from quorate.admin.progress import ConsoleProgress
 from quorate.cli.lab.options import NAME
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
-from quorate.lab.services import service
 from quorate.lib.errors import Inconclusive, Problem
 from tests.bench import (
     agent_cpu,
-    cib_scale,
-    detection_time,
     false_positives,
     idle_cpu,
-    recovery_time,
 )
 from tests.bench.amqp_scale import run as amqp_run
 from tests.bench.amqp_scale import settings as amqp_settings
@@ -104,12 +100,12 @@ def _pass_session(command: Callable[..., int]) -> Callable[..., int]:
 
 @click.group(context_settings={"show_default": True})
 def bench() -> None:
-    """Measure CPU usage, failure detection and recovery on a running lab.
+    """Measure CPU usage, false positives and the failover of many AMQP clients on a running lab.
 
     \b
     Examples:
       make bench ARGS=agent-cpu
-      make bench ARGS='detection --polling --markdown out/detection.md'
+      make bench ARGS='idle-cpu --polling --markdown out/idle-cpu.md'
     """
 
 
@@ -181,114 +177,6 @@ def bench_false_positives(session: Session, scale: float, seed: int, sentinel: b
         if result.false_positives or result.withdrawals or result.database_changes
     ]
     return session.report(results, [false_positives.table(results)], problems)
-
-
-@bench.command("detection")
-@click.option("--rounds", type=click.IntRange(1), default=3, help="Number of failures per service.")
-@click.option("--signal", type=click.Choice(["KILL", "STOP"]), default="KILL", help="Simulate a crash or a hang.")
-@click.option("--services", default="", metavar="A,B", show_default="all except haproxy", help="Services to test.")
-@click.option("--seed", default=0, help="Random seed for the timing of the failures.")
-@click.option("--label", default="", show_default="sentinel or polling", help="Name of this run in comparisons.")
-@click.option("--save", type=_FILE, help="Save the results to FILE, for use with --compare-with.")
-@click.option("--compare-with", type=_FILE, multiple=True, help="Also show the results saved in FILE. Repeatable.")
-@_SENTINEL
-@_pass_session
-def bench_detection(
-    session: Session,
-    rounds: int,
-    signal: str,
-    services: str,
-    seed: int,
-    label: str,
-    save: Path | None,
-    compare_with: tuple[Path, ...],
-    sentinel: bool,
-) -> int:
-    """Measure how quickly Pacemaker reacts to a crashed or hung service.
-
-    Time starts when the service's last process exits, or when SIGSTOP is sent. The results show the time until
-    Pacemaker logs its first recovery action, and until the service responds again. Exits with 1 if a failure goes
-    undetected. Use --polling on a lab that runs the ocf:heartbeat agents.
-
-    \b
-    Examples:
-      make bench ARGS='detection --rounds 20 --save out/sentinel.json'
-      make bench ARGS='detection --polling --compare-with out/sentinel.json'
-      make bench ARGS='detection --signal STOP --services galera,keystone'
-    """
-    baselines = [detection_time.load(path) for path in compare_with]
-    if any(baseline.signal != signal for baseline in baselines):
-        raise Problem(f"--compare-with: saved results must use the same signal as this run (SIG{signal})")
-    names = tuple(name.strip() for name in services.split(",") if name.strip())
-    detection_time.select_targets(session.lab, names)  # Reject unknown names before changing the CIB.
-    settings = detection_time.Settings(rounds, signal == "STOP", names, seed=seed)
-    with session.measuring(sentinel):
-        detections = detection_time.measure(session.lab, settings, session.progress)
-    run = detection_time.Run(label or ("sentinel" if sentinel else "polling"), signal, tuple(detections))
-    if save is not None:
-        detection_time.save(save, run)
-    table = detection_time.comparison_table([*baselines, run]) if baselines else detection_time.table(run)
-    return session.report({**asdict(run), "summaries": detection_time.summarize(detections)}, [table])
-
-
-@bench.command("recovery")
-@click.argument("topologies", nargs=-1, type=click.Path(exists=True, dir_okay=False, path_type=Path))
-@click.option("--service", "service_name", default="rabbitmq", metavar="NAME", help="The service to test.")
-@click.option("--rounds", type=click.IntRange(1), default=5, help="Number of times to run each case.")
-@click.option(
-    "--case", "cases", type=click.Choice(recovery_time.CASES), multiple=True, help="Run only this case. Repeatable."
-)
-@click.option("--no-boot-delay", is_flag=True, help="Skip the simulated 5 s firmware delay when a node boots.")
-@_pass_session
-def bench_recovery(
-    session: Session,
-    topologies: tuple[Path, ...],
-    service_name: str,
-    rounds: int,
-    cases: tuple[str, ...],
-    no_boot_delay: bool,
-) -> int:
-    """Compare one service's recovery time under different resource agents.
-
-    Each file in TOPOLOGIES selects an agent. The default compares ocf:quorate with ocf:heartbeat. A round takes about
-    six minutes: it starts the service, kills one instance, restarts the clone, powers off one node, then powers off
-    all nodes. A case ends when the service is started and responds on every node.
-
-    All other services are stopped during the run, and the CIB is restored afterwards. Testing RabbitMQ deletes all
-    of its queues and messages.
-
-    \b
-    Examples:
-      make bench ARGS='recovery lab/topology.yaml lab/topologies/polling.yaml'
-      make bench ARGS='recovery --case power-off --no-boot-delay'
-    """
-    target = service(service_name)
-    variants = [
-        recovery_time.build_variant(session.lab, path, target) for path in topologies or recovery_time.TOPOLOGIES
-    ]
-    settings = recovery_time.Settings(rounds, cases or recovery_time.CASES, boot_delay=not no_boot_delay)
-    with session.measuring():
-        recoveries = recovery_time.measure(session.lab, target, variants, settings, session.progress)
-    return session.report(recoveries, [recovery_time.table(target.name, rounds, recoveries)])
-
-
-@bench.command("cib-scale")
-@click.option(
-    "--nodes", type=click.IntRange(cib_scale.CONTROLLERS + 1, 10_000), default=cib_scale.NODES, help="Number of nodes."
-)
-@click.option("--rounds", type=click.IntRange(1), default=3, help="Runs of each command.")
-@_pass_session
-def bench_cib_scale(session: Session, nodes: int, rounds: int) -> int:
-    """Measure generating and linting the CIB of a large cluster. Needs no lab.
-
-    Exits with 1 if, for 1300 nodes, generating or linting takes 5 s of CPU.
-
-    \b
-    Example:
-      make bench ARGS='cib-scale --markdown out/cib-scale.md'
-    """
-    timings = cib_scale.measure(nodes, rounds)
-    return session.report(timings, [cib_scale.table(nodes, timings)], cib_scale.problems(timings))
 
 
 _AMQP = amqp_settings.Settings()

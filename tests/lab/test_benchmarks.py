@@ -1,4 +1,4 @@
-"""A short run of each benchmark. ``recovery`` and ``amqp-scale`` have theirs in test_recovery and test_amqp_scale."""
+"""A short run of each benchmark. ``amqp-scale`` has its own in test_amqp_scale."""
 
 from __future__ import annotations
 
@@ -14,8 +14,6 @@ from quorate.lab.docker.lab import Lab
 
 SHORT = {
     "agent-cpu": (),
-    "cib-scale": ("--nodes", "10", "--rounds", "1"),
-    "detection": ("--rounds", "1", "--services", "keystone"),
     "false-positives": ("--scale", "0.005"),
     "idle-cpu": ("--seconds", "3"),
 }

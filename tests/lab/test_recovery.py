@@ -9,12 +9,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.cib.canonical.normalize import normalize
 from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
-from quorate.lab.services import service
-from tests.bench import recovery_time
 from tests.support.lab.queues import (
     assert_one_broker_cluster,
     await_leader,
@@ -24,7 +21,7 @@ from tests.support.lab.queues import (
     mirrors,
     publish,
 )
-from tests.support.lab.release import HAS_MIRRORS, RELEASE, REPLICATED_TYPE, TOPOLOGY, needs_mirrors
+from tests.support.lab.release import HAS_MIRRORS, RELEASE, REPLICATED_TYPE, needs_mirrors
 from tests.support.lab.tables import assert_one_primary_component, database, kill_service, prepare_database, rows, write
 
 QUEUE = "kept"
@@ -153,21 +150,6 @@ def test_ten_total_outages_in_a_row_lose_no_message(lab: Lab) -> None:
         await_leader(lab, "quorum-queue", lab.nodes, 30)
         found = {(queue, node): message_count(lab, node, queue) for queue in queues for node in lab.nodes}
         assert found == dict.fromkeys(found, MESSAGES + 20 * number), f"after outage {number}"
-    assert_one_broker_cluster(lab)
-
-
-@pytest.mark.timeout(900)
-def test_recovery_benchmark_restores_the_lab(lab: Lab) -> None:
-    """Run each case once. The first-start case wipes the brokers, so the AMQP user must be recreated."""
-    before = normalize(lab.cib())
-    broker = service("rabbitmq")
-    measurements = recovery_time.measure(
-        lab, broker, [recovery_time.build_variant(lab, TOPOLOGY, broker)], recovery_time.Settings(1)
-    )
-    assert [item.case for item in measurements] == list(recovery_time.CASES)
-    assert all(1 < item.seconds < recovery_time.RECOVERY_TIMEOUT for item in measurements), measurements
-    assert normalize(lab.cib()) == before
-    fill(lab, "n2", QUEUE, 1)
     assert_one_broker_cluster(lab)
 
 

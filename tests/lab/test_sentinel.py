@@ -53,7 +53,7 @@ def assert_crash_is_reported(lab: Lab, victim: Target, node: str) -> None:
     """Kill *victim*. The sentinel must notice the exit itself, without any failed check, and tell Pacemaker.
 
     The time until the recovery begins does not show that: Pacemaker first stops what is ordered after the service,
-    such as its DNS alias, which takes seconds on a busy host. `make bench ARGS=detection` measures the times.
+    such as its DNS alias, which takes seconds on a busy host. The chaos report shows the times.
     """
     # A monitor that happens to run just after the crash makes the report unnecessary. That is unlikely twice in a row.
     for _ in range(2):

@@ -7,80 +7,22 @@ import threading
 import time
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from quorate.lab import markdown
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lab.logs.events import Event
 from quorate.lab.services import BASE_SERVICES, Service
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Failed
 from tests.bench import detection_time
-from tests.bench.detection_time import Detection, Run, Settings, Target
+from tests.bench.availability import Availability
+from tests.bench.detection_time import Detection, Target
 from tests.support.lab import actions, sentinels
 from tests.support.lab.actions import RecoveryTimes
 from tests.support.lab.fake_cluster import answer_healthy, fake_cluster
 from tests.support.remote import FakeRemote
-
-DETECTIONS = (
-    Detection("keystone", "n1", 0.03, 0.09, 3.5),
-    Detection("keystone", "n2", 0.04, 0.11, 3.1, 0.25),
-    Detection("keystone", "n3", None, 6.5, 9.9, 6.75),
-    Detection("galera", "n1", 0.02, 0.08, 12.0),
-)
-
-
-def test_summary_per_service() -> None:
-    keystone, galera = detection_time.summarize(DETECTIONS)
-    assert (keystone.service, keystone.failures, keystone.reported_by_sentinel) == ("keystone", 3, 2)
-    assert (keystone.detected_s.median, keystone.detected_s.max) == (0.11, 6.5)
-    assert (keystone.recovered_s.median, keystone.recovered_s.max) == (3.5, 9.9)
-    assert keystone.start_s is not None
-    assert (keystone.start_s.median, keystone.start_s.max) == (3.5, 6.75)
-    assert (galera.failures, galera.detected_s.median, galera.detected_s.max, galera.start_s) == (1, 0.08, 0.08, None)
-    assert detection_time.summarize([]) == []
-
-
-def test_the_tables_have_as_many_cells_as_headings() -> None:
-    table = detection_time.table(Run("sentinel", "KILL", DETECTIONS))
-    assert table.rows[0] == ["keystone", "3", "2", "0.110 / 6.500", "3.500 / 6.750", "3.50 / 9.90"]
-    assert table.rows[1][4] == "-"
-    assert all(len(row) == len(table.headings) for row in table.rows)
-
-
-def test_comparison_includes_a_service_missing_from_one_run() -> None:
-    runs = [Run("sentinel", "KILL", DETECTIONS), Run("polling", "KILL", DETECTIONS[:1])]
-    table = detection_time.comparison_table(runs)
-    assert table.headings[:3] == ["service", "sentinel: recovery begins", "polling: recovery begins"]
-    assert table.rows == [
-        ["keystone", "0.110 / 6.500", "0.090 / 0.090", "3.50 / 9.90", "3.50 / 3.50"],
-        ["galera", "0.080 / 0.080", "-", "12.00 / 12.00", "-"],
-    ]
-    assert all(len(row) == len(table.headings) for row in table.rows)
-
-
-def test_markdown() -> None:
-    text = markdown.table(["a", "b"], [["x | y", "1"], ["two\nlines", "2"]])
-    assert text == "| a | b |\n| --- | ---: |\n| x \\| y | 1 |\n| two lines | 2 |\n"
-
-
-def test_save_and_load_round_trip(tmp_path: Path) -> None:
-    run = Run("sentinel", "KILL", DETECTIONS)
-    detection_time.save(tmp_path / "out" / "one.json", run)
-    assert detection_time.load(tmp_path / "out" / "one.json") == run
-
-
-@pytest.mark.parametrize("text", ["", "[]", "{}", '{"label": "a", "signal": "KILL", "detections": [{"x": 1}]}'])
-def test_malformed_result_file_is_rejected(tmp_path: Path, text: str) -> None:
-    path = tmp_path / "one.json"
-    path.write_text(text)
-    with pytest.raises(Problem, match=r"one\.json: not a result file"):
-        detection_time.load(path)
-    with pytest.raises(Problem, match="cannot be read"):
-        detection_time.load(tmp_path / "none.json")
 
 
 def test_recovery_requires_both_start_and_response() -> None:
@@ -103,15 +45,6 @@ def test_report_after_recovery_began_is_ignored() -> None:
         detection_time.relative_times("galera", "n1", RecoveryTimes(101.0, 100.5, 104.0), 100.0, 104.0).reported_s
         is None
     )
-
-
-def test_failures_are_spaced_to_avoid_crash_loop_detection() -> None:
-    assert detection_time.crash_loop_delay([], 1000.0) == 0.0
-    assert detection_time.crash_loop_delay([900.0, 990.0], 1000.0) == 0.0
-    assert detection_time.crash_loop_delay([500.0, 900.0, 950.0, 990.0], 1000.0) == pytest.approx(
-        900.0 + detection_time.CRASH_LOOP_WINDOW - 1000.0
-    )
-    assert detection_time.crash_loop_delay([0.0, 1.0, 2.0], 1000.0) == 0.0
 
 
 def healthy_remote() -> FakeRemote:
@@ -219,30 +152,16 @@ def test_unresponsive_service_is_not_recovered(
         detection_time.measure_detection(cluster, target, "n1")
 
 
-def test_failures_rotate_through_services_and_nodes(fake_node: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    killed: list[tuple[str, str]] = []
-
-    def measure_detection(lab: Any, target: Target, node: str, *, stop: bool) -> Detection:
-        killed.append((target.name, node))
-        return Detection(target.name, node, None, 1.0, 2.0)
-
-    monkeypatch.setattr(detection_time, "measure_detection", measure_detection)
-    remote = healthy_remote()
-    lab = fake_cluster(remote)
-    detection_time.measure(lab, Settings(2, services=("keystone", "galera"), jitter=0.0))
-    assert killed == [("keystone", "n1"), ("galera", "n2"), ("keystone", "n2"), ("galera", "n3")]
-    assert remote.lines().count("quorate-recover --cleanup --timeout=150") == 2
-    assert fake_node["watching"] == [], "there is no sentinel in this lab"
-    answer_healthy(remote, "keystone-clone", "sentinel-clone")
-    detection_time.measure(lab, Settings(1, jitter=0.0))
-    assert fake_node["watching"] == [["n1"]]
-
-
-def test_unknown_service_is_rejected() -> None:
-    lab = healthy()
-    assert [target.name for target in detection_time.select_targets(lab, ())] == [
-        service.name for service in BASE_SERVICES
-    ]
-    assert [target.name for target in detection_time.select_targets(lab, ("haproxy", "haproxy"))] == ["haproxy"]
-    with pytest.raises(Problem, match="unknown service 'heat'"):
-        detection_time.select_targets(lab, ("heat",))
+def test_availability_counts_from_the_end_of_the_last_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = iter((10.0, 11.0, 15.0))
+    monkeypatch.setattr(detection_time.time, "time", lambda: next(clock))
+    availability = Availability(("n1", "n2"))
+    assert availability.unresponsive_nodes() == ["n1", "n2"]
+    availability.record("n1", True)
+    availability.record("n2", True)
+    availability.record("n2", True)
+    assert (availability.unresponsive_nodes(), availability.available_since()) == ([], 11.0)
+    availability.record("n1", False)
+    assert availability.unresponsive_nodes() == ["n1"]
+    availability.record("n1", True)
+    assert availability.available_since() == 15.0

@@ -11,7 +11,6 @@ from quorate.cib.document import document_of, document_of_text, parse_document
 from quorate.cib.lint.rules import BY_ID, dependencies
 from quorate.cib.lint.run import lint
 from quorate.cib.topology.starter import starter
-from tests.bench import cib_scale
 from tests.support.cib.commands import CASES, run_cib
 from tests.support.cib.lint_cases import N3
 from tests.unit.cib.conftest import Write
@@ -162,7 +161,16 @@ GENERATED = {
     "virtual-ip": (CASES / "round-robin.yaml").read_text().replace("round-robin", "virtual-ip"),
     "haproxy": starter().replace("# frontend:", "frontend:"),
     "round-robin": (CASES / "round-robin.yaml").read_text(),
-    "remotes": cib_scale.topology(10),
+    "remotes": """
+        nodes: [{name: n1, address: 10.1.0.1}, {name: n2, address: 10.1.0.2}, {name: n3, address: 10.1.0.3}]
+        remotes: [{name: r1, address: 10.1.0.4, roles: [compute]}, {name: r2, address: 10.1.0.5, roles: [compute]}]
+        fencing:
+          - name: ipmi
+            template: ipmi
+            hosts: {n1: 10.2.0.1, n2: 10.2.0.2, n3: 10.2.0.3, r1: 10.2.0.4, r2: 10.2.0.5}
+            parameters: {username: fence, password_script: /etc/quorate/ipmi-password}
+        services: {galera: {}, rabbitmq: {}, keystone: {}, nova-api: {}, dashboard: {}, sentinel: {}}
+    """,
 }
 
 
