@@ -101,28 +101,56 @@ def missing_members(status: Status, expected: Sequence[str]) -> list[str]:
     return messages + ([f"not members of the cluster: {', '.join(non_members)}"] if non_members else [])
 
 
-def queue_problem(row: Row, cluster_size: int, running: Collection[str], expected_mirrors: int = 1) -> str:
+def queue_columns(*, has_mirroring: bool) -> tuple[str, ...]:
+    """Return the columns of ``list_queues`` that the functions of this module read."""
+    return COLUMNS + MIRROR_COLUMNS if has_mirroring else COLUMNS
+
+
+def is_mirrored(row: Row) -> bool:
+    """Return whether a policy mirrors the queue in a ``list_queues`` row, even if it has no mirror now."""
+    return isinstance(row.get("slave_pids"), list)
+
+
+def count_replicas(row: Row) -> tuple[int, int]:
+    """Return how many replicas a ``list_queues`` row has, and how many are online or synchronised, with the leader."""
+    if is_mirrored(row):
+        return 1 + len(string_list(row.get("slave_pids"))), 1 + len(string_list(row.get("synchronised_slave_pids")))
+    # RabbitMQ 4 lists the one member of a classic queue, but never as online.
+    if row.get("type") == "classic":
+        return 1, 1
+    return len(string_list(row.get("members"))), len(string_list(row.get("online")))
+
+
+def queue_problem(row: Row, cluster_size: int, running: Collection[str] = (), expected_mirrors: int = 1) -> str:
     """Classify a ``list_queues`` row, given the *running* brokers. Return one of BY_SEVERITY or an empty string."""
-    if row.get("type") == "quorum":
-        members, online = string_list(row.get("members")), string_list(row.get("online"))
-        leader = str(row.get("leader") or "")
-        if leader not in online:
-            return LEADERLESS
-        if row.get("state") in DOWN_STATES:
-            return DOWN
-        if len(members) < min(3, cluster_size):
-            return TOO_FEW_MEMBERS
-        quorum = len(members) // 2 + 1
-        return QUORUM_CRITICAL if len(online) <= quorum and cluster_size > 1 else ""
+    is_quorum_queue = row.get("type") == "quorum"
+    if is_quorum_queue and not _has_leader(row):
+        return LEADERLESS
     if row.get("state") in DOWN_STATES:
         return DOWN
-    mirrors, synchronised = row.get("slave_pids"), row.get("synchronised_slave_pids")
-    if isinstance(mirrors, list):
-        if len(mirrors) < expected_mirrors and len(running) > 1 and row.get("policy"):
+    replicas, usable = count_replicas(row)
+    if is_quorum_queue:
+        if replicas < min(3, cluster_size):
+            return TOO_FEW_MEMBERS
+        quorum = replicas // 2 + 1
+        return QUORUM_CRITICAL if usable <= quorum and cluster_size > 1 else ""
+    if is_mirrored(row):
+        if replicas - 1 < expected_mirrors and len(running) > 1 and row.get("policy"):
             return MISSING_MIRRORS
-        if len(mirrors) > len(string_list(synchronised)):
+        if usable < replicas:
             return UNSYNCHRONISED
     return ""
+
+
+def _has_leader(row: Row) -> bool:
+    return row.get("leader") in string_list(row.get("online"))
+
+
+def lacks_replicas(row: Row) -> bool:
+    """Return whether a ``list_queues`` row has an offline member, or mirrors of which none is synchronised."""
+    replicas, usable = count_replicas(row)
+    needed = 2 if is_mirrored(row) else replicas
+    return replicas > 1 and usable < needed
 
 
 def is_service_queue(name: str) -> bool:
@@ -132,16 +160,14 @@ def is_service_queue(name: str) -> bool:
 
 def has_one_replica(row: Row) -> bool:
     """Return whether a ``list_queues`` row is a queue that is set up without replicas, rather than waiting for them."""
-    if row.get("state") in DOWN_STATES:
-        return False
-    if row.get("type") == "classic":
-        return not isinstance(row.get("slave_pids"), list)
-    return len(string_list(row.get("members"))) == 1
+    replicas, _ = count_replicas(row)
+    return replicas == 1 and not is_mirrored(row) and row.get("state") not in DOWN_STATES
 
 
 def has_two_members(row: Row) -> bool:
     """Return whether a ``list_queues`` row is a quorum queue that stops if either of its two members fails."""
-    return row.get("type") == "quorum" and len(string_list(row.get("members"))) == 2
+    replicas, _ = count_replicas(row)
+    return row.get("type") == "quorum" and replicas == 2
 
 
 def is_stream_without(row: Row, broker: str) -> bool:
@@ -156,14 +182,7 @@ def is_stream_without(row: Row, broker: str) -> bool:
 
 def needs_raft_check(row: Row, cluster_size: int) -> bool:
     """Return whether a quorum queue may be unavailable, which ``list_queues`` alone cannot show reliably."""
-    if row.get("type") != "quorum":
-        return False
-    leader, online = str(row.get("leader") or ""), string_list(row.get("online"))
-    return (
-        len(string_list(row.get("members"))) < min(3, cluster_size)
-        or leader not in online
-        or row.get("state") in DOWN_STATES
-    )
+    return row.get("type") == "quorum" and queue_problem(row, cluster_size) in (LEADERLESS, DOWN, TOO_FEW_MEMBERS)
 
 
 def has_replaceable_member(row: Row, broker: str) -> bool:
@@ -172,7 +191,7 @@ def has_replaceable_member(row: Row, broker: str) -> bool:
         return False
     members, online = string_list(row.get("members")), string_list(row.get("online"))
     missing = broker in members and broker not in online
-    return missing and str(row.get("leader") or "") in online and 2 * len(online) > len(members)
+    return missing and _has_leader(row) and 2 * len(online) > len(members)
 
 
 def exists_only_on(row: Row, broker: str) -> bool:

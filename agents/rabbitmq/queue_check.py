@@ -45,9 +45,7 @@ def unreplicated_queues(broker: Broker, status: Status, deadline: Deadline) -> s
     members, running = cluster_status.members_of(status), cluster_status.string_list(status.get("running_nodes"))
     if len(members) < 2 or set(members) - set(running):
         return ""
-    columns = ["name", "type", "state", "members"]
-    if version_of(status, broker.name()) < MIRRORING_REMOVED_IN:
-        columns.append("slave_pids")
+    columns = cluster_status.queue_columns(has_mirroring=version_of(status, broker.name()) < MIRRORING_REMOVED_IN)
     queues = [
         (str(row.get("name")), row)
         for vhost in policies.managed_vhosts(broker.params)
@@ -183,9 +181,7 @@ class QueueCheck:
     def _list_queues(self, vhost: str) -> Sequence[Row]:
         """List the queues. If that times out, unblock any that are stuck in mirror synchronisation and retry."""
         has_mirroring = self._version < MIRRORING_REMOVED_IN
-        args = ["list_queues", "--vhost", vhost, *cluster_status.COLUMNS]
-        if has_mirroring:
-            args += cluster_status.MIRROR_COLUMNS
+        args = ["list_queues", "--vhost", vhost, *cluster_status.queue_columns(has_mirroring=has_mirroring)]
         try:
             # Leave time for the repair and the retry.
             return self._broker.control(self._deadline.share(0.5)).rows(*args)

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 
 from quorate.admin import bundle, cluster_health, node_files
 from quorate.admin.rabbitmq.ctl import Ctl, Row
+from quorate.agents.rabbitmq import cluster_status
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.nvpairs import value
 from quorate.cib.safe_xml import parse_xml
@@ -137,14 +138,12 @@ class RealCluster(ClusterUnderTest):
         """Describe the replicated queues in the services' virtual host that could not lose a broker now."""
         if "rabbitmq" not in self.services:
             return []
-        mirrors = ("slave_pids", "synchronised_slave_pids") * review.has_mirroring(self._broker_version)
-        rows = self.ctl().rows(
-            "list_queues", "--vhost", self.broker_client.vhost, "name", "members", "online", *mirrors
-        )
+        columns = cluster_status.queue_columns(has_mirroring=review.has_mirroring(self._broker_version))
+        rows = self.ctl().rows("list_queues", "--vhost", self.broker_client.vhost, *columns)
         return [
             f"the queue {row.get('name')!r} has replicas that are offline or not synchronised"
             for row in rows
-            if review.lacks_replicas(row) and not str(row.get("name")).startswith(self.prefix)
+            if cluster_status.lacks_replicas(row) and not str(row.get("name")).startswith(self.prefix)
         ][:5]
 
     def masked(self, text: str) -> str:

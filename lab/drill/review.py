@@ -53,14 +53,6 @@ def has_mirroring(version: str) -> bool:
     return bool(re.search(r"^3\.", version, re.MULTILINE))
 
 
-def lacks_replicas(queue: Mapping[str, Any]) -> bool:
-    """Return whether a row of ``list_queues`` has an offline member, or mirrors of which none is synchronised."""
-    if queue.get("slave_pids"):
-        return not queue.get("synchronised_slave_pids")
-    # RabbitMQ 4 lists the one member of a classic queue, but never as online.
-    return max(1, len(queue.get("online") or ())) < len(queue.get("members") or ())
-
-
 def is_mirrored(policies: Sequence[Mapping[str, Any]], version: str, queue: str = TYPICAL_QUEUE) -> bool:
     """Return whether RabbitMQ *version* mirrors the classic *queue*. *policies* are rows of ``list_policies``."""
     if not has_mirroring(version):

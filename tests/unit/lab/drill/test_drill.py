@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from quorate.admin.progress import Progress
+from quorate.agents.rabbitmq import cluster_status
 from quorate.cib.document import document_of
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.safe_xml import parse_xml
@@ -258,10 +259,10 @@ def test_the_services_and_the_fencing_must_work_before_every_fault(monkeypatch: 
 
 
 def test_a_queue_without_a_usable_replica_is_noticed() -> None:
-    assert review.lacks_replicas({"slave_pids": ["a"], "synchronised_slave_pids": []})
-    assert review.lacks_replicas({"slave_pids": "", "members": ["a", "b", "c"], "online": ["a", "b"]})
-    assert not review.lacks_replicas({"slave_pids": ["a", "b"], "synchronised_slave_pids": ["a"]})
-    assert not review.lacks_replicas({"members": ["a"], "online": ""})
+    assert cluster_status.lacks_replicas({"slave_pids": ["a"], "synchronised_slave_pids": []})
+    assert cluster_status.lacks_replicas({"slave_pids": "", "members": ["a", "b", "c"], "online": ["a", "b"]})
+    assert not cluster_status.lacks_replicas({"slave_pids": ["a", "b"], "synchronised_slave_pids": ["a"]})
+    assert not cluster_status.lacks_replicas({"members": ["a"], "online": ""})
 
 
 def test_a_killed_service_is_noticed_before_pacemaker_does() -> None:
