@@ -68,7 +68,7 @@ def examine(
         return Report({node: inspect_here(request(node)) for node in remote.nodes}, _selected(checks))
     from quorate.admin.installer.contents import code
 
-    sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items() if path.endswith(".py")}
+    sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items()}
     program = visit.pack(sources, __name__)
     found = call_each(lambda node: visit.inspect_remote(remote, node, program, request(node), timeout), remote.nodes)
     return Report(found, _selected(checks))

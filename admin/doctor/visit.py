@@ -1,16 +1,14 @@
 """Inspect a node through a Remote. It needs only Python 3.11: the code is sent along, and never written to its disk.
 
-The node reads two lines, the code and the Request as JSON. Its last line of output is the Inspection as JSON.
+The node reads two lines of JSON, the code and the Request. Its last line of output is the Inspection as JSON.
 """
 
 from __future__ import annotations
 
-import base64
 import json
 import math
 import sys
 import time
-import zlib
 from collections.abc import Callable, Mapping
 from dataclasses import asdict
 
@@ -20,6 +18,7 @@ from quorate.admin.doctor.node import TIMEOUT, Request
 from quorate.admin.doctor.resources import Resource
 from quorate.lib.cluster.remote import Remote, run_checked
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 from quorate.lib.untrusted import decode_json
 
 CLOCK_SAMPLES = 5
@@ -28,30 +27,11 @@ _FINDING = {
     "severity": frozenset({ERROR, WARNING, UNKNOWN}),
 }
 _INSPECTION = {"source": frozenset({"", "topology", "cib", "installed"}), "findings": [_FINDING], "facts": dict}
-_BOOTSTRAP = "import base64, sys, zlib; exec(zlib.decompress(base64.b64decode(sys.stdin.readline())))"
-_LOADER = """
-if sys.version_info < (3, 11):
-    sys.exit("Python 3.11 or later is required")
-import importlib.util
-class Loader:
-    def find_spec(self, name, *_):
-        for path in (name.replace(".", "/") + ending for ending in ("/__init__.py", ".py")):
-            if path in SOURCES:
-                return importlib.util.spec_from_loader(name, self, origin=path, is_package="__init__" in path)
-    def create_module(self, spec):
-        pass
-    def exec_module(self, module):
-        module.__file__ = path = module.__spec__.origin
-        exec(compile(SOURCES[path], path, "exec"), vars(module))
-sys.meta_path.insert(0, Loader())
-importlib.import_module(MODULE).serve()
-"""
 
 
 def pack(sources: Mapping[str, str], module: str) -> bytes:
-    """Return the line that makes a node call ``serve()`` of *module*. *sources* are Python files by relative path."""
-    program = f"SOURCES = {dict(sources)!a}\nMODULE = {module!a}\n{_LOADER}"
-    return base64.b64encode(zlib.compress(program.encode())) + b"\n"
+    """Return the line that makes a node call ``serve()`` of *module*. *sources* are text files by relative path."""
+    return json.dumps({"sources": dict(sources), "module": module}).encode() + b"\n"
 
 
 def answer(inspect: Callable[[Request], Inspection]) -> None:
@@ -69,7 +49,9 @@ def inspect_remote(remote: Remote, node: str, program: bytes, request: Request, 
     """
     stdin = program + json.dumps(asdict(request)).encode() + b"\n"
     try:
-        result = remote.run(node, ("python3", "-IBSc", _BOOTSTRAP), timeout=timeout, stdin=stdin)
+        result = remote.run(
+            node, ("python3", "-IBSc", read_script(__name__, "run_from_memory.py")), timeout=timeout, stdin=stdin
+        )
         if result.rc:
             raise Failed(result.last_line())
         reply = decode_json(result.out.strip().rpartition("\n")[2], _INSPECTION)

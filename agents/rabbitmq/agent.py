@@ -249,11 +249,9 @@ class RabbitMQ(Clustered):
             raise Diverged(ERR_GENERIC, "Its broker has formed a second cluster, and may have accepted messages there")
 
     def missing_safeguard(self) -> str:
-        from quorate.agents.rabbitmq import minority_guard
+        from quorate.agents.rabbitmq import erlang
 
-        if self.params.flag("inject_code") and minority_guard.is_missing(self.broker.control()):
-            return "The broker runs without the minority guard (inject_code), and can lose messages in a partition"
-        return ""
+        return erlang.injection_problem(self.broker.control()) if self.params.flag("inject_code") else ""
 
     def unreplicated_queues(self) -> str:
         """Describe the queues that have too few replicas. To save CPU time, only the first running broker does."""

@@ -6,7 +6,7 @@ Nothing is read until it is needed, because a stop must work with an invalid con
 from __future__ import annotations
 
 from quorate.agents.common.clustered import parse_peers
-from quorate.agents.rabbitmq import code_preload, failover, minority_guard
+from quorate.agents.rabbitmq import erlang
 from quorate.agents.rabbitmq.ctl import Control
 from quorate.agents.rabbitmq.endpoints import local_endpoint
 from quorate.agents.rabbitmq.environment import NodeEnv, resolve
@@ -165,7 +165,7 @@ class Broker:
         params = self.params
         env = self._variables()
         if params.flag("inject_code"):
-            env["ERL_AFLAGS"] = f"{code_preload.flags()} {minority_guard.flags()} {failover.flags()}"
+            env["ERL_AFLAGS"] = erlang.boot_flags()
         prefix, _, hostname = self.name().partition("@")
         log = params.text("log").replace("{nodename}", prefix).replace("{node}", hostname)
         argv = [params.text("binary"), "-rabbit", "cluster_partition_handling", params.text("partition_handling")]

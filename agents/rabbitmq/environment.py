@@ -7,6 +7,7 @@ is untrusted: root must not modify anything at the paths it names.
 from __future__ import annotations
 
 from quorate.lib.rc import ERR_ARGS, OcfError
+from quorate.lib.scripts import read_script
 from quorate.lib.system.addresses import HOST_NAME_CHARACTERS
 from quorate.lib.system.process import BASE_PATH
 
@@ -18,25 +19,6 @@ if TYPE_CHECKING:
 ENV_FILE = "/etc/rabbitmq/rabbitmq-env.conf"
 DEFAULT_BASE = "/var/lib/rabbitmq/mnesia"
 DEFAULT_PREFIX = "rabbit"
-
-# A variable with the RABBITMQ_ prefix takes precedence over the same variable without it.
-PRELUDE = r"""
-cd "$HOME" || cd /
-CONF_ENV_FILE_PHASE=rabbitmq-prelaunch
-if [ -f "$1" ]; then . "$1" >/dev/null; fi
-set +eu
-case ${RABBITMQ_USE_LONGNAME:-$USE_LONGNAME} in
-    1 | [Tt]rue | TRUE | [Yy]es | YES) host=$(hostname -f) ;;
-    *) host=$(uname -n); host=${host%%.*} ;;
-esac
-"""
-SCRIPT = (
-    PRELUDE
-    + r"""
-printf '%s\n' "$host" "$RABBITMQ_NODENAME" "$NODENAME" \
-    "${RABBITMQ_MNESIA_BASE:-$MNESIA_BASE}" "${RABBITMQ_MNESIA_DIR:-$MNESIA_DIR}"
-"""
-)
 
 
 class NodeEnv:
@@ -74,16 +56,16 @@ def resolve(host: Host, params: Params, timeout: float) -> NodeEnv:
         OcfError: ERR_ARGS if the file cannot be evaluated or gives an invalid node name.
     """
     home, user, prefix = params.text("home"), params.text("user"), params.text("nodename")
-    argv = ["/bin/sh", "-c", SCRIPT, "sh", ENV_FILE]
     if host.user_id(user) is None:
         raise OcfError(ERR_ARGS, f"User {user} does not exist (parameter user)")
-    result = host.run(argv, timeout=timeout, user=user, env={"PATH": BASE_PATH, "HOME": home})
-    values = result.out.splitlines()
-    if result.rc or len(values) != 5:
+    status, values = _evaluate(host, params, ("NODENAME", "MNESIA_BASE", "MNESIA_DIR"), timeout)
+    # NodeEnv is stored with one value on each line.
+    if status or not values or any("\n" in value for value in values.values()):
         # The shell's message is omitted: it may quote a line that contains the Erlang cookie.
-        raise OcfError(ERR_ARGS, f"Cannot evaluate {ENV_FILE} as {user} (status {result.rc}): check syntax and mode")
-    hostname, forced, configured, base, directory = values
-    base = _absolute(base or DEFAULT_BASE, home)
+        raise OcfError(ERR_ARGS, f"Cannot evaluate {ENV_FILE} as {user} (status {status}): check syntax and mode")
+    hostname, forced, configured = values["host"], values["RABBITMQ_NODENAME"], values["NODENAME"]
+    directory = _effective(values, "MNESIA_DIR")
+    base = _absolute(_effective(values, "MNESIA_BASE") or DEFAULT_BASE, home)
     own_prefix, _, own_host = (forced or configured).partition("@")
     if forced or (configured and prefix == DEFAULT_PREFIX):
         prefix = own_prefix
@@ -98,11 +80,25 @@ def read_variables(host: Host, params: Params, names: tuple[str, ...], timeout: 
 
     The values may contain secrets. The result is empty if the file cannot be evaluated.
     """
-    script = PRELUDE + r"""printf '%s\0' "$host" """ + " ".join(f'"${{RABBITMQ_{name}:-${name}}}"' for name in names)
+    _, values = _evaluate(host, params, names, timeout)
+    if not values:
+        return {}
+    return {"host": values["host"]} | {name: _effective(values, name) for name in names}
+
+
+def _evaluate(host: Host, params: Params, names: tuple[str, ...], timeout: float) -> tuple[int, dict[str, str]]:
+    """Return the exit status of ``read_environment.sh``, and its values by name, or none if they are incomplete."""
+    argv = ["/bin/sh", "-c", read_script(__name__, "read_environment.sh"), "sh", " ".join(names), ENV_FILE]
     env = {"PATH": BASE_PATH, "HOME": params.text("home")}
-    result = host.run(["/bin/sh", "-c", script, "sh", ENV_FILE], timeout=timeout, user=params.text("user"), env=env)
+    result = host.run(argv, timeout=timeout, user=params.text("user"), env=env)
+    keys = ["host", *(prefix + name for name in names for prefix in ("RABBITMQ_", ""))]
     values = result.out.split("\0")[:-1]
-    return dict(zip(("host", *names), values, strict=False)) if len(values) == len(names) + 1 else {}
+    return result.rc, dict(zip(keys, values, strict=True)) if len(values) == len(keys) else {}
+
+
+def _effective(values: dict[str, str], name: str) -> str:
+    # A variable with the RABBITMQ_ prefix takes precedence over the same variable without it.
+    return values[f"RABBITMQ_{name}"] or values[name]
 
 
 def _absolute(path: str, home: str) -> str:

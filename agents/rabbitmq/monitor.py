@@ -6,6 +6,7 @@ Its ports look the same in all cases. A restart could lose a paused broker's mes
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Joining
+from quorate.agents.rabbitmq import erlang
 from quorate.agents.rabbitmq.cluster_status import drained_brokers
 from quorate.agents.rabbitmq.ctl import EX_USAGE, ControlError
 from quorate.agents.rabbitmq.parameters import BACKGROUND_BOOT_TIMEOUT
@@ -23,12 +24,6 @@ REASONS = {
     DRAINING: "Broker is drained for maintenance. To end that, run: rabbitmq-upgrade revive",
     STOPPED: "Broker application is stopped, as by rabbitmqctl stop_app. To start it, run: rabbitmqctl start_app",
 }
-# Every kind of partition handling stops and restarts the application from the process rabbit_outside_app_process. See
-# https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_node_monitor.erl.
-_WHY_CLOSED = (
-    "case {whereis(rabbit_outside_app_process), rabbit_boot_state:get()} of {undefined, stopped} -> stopped; "
-    "{undefined, ready} -> rabbit_maintenance:status_local_read(node()); _ -> paused end."
-)
 # The fraction of the action's remaining time for asking the broker.
 QUERY_SHARE = 0.4
 
@@ -105,7 +100,7 @@ def _ask_why_closed(broker: Broker) -> str:
     try:
         control = broker.control(broker.deadline().share(QUERY_SHARE))
         if broker.params.flag("inject_code"):
-            return control.text("eval", _WHY_CLOSED).strip()
+            return control.text("eval", erlang.call("why_closed")).strip()
         return DRAINING if broker.name() in drained_brokers(control.mapping("cluster_status")) else PAUSED
     except OcfError as error:
         # cluster_status is refused with this status unless the application runs, as it does in a drained broker.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorate.agents.rabbitmq import erlang
 from quorate.agents.rabbitmq.ctl import Control, ControlError
 
 TYPE_CHECKING = False
@@ -16,55 +17,6 @@ if TYPE_CHECKING:
 # From this version on, RabbitMQ corrects names.dets when a member starts.
 NAMES_DETS_FIXED_IN = (3, 13)
 
-# Runs on all brokers at once. Live mirrors answer within milliseconds. Several rounds are needed, because a queue
-# blocks again for each pending synchronisation request.
-_KILL_STUCK_SYNCERS = """\
-Waiting = fun() ->
-  [Process || Process <- processes(),
-    {current_function, {rabbit_mirror_queue_sync, Name, _}} <- [process_info(Process, current_function)],
-    string:find(atom_to_list(Name), "await_slaves") =/= nomatch]
-end,
-Free = fun Free(Freed, Rounds) ->
-  Seen = Waiting(),
-  Seen =:= [] orelse timer:sleep(1000),
-  case [Process || Process <- Waiting(), lists:member(Process, Seen)] of
-    Stuck when Stuck =:= []; Rounds =:= 0 -> Freed;
-    Stuck ->
-      [exit(Process, kill) || Process <- Stuck],
-      timer:sleep(500),
-      Free(Freed + length(Stuck), Rounds - 1)
-  end
-end,
-{Counts, _} = rpc:multicall([node() | nodes()], erlang, apply, [Free, [0, 5]], 10000),
-lists:sum([Count || Count <- Counts, is_integer(Count)]).
-"""
-# Runs on the local broker. It also removes the entries of queues that were deleted in the meantime.
-_REPAIR_NAMES_DETS = """\
-{ok, Members} = ra_system:lookup_name(quorum_queues, directory),
-{ok, Names} = ra_system:lookup_name(quorum_queues, directory_rev),
-Known = fun(Log) -> ets:member(Members, Log) end,
-Wrong = [{Name, Log} || {Log, Process, _, Name, _} <- ets:tab2list(Members),
-  is_pid(Process), is_process_alive(Process), dets:lookup(Names, Name) =/= [{Name, Log}]],
-ok = dets:insert(Names, Wrong),
-Gone = [Entry || {_, Log} = Entry <- ra_directory:list_registered(quorum_queues),
-  not Known(Log), not filelib:is_dir(ra_env:server_data_dir(quorum_queues, Log))],
-[dets:delete_object(Names, Entry) || Entry <- Gone],
-ok = dets:sync(Names),
-Corrected = length(Wrong) + length(Gone),
-"""
-# Checks twice, to exclude queues that have only just elected another leader. Expects Corrected to be bound.
-_FIND_STALE_LEADERS = """\
-Stale = fun() ->
-  [#{vhost => VHost, name => Queue} || Record <- rabbit_amqqueue:list_local_leaders(),
-    {Member, _} <- [amqqueue:get_pid(Record)],
-    {resource, VHost, queue, Queue} <- [amqqueue:get_name(Record)],
-    (catch ets:lookup_element(ra_state, Member, 2)) =/= leader]
-end,
-Before = Stale(),
-Before =:= [] orelse timer:sleep(2000),
-#{corrected => Corrected, stale_leaders => [Each || Before =/= [], Each <- Stale(), lists:member(Each, Before)]}.
-"""
-
 
 def unblock_queues(broker: Broker, control: Control) -> int:
     """Abort stuck mirror synchronisations on all brokers, and return their number. Raises ControlError.
@@ -74,7 +26,7 @@ def unblock_queues(broker: Broker, control: Control) -> int:
     """
     if not broker.params.flag("inject_code"):
         return 0
-    output = control.text("eval", " ".join(_KILL_STUCK_SYNCERS.split())).strip()
+    output = control.text("eval", erlang.call("kill_stuck_syncers")).strip()
     count = int(output) if output.isdigit() else 0
     if count:
         broker.log.warning(f"monitor: aborted {count} queue synchronisation(s) blocked by unresponsive mirrors")
@@ -91,8 +43,8 @@ def check_local_members(log: Log, control: Control, *, repair: bool) -> list[Que
     After a power failure just after a queue was deleted, it points to the deleted log even if the queue is redeclared.
     That member does not survive a restart, so a rolling restart would lose all the queue's messages.
     """
-    script = (_REPAIR_NAMES_DETS if repair else "Corrected = 0, ") + _FIND_STALE_LEADERS
-    value = control.mapping("eval", " ".join(script.split())).get("value")
+    corrections = f"({erlang.function('repair_names_dets')})()" if repair else "0"
+    value = control.mapping("eval", erlang.call("find_stale_leaders", corrections)).get("value")
     result: dict[str, object] = value if isinstance(value, dict) else {}
     if corrected := result.get("corrected"):
         log.warning(f"monitor: corrected {corrected} stale quorum queue log reference(s) in names.dets")

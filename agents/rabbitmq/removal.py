@@ -53,7 +53,14 @@ def clear_master_nodes(broker: Broker) -> None:
     other members the master nodes of its tables. That is meant for one boot, but is saved with the decision table:
     see ``temp_set_master_nodes`` in https://github.com/erlang/otp/blob/OTP-25.2.3/lib/mnesia/src/mnesia_dumper.erl.
     From then on the broker ignores members that join later, and two such brokers can wait for each other forever.
+    RabbitMQ has no command for this, so without ``inject_code`` it is left to the operator.
     """
+    if not broker.params.flag("inject_code"):
+        broker.log.warning(
+            "start: inject_code is false, so Mnesia keeps its master nodes, and a boot may wait for them. "
+            f"To clear them, run: rabbitmqctl eval '{_CLEAR_MASTER_NODES}'"
+        )
+        return
     try:
         broker.control(broker.deadline().within(CLEAR_TIMEOUT)).text("eval", _CLEAR_MASTER_NODES)
     except ControlError as error:

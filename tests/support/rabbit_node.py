@@ -44,8 +44,16 @@ class RabbitNode:
         self.data = f"/var/lib/rabbitmq/mnesia/rabbit@{name}"
         self.host.on_spawn = self.come_up
         # The result of evaluating rabbitmq-env.conf.
-        self.env = {"host": name, "RABBITMQ_NODENAME": "", "NODENAME": "", "MNESIA_BASE": "", "MNESIA_DIR": ""}
-        self.host.commands["/bin/sh"] = lambda argv: Result(0, "\n".join(self.env.values()) + "\n", "")
+        self.env = {
+            "host": name,
+            "RABBITMQ_NODENAME": "",
+            "NODENAME": "",
+            "RABBITMQ_MNESIA_BASE": "",
+            "MNESIA_BASE": "",
+            "RABBITMQ_MNESIA_DIR": "",
+            "MNESIA_DIR": "",
+        }
+        self.host.commands["/bin/sh"] = lambda argv: Result(0, "\0".join(self.env.values()) + "\0", "")
         self.host.commands["mv"] = self.move
         self.host.commands["sync"] = Result(0, "", "")
         self.host.commands["touch"] = self.touch

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-import subprocess
 from pathlib import Path
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.agents.rabbitmq.environment import SCRIPT
+from quorate.agents.rabbitmq import environment
+from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.policies import PRIORITY
 from quorate.agents.rabbitmq.state import STANDALONE
+from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS
-from tests.support.fake_host import FakeCluster
+from quorate.lib.system.host import RealHost
+from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.rabbit_node import RabbitNode, publish_states, started
 from tests.unit.agents.rabbitmq.test_start import (
     MEMBERSHIP_ATTRIBUTE,
@@ -42,8 +44,10 @@ def cluster() -> FakeCluster:
 def test_env_file_is_evaluated_as_shell(tmp_path: Path) -> None:
     file = tmp_path / "env.conf"
     file.write_text('echo noise\nset -u\nNODENAME="mq@$(echo c2)-int"\nRABBITMQ_MNESIA_BASE=/a\nMNESIA_BASE=/b\n')
-    output = subprocess.check_output(["/bin/sh", "-c", SCRIPT, "sh", file], text=True)
-    assert output.splitlines()[1:] == ["", "mq@c2-int", "/a", ""]
+    host = FakeHost()
+    host.commands["/bin/sh"] = lambda argv: RealHost().run([*argv[:-1], str(file)], timeout=30, env={"HOME": "/"})
+    env = environment.resolve(host, Params(PARAMETERS, {}, lenient=True), 30)
+    assert (env.name, env.base, env.directory) == ("mq@c2-int", "/a", "/a/mq@c2-int")
 
 
 @pytest.mark.parametrize(

@@ -1,28 +1,46 @@
-"""Erlang code that lets the clients of a dead broker get their classic queues back. It is idle with Khepri.
-
-When a broker dies, the others promote the mirrors of its queues, and each of them deletes its unmirrored, transient
-queues by name. Its clients reconnect meanwhile, and declare those queues again. That goes wrong in two ways.
-
-**The clients starve the failover.** A channel that declares a dead queue asks all brokers about it every 30 ms: see
-``retry_wait`` in https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_amqqueue.erl. Hundreds
-of such channels leave no time for the transactions that they are waiting for. A channel interceptor makes them sleep
-until the queue has a new leader, or is gone. The processes that run transactions also get a high priority, because
-a transaction would otherwise wait for all busy processes of all brokers once for each of its locks.
-
-**A consumer is orphaned.** It declares its queue after one broker has deleted it, and before the next does. That
-deletes the new queue's record and bindings, but not its process. So the client stays subscribed and receives nothing:
-this is the service that "hangs after a failover until it is restarted". See
-https://github.com/rabbitmq/rabbitmq-server/issues/9798. A process completes such a deletion. The channels then cancel
-the consumers, as for any deleted queue, and the clients declare it again.
-"""
-
-from __future__ import annotations
-
-# It is compiled, because it sees every change of every queue. Each form starts in the first column.
-_MODULE = """\
+%% Let the clients of a dead broker get their classic queues back. It is idle with Khepri.
+%%
+%% When a broker dies, the others promote the mirrors of its queues, and each of them deletes its unmirrored, transient
+%% queues by name. Its clients reconnect meanwhile, and declare those queues again. That goes wrong in two ways.
+%%
+%% The clients starve the failover. A channel that declares a dead queue asks all brokers about it every 30 ms: see
+%% retry_wait in https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_amqqueue.erl. Hundreds
+%% of such channels leave no time for the transactions that they are waiting for. A channel interceptor makes them sleep
+%% until the queue has a new leader, or is gone. The processes that run transactions also get a high priority, because a
+%% transaction would otherwise wait for all busy processes of all brokers once for each of its locks.
+%%
+%% A consumer is orphaned. It declares its queue after one broker has deleted it, and before the next does. That deletes
+%% the new queue's record and bindings, but not its process. So the client stays subscribed and receives nothing: this
+%% is the service that "hangs after a failover until it is restarted". See
+%% https://github.com/rabbitmq/rabbitmq-server/issues/9798. A process completes such a deletion. The channels then
+%% cancel the consumers, as for any deleted queue, and the clients declare it again.
 -module(quorate_failover).
+% RabbitMQ's registry demands this attribute. `make check` compiles without RabbitMQ, which defines the behaviour.
+-ifndef(WITHOUT_RABBITMQ).
 -behaviour(rabbit_channel_interceptor).
--export([run/1, description/0, applies_to/0, init/1, intercept/3]).
+-endif.
+-export([start/0, description/0, applies_to/0, init/1, intercept/3]).
+
+start() -> register(?MODULE, spawn(fun() -> repeat(ok) end)).
+
+% A pause stops Mnesia and the registry, which ends the subscription and the registration. An error is logged once.
+repeat(Previous) ->
+  Outcome = try run_if_booted() catch _:Reason -> {error, Reason} end,
+  lists:member(Outcome, [ok, Previous])
+    orelse logger:warning("Quorate: cannot activate ~s, and will try again: ~0p", [?MODULE, Outcome]),
+  timer:sleep(1000),
+  repeat(Outcome).
+
+run_if_booted() ->
+  Booted = lists:member(catch rabbit_boot_state:get(), [core_started, ready]),
+  Mnesia = whereis(mnesia_subscr),
+  case Booted andalso is_pid(Mnesia) andalso ets:info(rabbit_queue, size) =/= undefined of
+    true ->
+      mnesia:subscribe({table, rabbit_queue, detailed}),
+      unlink(Mnesia),
+      run(Mnesia);
+    false -> ok
+  end.
 
 run(Mnesia) ->
   % RabbitMQ opens no channel if two interceptors apply to the same method.
@@ -94,34 +112,3 @@ end_if_orphaned(Queue) ->
   receive {'DOWN', Down, _, _, _} -> exit(Supervisor, kill) end,
   logger:warning("Quorate: cancelled ~b consumer(s) of ~ts, which RabbitMQ had deleted with ~b message(s)",
     [Consumers, rabbit_misc:rs(Name), Messages]).
-"""
-
-# A pause stops Mnesia and the registry, which ends the subscription and the registration.
-_START = """\
-spawn(fun() ->
-  register(quorate_failover, self()),
-  Run = fun() ->
-    true = lists:member(rabbit_boot_state:get(), [core_started, ready]),
-    Mnesia = whereis(mnesia_subscr),
-    true = is_pid(Mnesia) andalso ets:info(rabbit_queue, size) =/= undefined,
-    mnesia:subscribe({table, rabbit_queue, detailed}),
-    unlink(Mnesia),
-    erlang:module_loaded(quorate_failover) orelse begin
-      {ok, Module, Code} = compile:forms(
-        [element(2, erl_parse:parse_form(element(2, erl_scan:string(Form)))) || Form <- [%s]], []),
-      code:load_binary(Module, "", Code)
-    end,
-    quorate_failover:run(Mnesia)
-  end,
-  (fun Repeat() -> catch Run(), timer:sleep(1000), Repeat() end)()
-end)
-"""
-
-
-def flags() -> str:
-    """Return the flags for ERL_AFLAGS that start this code in the broker's VM."""
-    import re
-
-    source = re.sub(r"(?m)^ +%.*\n", "", _MODULE).replace("'", r"\047").replace('"', r"\042")
-    forms = ",".join(f'"{form}"' for form in re.split(r"\n(?=\S)", source))
-    return f"-eval '{' '.join((_START % forms).split())}'"

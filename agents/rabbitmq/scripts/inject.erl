@@ -1,0 +1,37 @@
+%% Load the agent's code into the broker's VM before RabbitMQ boots. Directory has the source files, and Preload is the
+%% function of preload.erl. A failure does not stop the boot, because it would stop all brokers alike. It is logged,
+%% and kept for check_injection.erl.
+%%
+%% This and preload.erl are passed inside single quotes, so they must not contain any.
+-module(inject).
+-export([run/2]).
+
+run(Directory, Preload) ->
+  % The short-lived child VMs of the broker must not run this too.
+  os:unsetenv("ERL_AFLAGS"),
+  Load = fun
+    (preload) -> Preload();
+    (Module) ->
+      File = filename:join(Directory, Module),
+      case compile:noenv_file(File, [binary, return_errors]) of
+        {ok, Module, Code} ->
+          {module, Module} = code:load_binary(Module, File, Code),
+          Module:start();
+        {error, [{_, [FirstError | _]} | _], _} -> error(FirstError)
+      end
+  end,
+  Attempt = fun(Part) ->
+    try Load(Part), [] catch _:Reason -> [io_lib:format("~s: ~0P", [Part, Reason, 12])] end
+  end,
+  HasMirroring = code:which(rabbit_mirror_queue_master) =/= non_existing,
+  Parts = [preload, quorate_failover] ++ [quorate_minority_guard || HasMirroring],
+  Errors = lists:join("; ", lists:flatmap(Attempt, Parts)),
+  persistent_term:put(quorate_load_errors, Errors),
+  % The log file is not open yet.
+  LogAfterBoot = fun Retry() ->
+    case catch rabbit:is_running() of
+      true -> logger:error("Quorate: cannot load Erlang code from ~ts: ~ts", [Directory, Errors]);
+      _ -> timer:sleep(1000), Retry()
+    end
+  end,
+  Errors =:= [] orelse spawn(LogAfterBoot).

@@ -1,0 +1,46 @@
+"""The agent's Erlang code in a real Erlang VM that has no RabbitMQ."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from quorate.agents.rabbitmq import erlang
+
+SCRIPTS = Path(erlang.__file__).with_name("scripts")
+pytestmark = pytest.mark.skipif(not shutil.which("erl"), reason="needs erlang-base")
+
+
+def evaluate(expression: str, directory: Path, flags: str = "") -> str:
+    """Return the printed value of *expression* in a VM that has booted in *directory* with ERL_AFLAGS=*flags*."""
+    argv = ["erl", "-noshell", "-eval", f'io:format("~0p", [{expression}]), halt().']
+    env = {**os.environ, "ERL_AFLAGS": flags}
+    return subprocess.check_output(argv, env=env, cwd=directory, text=True, timeout=60)
+
+
+def test_every_function_is_still_valid_on_one_line(tmp_path: Path) -> None:
+    functions = [erlang.function(path.stem) for path in SCRIPTS.glob("*.erl") if not path.name.startswith("quorate_")]
+    assert evaluate(f"lists:usort([is_function(Each) || Each <- [{', '.join(functions)}]])", tmp_path) == "[true]"
+
+
+@pytest.mark.parametrize(
+    ("source", "cause"),
+    [(None, "enoent"), ("-module(quorate_failover). (.", "syntax error"), ("-module(quorate_failover).", "undef")],
+)
+def test_a_module_that_fails_to_load_is_reported_and_the_next_one_starts(
+    tmp_path: Path, source: str | None, cause: str
+) -> None:
+    shutil.copy(SCRIPTS / "quorate_minority_guard.erl", tmp_path)
+    # The guard starts only if this module is in the code path.
+    (tmp_path / "rabbit_mirror_queue_master.beam").touch()
+    if source:
+        (tmp_path / "quorate_failover.erl").write_text(source)
+    flags = erlang.boot_flags().replace(str(SCRIPTS), str(tmp_path))
+    errors = f"maps:get(errors, ({erlang.function('check_injection')})())"
+    result = evaluate(f"{{is_pid(whereis(quorate_minority_guard)), {errors}}}", tmp_path, flags)
+    assert result.startswith('{true,<<"quorate_failover: ')
+    assert cause in result
