@@ -8,60 +8,14 @@ from typing import Any
 
 from quorate.lib.cluster.remote import Remote, run_checked
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 from quorate.lib.untrusted import decode_json
 
 COMPRESSED = (".gz", ".xz", ".bz2", ".zst")
 """Such files are never read, because they cannot be redacted."""
 TIMEOUT = 60.0
 
-# The result is JSON because logs can contain arbitrary bytes. Service accounts own the directories, and can replace
-# any name in them with a link or a FIFO, so each name is opened relative to its directory and examined afterwards.
-_SCRIPT = r"""
-import json, os, stat, sys
-request = json.loads(sys.argv[1])
-flags = os.O_RDONLY | os.O_NONBLOCK | (0 if request.get("follow_links") else os.O_NOFOLLOW)
-result, budget = {}, request.get("total") or float("inf")
-
-def visit(path, name, directory):
-    global budget
-    try:
-        with open(os.open(name, flags, dir_fd=directory), "rb") as file:
-            status = os.fstat(file.fileno())
-            size = status.st_size
-            if not stat.S_ISREG(status.st_mode):
-                return
-            if not request["read"]:
-                result[path] = size
-            elif not path.endswith(tuple(request["skip"])):
-                start = request["start"].get(path, 0)
-                start = max(0, size + start) if start < 0 else start if start <= size else 0
-                cut = max(start, size - min(request["each"] or size, budget))
-                file.seek(cut)
-                # Stop at the initial size, because a log can grow as fast as it is read.
-                data = file.read(size - cut)
-                budget -= len(data)
-                if cut > start:
-                    # Half a line could have a secret without the name by which it is recognised.
-                    data = b"(earlier lines were left out)\n" + data.partition(b"\n")[2]
-                result[path] = data.decode("utf-8", "replace")
-    except OSError:
-        pass
-
-def age(name, directory):
-    try:
-        return -os.lstat(name, dir_fd=directory).st_mtime
-    except OSError:
-        return 0
-
-for top in request["paths"]:
-    if not os.path.isdir(top):
-        visit(top, top, None)
-        continue
-    for folder, _, names, directory in os.fwalk(os.path.join(top, "")):
-        for name in sorted(names, key=lambda name: age(name, directory)):
-            visit(os.path.join(folder, name), name, directory)
-print(json.dumps(result))
-"""
+_SCRIPT = read_script(__name__, "read_files.py")
 
 
 def sizes(remote: Remote, node: str, paths: Sequence[str]) -> dict[str, int]:

@@ -11,23 +11,13 @@ from collections.abc import Iterator
 
 from quorate.admin.doctor.model import UNKNOWN, Check, Finding
 from quorate.admin.doctor.node import TIMEOUT, Node
+from quorate.lib.scripts import read_script
 from quorate.lib.system.host import TIMED_OUT
 from quorate.lib.system.systemd import ENVIRONMENT
 
 # stevedore would write its cache of entry points, and an existing cache could hide the fault.
 _ENVIRONMENT = {**ENVIRONMENT, "HOME": "/dev/null", "XDG_CACHE_HOME": "/dev/null", "PYTHONDONTWRITEBYTECODE": "1"}
-_LIST_DAMAGED = """
-import importlib.metadata, pathlib, sys
-for directory in filter(None, sys.path):
-    for path in sorted(pathlib.Path(directory).glob("*.*-info")):
-        try:
-            package = importlib.metadata.PathDistribution(path)
-            intact = package.metadata["Name"] and package.version and list(package.entry_points) is not None
-        except Exception:
-            intact = False
-        if not intact:
-            print(path)
-"""
+_LIST_DAMAGED = read_script(__name__, "list_damaged_packages.py")
 
 
 def _inspect(node: Node) -> Iterator[Finding]:

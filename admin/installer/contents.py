@@ -37,7 +37,7 @@ def sources() -> Files:
 def code() -> Files:
     """Return the part of the ``quorate`` package that runs on nodes."""
     workstation_only: tuple[str, ...] = ("admin/ndb_schema/", "admin/deploy/", "admin/cluster", "admin/progress.py")
-    workstation_only += ("admin/bundle.py", "admin/node_files.py")
+    workstation_only += ("admin/bundle.py", "admin/node_files.py", "admin/scripts/read_files.py")
     excluded = (*workstation_only, "agents/launcher", "admin/node-command", "admin/installer/logrotate.conf")
     return {
         path: (content, 0o644)

@@ -20,6 +20,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from quorate.lib.errors import Problem
+from quorate.lib.scripts import read_script
 
 PROCEDURE = "quorate.durable_commit"
 COMMIT = f"CALL {PROCEDURE}()"
@@ -47,79 +48,16 @@ def installation(accounts: Iterable[str] = ()) -> str:
     Raises Problem for an invalid account.
     """
     # durable_commit comes last. Without the others, it would commit and then fail.
-    return f"""\
-CREATE DATABASE IF NOT EXISTS quorate;
-CREATE TABLE IF NOT EXISTS quorate.receipts (
-  id BINARY(16) NOT NULL, looks INT UNSIGNED NOT NULL, PRIMARY KEY (id) USING HASH
-) ENGINE=NDB;
-DELIMITER //
-CREATE PROCEDURE IF NOT EXISTS quorate.wait_for_disk(
-  receipt BINARY(16), previous_epoch BIGINT UNSIGNED, was_committed BOOLEAN
-) MODIFIES SQL DATA SQL SECURITY DEFINER
-COMMENT 'Used by durable_commit and resume_commit'
-BEGIN
-  DECLARE latest_epoch, committed BIGINT UNSIGNED;
-  DECLARE began DOUBLE DEFAULT UNIX_TIMESTAMP(SYSDATE(6));
-  DECLARE waited DOUBLE DEFAULT 0;
-  DECLARE receipt_exists BOOLEAN DEFAULT TRUE;
-  waiting: WHILE receipt_exists AND waited < {DURABILITY_TIMEOUT} DO
-    BEGIN
-      -- An error aborts only this poll, not the committed transaction.
-      DECLARE EXIT HANDLER FOR SQLEXCEPTION ROLLBACK;
-      SET latest_epoch = {_EPOCH};
-      -- The epoch is unchanged if the coordinator failed, and 0 after a cluster failure. Use a later one instead.
-      SET committed = COALESCE(committed, NULLIF(NULLIF(latest_epoch, previous_epoch), 0));
-      IF latest_epoch >> 32 >= (committed >> 32) + {_CHECKPOINTS_AHEAD} THEN LEAVE waiting; END IF;
-      DO SLEEP(LEAST(0.025 + waited / 8, 0.25));
-      UPDATE quorate.receipts SET looks = looks + 1 WHERE id = receipt;
-      SET receipt_exists = ROW_COUNT() = 1;
-      SET was_committed = was_committed OR receipt_exists;
-      COMMIT;
-    END;
-    SET waited = UNIX_TIMESTAMP(SYSDATE(6)) - began;
-  END WHILE;
-  IF NOT was_committed AND NOT receipt_exists THEN
-    SET @quorate_receipt = NULL;
-    SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = {_DEADLOCK}, MESSAGE_TEXT = '{_ROLLED_BACK}';
-  END IF;
-  BEGIN
-    DECLARE EXIT HANDLER FOR SQLEXCEPTION ROLLBACK;
-    -- With autocommit, the DELETE could be applied and still end the call with error 1297.
-    START TRANSACTION;
-    DELETE FROM quorate.receipts WHERE id = receipt;
-    COMMIT;
-  END;
-  -- Without its receipt, a committed transaction would look as if it had been rolled back.
-  SET @quorate_receipt = NULL;
-  IF NOT receipt_exists OR waited >= {DURABILITY_TIMEOUT} THEN
-    SIGNAL SQLSTATE '08007' SET MYSQL_ERRNO = {UNKNOWN},
-      MESSAGE_TEXT = 'The transaction was not confirmed on disk. It may be committed or lost.';
-  END IF;
-END//
-CREATE PROCEDURE IF NOT EXISTS quorate.resume_commit() MODIFIES SQL DATA SQL SECURITY DEFINER
-COMMENT 'After error 1297 from durable_commit: wait for the disks, or report that nothing was committed'
-BEGIN
-  ROLLBACK;
-  IF @quorate_receipt IS NULL THEN
-    SIGNAL SQLSTATE '08007' SET MYSQL_ERRNO = {UNKNOWN}, MESSAGE_TEXT = 'This session has no commit to resume.';
-  END IF;
-  CALL quorate.wait_for_disk(@quorate_receipt, {_EPOCH}, FALSE);
-END//
-CREATE PROCEDURE IF NOT EXISTS {PROCEDURE}() MODIFIES SQL DATA SQL SECURITY DEFINER
-COMMENT 'COMMIT, and return when the transaction is on the disks of the data nodes'
-BEGIN
-  DECLARE previous_epoch BIGINT UNSIGNED;
-  SET @quorate_receipt = RANDOM_BYTES(16);
-  BEGIN
-    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
-    SET previous_epoch = {_EPOCH};
-    INSERT INTO quorate.receipts VALUES (@quorate_receipt, 0);
-    COMMIT;
-  END;
-  CALL quorate.wait_for_disk(@quorate_receipt, previous_epoch, TRUE);
-END//
-DELIMITER ;
-{"".join(grant(account) for account in accounts)}"""
+    procedures = read_script(__name__, "durable_commit.sql").format(
+        durability_timeout=DURABILITY_TIMEOUT,
+        epoch=_EPOCH,
+        checkpoints_ahead=_CHECKPOINTS_AHEAD,
+        deadlock=_DEADLOCK,
+        rolled_back=_ROLLED_BACK,
+        unknown=UNKNOWN,
+        procedure=PROCEDURE,
+    )
+    return procedures + "".join(grant(account) for account in accounts)
 
 
 def grant(account: str) -> str:
