@@ -8,20 +8,12 @@ from dataclasses import dataclass, replace
 from quorate.agents.common.sql_readiness import TABLE as READINESS_TABLE
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query
 from quorate.lab.cluster.database import CLIENT, GALERA_STATUS, parse_rows
+from quorate.lib.scripts import read_script
 
 _COMMITTED = """\
 SELECT '{}', VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED';
 """
-# wsrep_sync_wait makes the node apply all received write-sets before it computes the checksums.
-_CHECKSUMS = """\
-SET SESSION wsrep_sync_wait = 1;
-SET SESSION group_concat_max_len = 1048576;
-SET @tables = (SELECT GROUP_CONCAT(CONCAT('`', TABLE_SCHEMA, '`.`', TABLE_NAME, '`')) FROM information_schema.TABLES
- WHERE TABLE_TYPE = 'BASE TABLE' AND TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema'));
-SET @statement = IF(@tables IS NULL, 'DO 0', CONCAT('CHECKSUM TABLE ', @tables));
-PREPARE checksums FROM @statement;
-EXECUTE checksums;
-"""
+_CHECKSUMS = read_script(__name__, "checksums.sql")
 STATE = Query(
     "galera",
     CLIENT,

@@ -10,42 +10,9 @@ from typing import Any
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query
 from quorate.lab.cluster.power import RUNNING
 from quorate.lab.services import SERVICES, Service
+from quorate.lib.scripts import read_script
 
-# Runs on the node and prints its processes, the agents' pid files and the disk usage as JSON.
-_SCRIPT = r"""
-import json, os, pwd, sys
-request = json.loads(sys.argv[1])
-users = {entry.pw_uid: entry.pw_name for entry in pwd.getpwall()}
-processes = []
-for pid in filter(str.isdigit, os.listdir("/proc")):
-    try:
-        with open(f"/proc/{pid}/stat") as file:
-            head, _, tail = file.read().rpartition(")")
-        owner = os.stat(f"/proc/{pid}").st_uid
-        with open(f"/proc/{pid}/cmdline", "rb") as file:
-            argv = file.read()
-    except OSError:
-        continue
-    f = tail.split()
-    processes.append([int(pid), int(f[1]), int(f[3]), int(f[19]), f[0], int(f[17]), head.partition(" (")[2],
-                      users.get(owner, str(owner)), [text for text in request["arguments"] if text.encode() in argv]])
-records = {}
-for name in request["records"]:
-    try:
-        with open(f"/run/quorate/{name}.pid") as file:
-            pid, start = file.read().split()
-        records[name] = [int(pid), int(start)]
-    except (OSError, ValueError):
-        pass
-disks = {}
-for path in request["folders"]:
-    try:
-        at = os.statvfs(path)
-    except OSError:
-        continue
-    disks[path] = [at.f_blocks * at.f_frsize, at.f_bavail * at.f_frsize]
-print(json.dumps({"processes": processes, "records": records, "disks": disks}))
-"""
+_SCRIPT = read_script(__name__, "describe_machine.py")
 MIN_FREE_FRACTION = 0.05
 """A disk with less than this fraction free counts as full."""
 _FOLDERS = (

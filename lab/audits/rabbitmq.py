@@ -8,16 +8,10 @@ from typing import Any
 
 from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
+from quorate.lib.scripts import read_script
 
 STATUS = Query("rabbitmq status", ("rabbitmqctl", "cluster_status", "--formatter", "json"), timeout=20)
-_COLUMNS = "name type members online state"
-# Versions without mirrored queues reject the mirror columns with exit code 64 (EX_USAGE).
-_LIST = f"""
-list='rabbitmqctl list_queues --quiet --timeout 15 --formatter json {_COLUMNS}'
-$list slave_pids synchronised_slave_pids; rc=$?
-[ $rc = 64 ] || exit $rc
-exec $list
-"""
+_LIST = read_script(__name__, "list_queues.sh")
 QUEUES = Query("rabbitmq queues", ("sh", "-c", _LIST), timeout=20, once=True)
 USERS = Query("rabbitmq users", ("rabbitmqctl", "list_users", "--formatter", "json"), timeout=20, once=True)
 _DOWN = ("down", "crashed", "stopped", "minority", "terminated")

@@ -14,6 +14,7 @@ from quorate.lab.faults.base import NotInjected
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import Remote, Unreachable, run_checked
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 
 DIRECTORY = "/run/quorate-drill"
 LEASE = 30
@@ -22,16 +23,7 @@ _RENEWAL_INTERVAL = 5.0
 _TIMEOUT = 15.0
 _FENCING_TIMEOUT = 180
 
-# Arguments: DIRECTORY LEASE. It counts instead of reading the clock, which may be stepped.
-_WATCH = """cd "$1" || exit 0
-quiet=0
-while [ $quiet -lt "$2" ]; do
-    sleep 1; [ -e undo ] || exit 0
-    if rm alive 2>/dev/null; then quiet=0; else quiet=$((quiet + 1)); fi
-done
-echo "undoing a fault, because quorate chaos is gone"
-for attempt in $(seq 1200); do [ -e undo ] || exit 0; sh -e undo && exec rm -r "$1"; sleep 3; done
-"""
+_WATCH = read_script(__name__, "undo_timer.sh")
 # Arguments: DIRECTORY LEASE WATCH. As a unit of its own, the timer outlives the ssh session.
 _ARM = """set -e; umask 077; mkdir -p "$1"; cat >"$1/undo"; printf %s "$3" >"$1/watch"
 systemd-run --quiet --collect --unit="quorate-undo-${1##*/}" /bin/sh "$1/watch" "$1" "$2"

@@ -15,6 +15,7 @@ from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -22,39 +23,8 @@ if TYPE_CHECKING:
 _FULL_THRESHOLD = 65536
 """A disk with at most this many free bytes counts as full."""
 
-# Runs on the node as root, who may use the reserved blocks: if root cannot write, no user can.
-_WRITE_SCRIPT = """
-import errno, os, sys
-path = os.path.join(sys.argv[1], ".quorate-chaos")
-try:
-    with open(path, "wb", buffering=0) as file:
-        for _ in range(256):
-            file.write(bytes(4096))
-    print("written")
-except OSError as error:
-    print(errno.errorcode[error.errno])
-finally:
-    try:
-        os.unlink(path)
-    except OSError:
-        pass
-"""
-# Prints how many synchronous writes finish within a second. The writer is a child that holds none of our pipes, because
-# no signal ends it while the disk hangs.
-_COUNT_SCRIPT = """
-import mmap, os, sys, tempfile, time
-count, end = mmap.mmap(-1, 1), time.monotonic() + 1
-if not os.fork():
-    os.closerange(0, 3)
-    with tempfile.TemporaryFile(dir=sys.argv[1], buffering=0) as file:
-        while time.monotonic() < end and count[0] < 255:
-            file.write(bytes(4096))
-            os.fsync(file.fileno())
-            count[0] += 1
-    os._exit(0)
-time.sleep(1)
-print(count[0])
-"""
+_WRITE_SCRIPT = read_script(__name__, "try_write.py")
+_COUNT_SCRIPT = read_script(__name__, "count_writes.py")
 MAX_SECONDS = 90.0
 """Seconds after which a hung or slow disk recovers by itself. No scenario may hold one for longer."""
 SLOW_WRITES = 10

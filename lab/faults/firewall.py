@@ -25,6 +25,7 @@ from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.partitions import Pair
 from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -88,33 +89,7 @@ def dropped_packets(saved: str) -> dict[str, int]:
     return dict(found)
 
 
-# Runs on a node and prints which peers are reachable over TCP. "Connection refused" counts as reachable. It also sends
-# UDP packets, so that the rule counters increase.
-_CONNECTIVITY_SCRIPT = """
-import json, socket, sys, threading
-request, reachable = json.loads(sys.argv[1]), {}
-def connect(name, address):
-    sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
-    sock.settimeout(request["timeout"])
-    try:
-        sock.connect((address, request["port"]))
-        reachable[name] = True
-    except OSError as error:
-        reachable[name] = isinstance(error, ConnectionRefusedError)
-    sock.close()
-def send_udp(address):
-    sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    for _ in range(request["packets"]):
-        try:
-            sock.sendto(b"?", (address, request["udp_port"]))
-        except OSError:
-            pass
-threads = [threading.Thread(target=connect, args=item) for item in request["peers"].items()]
-for thread in threads: thread.start()
-for address in request["peers"].values(): send_udp(address)
-for thread in threads: thread.join()
-print(json.dumps(reachable))
-"""
+_CONNECTIVITY_SCRIPT = read_script(__name__, "check_connectivity.py")
 _CLOSED_PORT = 9
 """The discard port, on which no node listens."""
 _CONNECT_TIMEOUT = 1.0

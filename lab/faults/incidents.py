@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import shlex
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -10,11 +11,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from quorate.agents.rabbitmq import erlang
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by
 from quorate.lab.services import service
+from quorate.lib.scripts import read_script
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -87,6 +90,19 @@ def _run(cluster: ClusterUnderTest, node: str, script: str, *, check: bool = Tru
     return cluster.exec(node, ["sh", "-ec", script], timeout=_SCRIPT_TIMEOUT, check=check)
 
 
+def command_for(script: str, *arguments: str) -> str:
+    """Return a shell command that runs the shell, Python or Erlang file ``scripts/SCRIPT`` with *arguments*.
+
+    The command contains the program, because the nodes do not have the file.
+    """
+    name, _, language = script.rpartition(".")
+    if language == "erl":
+        return shlex.join(["rabbitmqctl", "eval", erlang.call(name, *arguments, module=__name__)])
+    if language == "py":
+        return shlex.join(["python3", "-ISc", read_script(__name__, script), *arguments])
+    return shlex.join(["sh", "-c", read_script(__name__, script), script, *arguments])
+
+
 _BROKER = "/var/lib/rabbitmq/mnesia/rabbit@$(uname -n)"
 _NDB = "/var/lib/mysql-cluster/data/ndb_??_fs"
 STATE_FILES = {
@@ -118,27 +134,7 @@ STATE_FILES = {
     },
 }
 """Shell patterns for each kind of state file, by service."""
-DAMAGES = {
-    "truncate": "os.truncate(path, size // 2)",
-    "zero": "os.truncate(path, 0); os.truncate(path, size)",
-    "delete": "os.unlink(path)",
-}
-# One process damages all files, because Pacemaker restarts a suspended service within seconds.
-_DAMAGE_SCRIPT = """
-set -- $(ls -d {files} 2>/dev/null || true)
-test $# -gt 0 || {{ echo 'there is no such file' >&2; exit 1; }}
-python3 -IS - "$(pgrep -x {command})" "$@" <<'EOF'
-import os, signal, sys
-pids = [int(pid) for pid in sys.argv[1].split()]
-for pid in pids:
-    os.kill(pid, signal.SIGSTOP)
-for path in filter(os.path.exists, sys.argv[2:]):
-    size = os.path.getsize(path)
-    {damage}
-for pid in pids:
-    os.kill(pid, signal.SIGKILL)
-EOF
-"""
+DAMAGES = ("truncate", "zero", "delete")
 # The operator runs the command that an exit reason names, if there is one.
 _REBUILD_IF_ADVISED = """
 command=$(crm_mon -1 | grep -o "quorate-recover {name} --rebuild $(crm_node --name)" | head -n 1)
@@ -149,7 +145,8 @@ command=$(crm_mon -1 | grep -o "quorate-recover {name} --rebuild $(crm_node --na
 def damaged(name: str, kind: str, damage: str) -> Incident:
     """Return the fault that kills the service *name* on the third node and leaves its files of one *kind* damaged."""
     command = service(name).commands[0]
-    script = _DAMAGE_SCRIPT.format(files=STATE_FILES[name][kind], command=command, damage=DAMAGES[damage])
+    program = command_for("damage_files.py", damage)
+    script = f'{program} "$(pgrep -x {command})" {STATE_FILES[name][kind]}'
     description = f"kill {name} on one node, and {damage} its {kind.replace('-', ' ')}"
     return Incident(f"{damage}-{name}-{kind}", description, name, 3, script, _REBUILD_IF_ADVISED.format(name=name))
 
@@ -220,16 +217,11 @@ SLOW_PAUSE = Incident(
     f"rabbitmqctl eval 'sys:suspend(rabbit_node_monitor).'; iptables -I {_DISTRIBUTION}",
     f"rabbitmqctl eval 'sys:resume(rabbit_node_monitor).' || true; iptables -D {_DISTRIBUTION}",
 )
-_HANG_QUEUES_WHEN_ALONE = (
-    "spawn(fun Await() -> case nodes() of"
-    " [] -> [catch erlang:suspend_process(amqqueue:get_pid(Q)) || Q <- rabbit_amqqueue:list()], timer:sleep(120000);"
-    " _ -> timer:sleep(10), Await() end end)."
-)
 HUNG_PAUSE = replace(
     ISOLATED_QUEUE_LEADER,
     name="isolated-queue-leader-hung-pause",
     description="cut off the broker that leads the queues, and make its queues hang while it pauses",
-    cause=f"rabbitmqctl eval '{_HANG_QUEUES_WHEN_ALONE}'; iptables -I {_DISTRIBUTION}",
+    cause=f"{command_for('hang_queues_when_alone.erl')}; iptables -I {_DISTRIBUTION}",
 )
 ISOLATED_MIRROR = replace(
     ISOLATED_QUEUE_LEADER, name="isolated-mirror", description="cut off the second broker", position=2
@@ -330,14 +322,7 @@ TOO_MANY_CONNECTIONS = Incident(
     "use up max_connections on one Galera node",
     "galera",
     3,
-    f"""
-    mariadb -Ne 'SELECT @@max_connections' >/root/max_connections
-    in_use=$(mariadb -Ne "SHOW STATUS LIKE 'Threads_connected'" | cut -f 2)
-    mariadb -e "SET GLOBAL max_connections=$((in_use + 10))"
-    for _ in $(seq 12); do mariadb -e 'SELECT SLEEP(600)' >/dev/null 2>&1 & sleep 0.2; done
-    # Root may also take the reserved connection.
-    while ! mariadb -e 'SELECT 1'; do kill "$(pgrep -nxf '{_SLEEPER}')"; sleep 6; done
-    """,
+    command_for("use_up_connections.sh", _SLEEPER),
     f"""
     pkill -xf '{_SLEEPER}' || true
     until mariadb -e "SET GLOBAL max_connections=$(cat /root/max_connections)"; do sleep 1; done
@@ -370,28 +355,12 @@ ROOT_PASSWORD = Incident(
     "mariadb -e \"ALTER USER root@localhost IDENTIFIED BY 'incident'\"",
     "MYSQL_PWD=incident mariadb -e 'ALTER USER root@localhost IDENTIFIED VIA unix_socket'",
 )
-# Keystone hashes a wrong password too.
-_LOGINS = """
-import json, sys, threading, time, urllib.request
-user = {"name": "admin", "domain": {"id": "default"}, "password": "wrong"}
-body = json.dumps({"auth": {"identity": {"methods": ["password"], "password": {"user": user}}}}).encode()
-def log_in(node):
-    while True:
-        url = f"http://{node}:5000/v3/auth/tokens"
-        request = urllib.request.Request(url, body, {"Content-Type": "application/json"})
-        try:
-            urllib.request.urlopen(request).read()
-        except OSError:
-            time.sleep(0.1)
-for node in sys.argv[1:] * 50:
-    threading.Thread(target=log_in, args=[node]).start()
-"""
 LOGIN_OVERLOAD = Incident(
     "login-overload",
     "run 50 password-login loops against each Keystone",
     "keystone",
     1,
-    f"python3 -c '{_LOGINS}' $(crm_node --partition) >/dev/null 2>&1 & echo $! >/run/logins.pid",
+    f"{command_for('flood_logins.py')} $(crm_node --partition) >/dev/null 2>&1 & echo $! >/run/logins.pid",
     "pkill --pidfile /run/logins.pid",
 )
 INCIDENTS = (

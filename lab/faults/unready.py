@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.lab.faults.incidents import Incident
+from quorate.lab.faults.incidents import Incident, command_for
 from quorate.lab.workloads.sql_set import PROXIED_TABLE
 
 _CLEAN_UP = "quorate-recover {} --cleanup"
@@ -23,15 +23,7 @@ def _not_restarted(name: str) -> str:
 
 def _await_weight(backend: str, *, zero: bool) -> str:
     """Return a script that waits until the local HAProxy has withdrawn this node from *backend*, or put it back."""
-    return f"""
-    tries=0
-    until [ "$(echo "get weight {backend}/$(crm_node --name)" | socat - /run/haproxy/admin.sock | cut -d ' ' -f 1)" \\
-        {"-eq" if zero else "-gt"} 0 ]; do
-        [ $((tries += 1)) -lt 60 ] ||
-            {{ echo '{backend} did not {"lose" if zero else "regain"} its traffic' >&2; exit 1; }}
-        sleep 0.5
-    done
-    """
+    return command_for("await_traffic.sh", backend, "lose" if zero else "regain")
 
 
 # -- The active database server cannot write ---------------------------------------------------------------------------
@@ -41,15 +33,7 @@ READ_LOCK = Incident(
     "hold FLUSH TABLES WITH READ LOCK on the active database server, as a locking backup does",
     "galera",
     1,
-    """
-    touch /run/chaos.lock; : >/run/chaos.backup
-    {
-        echo "FLUSH TABLES WITH READ LOCK; SELECT 'locked';"
-        timeout 300 sh -c 'while [ -e /run/chaos.lock ]; do sleep 0.2; done' || true
-        echo "SELECT 'finished';"
-    } 2>/dev/null | mariadb --skip-reconnect --unbuffered -N >/run/chaos.backup 2>&1 &
-    timeout 15 sh -c 'until grep -qx locked /run/chaos.backup; do sleep 0.1; done'
-    """,
+    command_for("hold_read_lock.sh"),
     "rm -f /run/chaos.lock",
     ends_with_boot=True,
 )
@@ -94,31 +78,13 @@ KILLED_SENTINEL = replace(
 # The workload's own numbers are not negative.
 _WRITE_ALONE = f"INSERT INTO {PROXIED_TABLE} VALUES (-1)"
 _REBUILD = 'quorate-recover galera --rebuild "$(crm_node --name)" --yes --timeout 200'
-# The procedure of docs/guides/recovery.md. The copy is then deleted, as the operator would.
-_READ_COPY = f"""
-copy=$(ls -d /var/lib/mysql.set-aside-* | tail -n 1)
-[ -n "$copy" ] || {{ echo 'no copy of the diverged data was kept' >&2; exit 1; }}
-mariadbd --user=mysql --datadir=$copy --wsrep-on=OFF --skip-networking --socket=$copy/socket --pid-file=$copy/pid \\
-    --log-error=$copy/log >/dev/null 2>&1 &
-trap 'kill $!; wait; rm -r $copy' EXIT
-timeout 60 sh -c "until mariadb --socket=$copy/socket -e 'DO 1' 2>/dev/null; do sleep 0.2; done"
-mariadb --socket=$copy/socket -NBe 'SELECT n FROM {PROXIED_TABLE}' | tee /run/chaos.rows
-grep -qxe -1 /run/chaos.rows || {{ echo 'the kept copy lacks the row that only this node had' >&2; exit 1; }}
-"""
-_MAINTENANCE = 'crm_attribute --node "$(crm_node --name)" --name maintenance'
+_READ_COPY = command_for("read_kept_copy.sh", PROXIED_TABLE)
 TWO_PRIMARY_COMPONENTS = Incident(
     "two-primary-components",
     "bootstrap a second Galera cluster by hand and write to it, until an operator rebuilds that node",
     "galera",
     1,
-    f"""
-    trap '{_MAINTENANCE} --delete' EXIT
-    {_MAINTENANCE} --update on; crm_resource --wait --timeout=30; sleep 2
-    systemctl stop mariadb
-    sed -i 's/safe_to_bootstrap: 0/safe_to_bootstrap: 1/' /var/lib/mysql/grastate.dat
-    galera_new_cluster
-    mariadb -e '{_WRITE_ALONE}'
-    """,
+    command_for("bootstrap_second_cluster.sh", _WRITE_ALONE),
     _REBUILD,
     expectation=_READ_COPY,
 )
@@ -166,29 +132,14 @@ API_WITHOUT_DATABASE = Incident(
 
 # -- RabbitMQ ----------------------------------------------------------------------------------------------------------
 
-# The virtual host's supervisor gives up after a few crashes of its message store.
-_CRASH_MESSAGE_STORE = """
-Crash = fun() -> case rabbit_vhost_sup_sup:get_vhost_sup(<<"/">>) of
-    {ok, Sup} -> [exit(P, io_failure) || {msg_store_persistent, P, _, _} <- supervisor:which_children(Sup)];
-    _ -> ok end end,
-spawn(fun() -> [begin catch Crash(), timer:sleep(700) end || _ <- lists:seq(1, 8)] end).
-"""
-_VHOST_IS_UP = "rabbitmqctl eval 'true = rabbit_vhost_sup_sup:is_vhost_alive(<<\"/\">>).' >/dev/null"
 CRASHED_VHOST = Incident(
     "crashed-vhost",
     "crash the message store of one broker until its virtual host stays down",
     "rabbitmq",
     3,
     # The crashes run in the background, because the broker may be restarted before the last one.
-    f"rabbitmqctl eval '{' '.join(_CRASH_MESSAGE_STORE.split())}'",
-    expectation=f"""
-    tries=0
-    until {_VHOST_IS_UP}; do
-        [ $((tries += 1)) -lt 15 ] ||
-            {{ rabbitmqctl restart_vhost >&2; echo 'the virtual host was not restarted' >&2; exit 1; }}
-        sleep 3
-    done
-    """,
+    command_for("crash_message_store.erl"),
+    expectation=command_for("await_vhost.sh"),
 )
 STOPPED_BROKER_APP = Incident(
     "stopped-broker-app",
@@ -213,13 +164,7 @@ CLEANUP_AFTER_START = Incident(
     "kill one broker, and clean up as advised during the first monitor after its start",
     "rabbitmq",
     3,
-    f"""
-    systemctl kill -s KILL rabbitmq-server; sleep 3
-    timeout 90 sh -c 'until ss -Hltn sport = :5672 or sport = :5671 | grep -q .; do sleep 0.5; done'
-    timeout 60 sh -c 'until pgrep -f "[r]abbitmq monitor" && ! pgrep -f "[r]abbitmq start"; do sleep 0.1; done'
-    {_note_pid("rabbitmq")}
-    {_CLEAN_UP.format("rabbitmq")}
-    """,
+    command_for("clean_up_after_start.sh"),
     expectation=f"""
     crm_resource --wait --timeout=15 >&2 || {{ echo 'Pacemaker still waits for an action' >&2; exit 1; }}
     {_not_restarted("rabbitmq")}
@@ -230,12 +175,6 @@ FULL_LOG_DISKS = Incident(
     "fill the file systems of MariaDB's and RabbitMQ's logs on one node, and kill both",
     "galera",
     3,
-    """
-    for name in mysql rabbitmq; do
-        mount -t tmpfs -o "size=64k,uid=$(id -u $name)" log /var/log/$name
-        ! head -c 1M /dev/zero >/var/log/$name/filler
-    done
-    systemctl kill -s KILL mariadb rabbitmq-server
-    """,
+    command_for("fill_log_disks.sh"),
     f"umount --lazy /var/log/mysql /var/log/rabbitmq; {_CLEAN_UP.format('galera')}; {_CLEAN_UP.format('rabbitmq')}",
 )

@@ -12,6 +12,7 @@ from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected
 from quorate.lab.workloads.sql import PORT, SYNC_READS, ConnectionPool, make_database
+from quorate.lib.scripts import read_script
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
@@ -20,14 +21,7 @@ if TYPE_CHECKING:
 
 PROXIED_TABLE = "chaos_proxy.numbers"
 _RELAY_PORT = 13307
-# HAProxy offers the database only on the loopback address. The relay replaces an earlier one, and ends by itself.
-_START_RELAY = """
-pkill -x --pidfile /run/chaos.relay timeout 2>/dev/null && sleep 0.5
-setsid timeout 30m socat "TCP-LISTEN:$2,bind=$1,fork,reuseaddr,nodelay,backlog=64" "TCP:127.0.0.1:$3,nodelay" \\
-    </dev/null >/dev/null 2>&1 &
-echo $! >/run/chaos.relay
-timeout 10 sh -c "until ss -Hltn sport = :$2 | grep -q .; do sleep 0.1; done"
-"""
+_START_RELAY = read_script(__name__, "start_relay.sh")
 _CHUNK = 5000
 """Rows per final read, so that it meets its deadline however long the run was."""
 

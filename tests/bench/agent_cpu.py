@@ -14,6 +14,7 @@ from quorate.admin.progress import Progress
 from quorate.agents.registry import AGENTS
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 from tests.bench.results import Table
 from tests.support.lab import sentinels
 
@@ -24,33 +25,7 @@ META_DATA_LIMIT, MONITOR_LIMIT = 3.0, 2.0
 # agents/launcher uses a health lease only if the check level is the string "0". The agent parses "00" as depth 0 too.
 IGNORE_LEASE = {"OCF_CHECK_LEVEL": "00"}
 
-# Runs on the node. CPU time includes the command's reaped child processes.
-_SCRIPT = """
-import json, os, resource, sys
-work = json.load(sys.stdin)
-def cpu(argv, env):
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    pid = os.fork()
-    if not pid:
-        null = os.open("/dev/null", os.O_RDWR)
-        for fd in (0, 1, 2):
-            os.dup2(null, fd)
-        os.execve(argv[0], argv, env)
-    _, status = os.waitpid(pid, 0)
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    used = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
-    return used * 1000, os.waitstatus_to_exitcode(status)
-baseline, argv, env = work["baseline"], work["argv"], {**os.environ, **work["env"]}
-cpu(baseline, env), cpu(argv, env)  # Warm up the page cache.
-pairs = [(cpu(argv, env), cpu(baseline, env)) for _ in range(work["runs"])]
-median = lambda values: sorted(values)[len(values) // 2]
-print(json.dumps({
-    "rc": pairs[0][0][1],
-    "cpu_ms": median([a[0] for a, b in pairs]),
-    "baseline_ms": median([b[0] for a, b in pairs]),
-    "ratio": median([a[0] / b[0] for a, b in pairs]),
-}))
-"""
+_SCRIPT = read_script(__name__, "time_action.py")
 
 
 @dataclass(frozen=True)

@@ -37,6 +37,7 @@ from quorate.lab.logs.events import PACEMAKER, Event
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 from tests.bench.results import Table
 from tests.support.lab import actions, sentinels
 
@@ -54,14 +55,7 @@ _WITHDRAWN = ": withdrawn from HAProxy and DNS"
 _DATABASES = ("galera", "ndb-sql")
 _SHOW_STAT = ["sh", "-c", "echo show stat | socat - /run/haproxy/admin.sock"]
 
-# Exits when its parent dies (prctl PR_SET_PDEATHSIG), or after argv[1] seconds at the latest.
-_BUSY_LOOP = """
-import ctypes, signal, sys
-ctypes.CDLL(None).prctl(1, signal.SIGKILL)
-signal.alarm(int(sys.argv[1]))
-while True:
-    pass
-"""
+_BUSY_LOOP = read_script(__name__, "busy_loop.py")
 
 
 @dataclass(frozen=True)

@@ -8,30 +8,9 @@ import msgspec
 
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 
-# Runs on the node. See proc(5) for the fields of /proc/PID/stat.
-_SCRIPT = """
-import json, os, time
-tick, page = os.sysconf("SC_CLK_TCK"), os.sysconf("SC_PAGE_SIZE")
-processes = []
-for pid in os.listdir("/proc"):
-    if not pid.isdigit() or int(pid) == os.getpid():
-        continue
-    try:
-        with open(f"/proc/{pid}/stat") as file:
-            head, _, tail = file.read().rpartition(")")
-        with open(f"/proc/{pid}/cmdline", "rb") as file:
-            argv = file.read().decode("utf-8", "replace").split(chr(0))[:6]
-    except OSError:
-        continue
-    fields = tail.split()
-    own, children = int(fields[11]) + int(fields[12]), int(fields[13]) + int(fields[14])
-    processes.append({
-        "pid": int(pid), "start": int(fields[19]), "command": head.partition(" (")[2], "argv": argv,
-        "own": own / tick, "children": children / tick, "rss": int(fields[21]) * page,
-    })
-print(json.dumps({"at": time.monotonic(), "processes": processes}))
-"""
+_SCRIPT = read_script(__name__, "sample_processes.py")
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,7 @@ import pytest
 from quorate.lab.chaos.health import HEALTH
 from quorate.lab.chaos.scenarios import SCENARIOS
 from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
-from quorate.lab.faults.incidents import Incident
+from quorate.lab.faults.incidents import Incident, command_for
 from tests.support.lab.fake_cluster import fake_cluster, run_here
 from tests.support.remote import FakeRemote
 
@@ -41,3 +41,13 @@ def test_fault_that_ends_with_the_boot_is_healed_by_fencing() -> None:
     cluster = fake_cluster(FakeRemote().on("sh", run_here))
     with Incident("x", "x", "galera", 1, "true", "false", ends_with_boot=True).inject(cluster, random.Random(0)):
         cluster.power.off("n1")
+
+
+@pytest.mark.parametrize(("damage", "left"), [("truncate", [b"da"]), ("zero", [bytes(4)]), ("delete", [])])
+def test_files_are_damaged_and_their_process_is_killed(tmp_path: Path, damage: str, left: list[bytes]) -> None:
+    (tmp_path / "log").write_bytes(b"data")
+    with subprocess.Popen(["sleep", "30"]) as server:
+        command = f"{command_for('damage_files.py', damage, str(server.pid))} {tmp_path}/* {tmp_path}/missing-*"
+        subprocess.run(["sh", "-ec", command], check=True)
+    assert server.returncode == -9
+    assert [path.read_bytes() for path in tmp_path.iterdir()] == left

@@ -1,0 +1,55 @@
+"""Print a node's processes, the agents' pid files and the disk usage as JSON. The argument is a JSON request."""
+
+import json
+import os
+import pwd
+import sys
+
+
+def main() -> None:
+    request = json.loads(sys.argv[1])
+    users = {entry.pw_uid: entry.pw_name for entry in pwd.getpwall()}
+    processes = []
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        try:
+            with open(f"/proc/{pid}/stat") as file:
+                head, _, tail = file.read().rpartition(")")
+            owner = os.stat(f"/proc/{pid}").st_uid
+            with open(f"/proc/{pid}/cmdline", "rb") as cmdline:
+                argv = cmdline.read()
+        except OSError:
+            continue
+        fields = tail.split()
+        processes.append(
+            [
+                int(pid),
+                int(fields[1]),
+                int(fields[3]),
+                int(fields[19]),
+                fields[0],
+                int(fields[17]),
+                head.partition(" (")[2],
+                users.get(owner, str(owner)),
+                [text for text in request["arguments"] if text.encode() in argv],
+            ]
+        )
+    records = {}
+    for name in request["records"]:
+        try:
+            with open(f"/run/quorate/{name}.pid") as file:
+                pid, start = file.read().split()
+            records[name] = [int(pid), int(start)]
+        except (OSError, ValueError):
+            pass
+    disks = {}
+    for path in request["folders"]:
+        try:
+            at = os.statvfs(path)
+        except OSError:
+            continue
+        disks[path] = [at.f_blocks * at.f_frsize, at.f_bavail * at.f_frsize]
+    print(json.dumps({"processes": processes, "records": records, "disks": disks}))
+
+
+if __name__ == "__main__":
+    main()

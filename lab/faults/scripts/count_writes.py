@@ -1,0 +1,28 @@
+"""Print how many synchronous writes finish within a second in the directory that is the argument.
+
+The writer is a child that holds none of our pipes, because no signal ends it while the disk hangs.
+"""
+
+import mmap
+import os
+import sys
+import tempfile
+import time
+
+
+def main() -> None:
+    count, end = mmap.mmap(-1, 1), time.monotonic() + 1
+    if not os.fork():
+        os.closerange(0, 3)
+        with tempfile.TemporaryFile(dir=sys.argv[1], buffering=0) as file:
+            while time.monotonic() < end and count[0] < 255:
+                file.write(bytes(4096))
+                os.fsync(file.fileno())
+                count[0] += 1
+        os._exit(0)
+    time.sleep(1)
+    print(count[0])
+
+
+if __name__ == "__main__":
+    main()
