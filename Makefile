@@ -115,11 +115,16 @@ test-host: engine lab-down ## Remove the default lab and run a small one in QEMU
 	tests/host/run.sh
 
 .PHONY: check
-check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation
+check: $(VENV)/.installed docs check-scripts ## Run ruff, shellcheck, erlc, mypy and the import checks, and build the documentation
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
+
+.PHONY: check-scripts
+check-scripts:
+	@command -v shellcheck >/dev/null && command -v erlc >/dev/null || lab/setup.sh packages shellcheck erlang-base
+	tests/check_scripts.sh
 
 .PHONY: coverage
 coverage: packages $(VENV)/.installed ## Measure the branch coverage of the tests that need no lab, for each package
