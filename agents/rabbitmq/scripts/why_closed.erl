@@ -1,5 +1,6 @@
 %% Return why the broker accepts no clients: stopped (by stop_app), paused, or its maintenance status.
-%% The process rabbit_outside_app_process exists while partition handling has paused the broker.
+%% Every kind of partition handling stops and restarts the application from the process rabbit_outside_app_process. See
+%% https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_node_monitor.erl.
 -module(why_closed).
 -export([run/0]).
 

@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.agents.rabbitmq import environment
+from quorate.agents.rabbitmq.datadir import DECISIONS
 from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.policies import PRIORITY
 from quorate.agents.rabbitmq.state import STANDALONE
@@ -258,3 +259,13 @@ def test_parameters_of_version_0_2_are_ignored(cluster: FakeCluster) -> None:
     node = started(cluster, **removed)
     for action in ("validate-all", "monitor", "reload-agent", "stop"):
         assert node.act(action, **removed) == (SUCCESS, "")
+
+
+@pytest.mark.parametrize("inject", [True, False])
+def test_without_inject_code_the_operator_clears_the_master_nodes(cluster: FakeCluster, inject: bool) -> None:
+    node = RabbitNode(cluster)
+    node.host.files.put(f"{node.data}/{DECISIONS}", "master_nodes")
+    publish_states(cluster, n2="fresh", n3="fresh")
+    assert node.act("start", inject_code=str(inject)) == (SUCCESS, "")
+    assert bool(node.calls_to("eval")) == inject
+    assert any("set_master_nodes" in line for line in node.log.lines) != inject
