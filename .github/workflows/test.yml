@@ -1,0 +1,50 @@
+name: Tests
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    # The offline tests run Pacemaker's and crmsh's own tools, so they need Debian's versions.
+    container:
+      image: debian:12
+      options: --init --cap-add SYS_PTRACE
+    timeout-minutes: 30
+    steps:
+      - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make procps python3
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: make packages
+      - run: make test
+
+  test-lab:
+    runs-on: ubuntu-24.04
+    # This includes building the lab's images.
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: sudo lab/setup.sh packages debian-archive-keyring
+      - run: sudo make test-lab
+      - name: Collect the lab's logs
+        if: failure()
+        run: |
+          sudo .venv/bin/quorate collect --lab quorate -o lab.tar.gz || true
+          sudo chown "$USER" lab.tar.gz
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: lab-logs
+          path: lab.tar.gz
