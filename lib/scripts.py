@@ -5,14 +5,15 @@ Each is a file in the directory ``scripts`` beside the module that uses it, wher
 
 from __future__ import annotations
 
-import pkgutil
-
 
 def read_script(module: str, name: str) -> str:
     """Return the text of ``scripts/NAME`` beside *module*, which is the caller's ``__name__``. Raises OSError.
 
     The module's loader reads the file, so this also works in ``quorate doctor``, which runs from a node's memory.
     """
+    # A probe of RabbitMQ imports this module without reading a script, and pkgutil is slow to import.
+    import pkgutil
+
     content = pkgutil.get_data(module, f"scripts/{name}")
     if content is None:
         raise FileNotFoundError(f"{module} has no script {name}")
