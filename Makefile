@@ -115,13 +115,16 @@ test-host: engine lab-down ## Remove the default lab and run a small one in QEMU
 	tests/host/run.sh
 
 .PHONY: check
-check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation
+check: $(VENV)/.installed docs check-scripts ## Run ruff, shellcheck, erlc, mypy and the import checks, and build the documentation
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports
-	$(BIN)/vermin --target=3.9- --violations --no-tips admin agents lib
-	$(BIN)/python -I tests/support/python39.py admin agents lib
+
+.PHONY: check-scripts
+check-scripts:
+	@command -v shellcheck >/dev/null && command -v erlc >/dev/null || lab/setup.sh packages shellcheck erlang-base
+	tests/check_scripts.sh
 
 .PHONY: coverage
 coverage: packages $(VENV)/.installed ## Measure the branch coverage of the tests that need no lab, for each package
@@ -154,7 +157,7 @@ chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbea
 	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/heartbeat --html $(REPORT)/index.html
 
 .PHONY: bench
-bench: $(VENV)/.installed ## List the benchmarks, or run one on the lab: make bench ARGS='detection --rounds 20'
+bench: $(VENV)/.installed ## List the benchmarks, or run one on the lab: make bench ARGS='idle-cpu --seconds 60'
 	$(BIN)/python -m tests.bench $(or $(ARGS),--help)
 
 .PHONY: prove

@@ -68,7 +68,7 @@ def examine(
         return Report({node: inspect_here(request(node)) for node in remote.nodes}, _selected(checks))
     from quorate.admin.installer.contents import code
 
-    sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items() if path.endswith(".py")}
+    sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items()}
     program = visit.pack(sources, __name__)
     found = call_each(lambda node: visit.inspect_remote(remote, node, program, request(node), timeout), remote.nodes)
     return Report(found, _selected(checks))
@@ -79,7 +79,7 @@ def argument_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="quorate-doctor",
         description="Check this node for configuration faults, and print the fix for each. With --host, check "
-        "those nodes instead, and compare their keys, clocks and settings. They need only Python 3.9. "
+        "those nodes instead, and compare their keys, clocks and settings. They need only Python 3.11. "
         "Nothing is changed.",
         epilog="Exit code: 0 healthy or only warnings, 1 errors found, 2 invalid input, 3 not root or no ssh, "
         "4 no errors found, but a node or a check is unknown.",

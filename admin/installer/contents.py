@@ -37,7 +37,7 @@ def sources() -> Files:
 def code() -> Files:
     """Return the part of the ``quorate`` package that runs on nodes."""
     workstation_only: tuple[str, ...] = ("admin/ndb_schema/", "admin/deploy/", "admin/cluster", "admin/progress.py")
-    workstation_only += ("admin/bundle.py", "admin/node_files.py")
+    workstation_only += ("admin/bundle.py", "admin/node_files.py", "admin/scripts/read_files.py")
     excluded = (*workstation_only, "agents/launcher", "admin/node-command", "admin/installer/logrotate.conf")
     return {
         path: (content, 0o644)
@@ -73,9 +73,9 @@ def site_directory() -> str:
     Raises:
         Unavailable: The system's Python is missing or too old for the agents.
     """
-    script = "import site, sys; assert sys.version_info >= (3, 9); print(*site.getsitepackages())"
+    script = "import site, sys; assert sys.version_info >= (3, 11); print(*site.getsitepackages())"
     try:
         found = subprocess.run([PYTHON, "-ISc", script], capture_output=True, text=True, check=True).stdout.split()
     except (OSError, subprocess.CalledProcessError):
-        raise Unavailable(f"the agents need Python 3.9 or later at {PYTHON}") from None
+        raise Unavailable(f"the agents need Python 3.11 or later at {PYTHON}") from None
     return next((path for path in found if path.startswith("/usr/lib/")), found[0]).lstrip("/")

@@ -13,7 +13,6 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, SUCCE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.common.absent_peers import AbsentPeers
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
     from quorate.agents.rabbitmq.amqp_check import ReadinessCheck
@@ -99,16 +98,11 @@ class RabbitMQ(Clustered):
         if not self.host.files.exists(cookie):
             raise OcfError(ERR_ARGS, f"{cookie} does not exist: install the same cookie on all nodes (parameter home)")
         require_supported(self.host, self.params, self.address_for_peers(), self.deadline.at_most(ENV_TIMEOUT))
-        # A problem with these files must not prevent a broker that has data from starting.
-        if self.context.action == "validate-all":
-            if path := self.params.text("credentials_file"):
-                from quorate.agents.rabbitmq.amqp_check import read_login
+        # A problem with this file must not prevent a broker that has data from starting.
+        if self.context.action == "validate-all" and (path := self.params.text("credentials_file")):
+            from quorate.agents.rabbitmq.amqp_check import read_login
 
-                read_login(self.host, path)
-            if path := self.params.text("definitions"):
-                from quorate.agents.rabbitmq import definitions
-
-                definitions.read(self.host, path)
+            read_login(self.host, path)
 
     # --- start and reload
 
@@ -133,7 +127,7 @@ class RabbitMQ(Clustered):
             # An existing cluster has its policy, and checking it slows the start. But a database that this version has
             # not configured yet may lack the policy, or have it at priority 0.
             policy_unchecked = data.has_data() and not self.state.policy_applied.exists()
-            start = Start(self.broker, self._absent_peers(), self.startup)
+            start = Start(self.broker, self.startup)
             action = start.run()
             if start.still_booting:
                 self.log.info("start: the broker is still restoring its queue replicas; the monitor takes over")
@@ -153,18 +147,12 @@ class RabbitMQ(Clustered):
     def on_running(self) -> None:
         self.state.clear_election_markers()
         self._store.clear_disconnection()
-        self._absent_peers().reset()
         self.broker.record_database()
         self.broker.try_synchronise_membership()
         self.state.publish(RUN)
         # A start that returned during the boot has left this copy.
         if self.state.feature_flags.exists():
             self.broker.data_directory().sync_feature_flags(self.state.feature_flags)
-
-    def _absent_peers(self) -> AbsentPeers:
-        from quorate.agents.common.absent_peers import AbsentPeers
-
-        return AbsentPeers(self.host, self.context.instance, self.params.seconds("absent_node_timeout"))
 
     def reload(self) -> None:
         # Without the cache, the next depth-20 monitor retries whatever cannot be applied now.
@@ -174,14 +162,14 @@ class RabbitMQ(Clustered):
         self.broker.try_synchronise_membership()
 
     def _configure(self, *, with_policies: bool) -> None:
-        """Apply the definitions and policies. Only log errors: a failure would restart all brokers at once."""
-        from quorate.agents.rabbitmq import definitions, policies
+        """Apply the policies if asked to, and record that the database is configured.
+
+        Errors are only logged, because a failure would restart all brokers at once.
+        """
+        from quorate.agents.rabbitmq import policies
 
         try:
-            # Definitions come first, because they may create the virtual hosts.
-            problems = definitions.apply(self.broker, self.may_change)
-            if with_policies:
-                problems += policies.apply(self.broker, self.may_change)
+            problems = policies.apply(self.broker, self.may_change) if with_policies else []
             for problem in problems:
                 self.log.warning(f"{self.context.action}: {problem}")
             self.state.policy_applied.write()
@@ -261,11 +249,9 @@ class RabbitMQ(Clustered):
             raise Diverged(ERR_GENERIC, "Its broker has formed a second cluster, and may have accepted messages there")
 
     def missing_safeguard(self) -> str:
-        from quorate.agents.rabbitmq import minority_guard
+        from quorate.agents.rabbitmq import erlang
 
-        if self.params.flag("inject_code") and minority_guard.is_missing(self.broker.control()):
-            return "The broker runs without the minority guard (inject_code), and can lose messages in a partition"
-        return ""
+        return erlang.injection_problem(self.broker.control()) if self.params.flag("inject_code") else ""
 
     def unreplicated_queues(self) -> str:
         """Describe the queues that have too few replicas. To save CPU time, only the first running broker does."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import (
     PEERS,
-    absent_node_timeout_parameter,
     disconnection_timeout_parameter,
 )
 from quorate.agents.common.parameters import READINESS_TIMEOUT, supervision_parameters
@@ -129,14 +128,6 @@ PARAMETERS = (
         "restarts the side with fewer clients and loses the messages it accepted meanwhile. 'ignore' leaves the "
         "cluster partitioned. Changing it requires a restart of the brokers.",
     ),
-    absent_node_timeout_parameter(
-        "Opt-in to a forced start. "
-        "After a total outage, how long to wait for a member that may have stopped last and whose node is offline. "
-        "Then, if the partition has quorum, the node with the newest data removes that member (forget_cluster_node) "
-        "and boots first. The cluster loses queues and messages that only the absent node had. When that node "
-        "returns, its data is moved aside and it joins as a new member. "
-        "0 waits for the node, or for a confirmation with quorate-recover."
-    ),
     Parameter(
         "inject_code",
         "boolean",
@@ -188,17 +179,6 @@ PARAMETERS = (
         longdesc="A file with the lines 'username = ...', 'password = ...' and optionally 'vhost = ...' (default '/'), "
         "readable only by root and its group. If set, monitors at depth 10 and above publish a test message to a "
         "temporary queue and read it back.",
-        reloadable=True,
-    ),
-    Parameter(
-        "definitions",
-        default="",
-        shortdesc="Definitions file",
-        longdesc="A file of users, virtual hosts, permissions and policies, as written by 'rabbitmqctl "
-        "export_definitions'. It must be identical on all nodes and readable only by root and its group. It is "
-        "imported into a new database, and after a change by the next start, reload or depth-20 monitor. If it defines "
-        "an administrator and no 'guest', the default user 'guest' is deleted. An unusable file prevents forming a new "
-        "cluster, but not the start of an existing member.",
         reloadable=True,
     ),
     Parameter(

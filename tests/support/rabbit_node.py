@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
+from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.cluster_status import string_list
 from quorate.agents.rabbitmq.datadir import DETS_MAGIC
@@ -43,8 +44,16 @@ class RabbitNode:
         self.data = f"/var/lib/rabbitmq/mnesia/rabbit@{name}"
         self.host.on_spawn = self.come_up
         # The result of evaluating rabbitmq-env.conf.
-        self.env = {"host": name, "RABBITMQ_NODENAME": "", "NODENAME": "", "MNESIA_BASE": "", "MNESIA_DIR": ""}
-        self.host.commands["/bin/sh"] = lambda argv: Result(0, "\n".join(self.env.values()) + "\n", "")
+        self.env = {
+            "host": name,
+            "RABBITMQ_NODENAME": "",
+            "NODENAME": "",
+            "RABBITMQ_MNESIA_BASE": "",
+            "MNESIA_BASE": "",
+            "RABBITMQ_MNESIA_DIR": "",
+            "MNESIA_DIR": "",
+        }
+        self.host.commands["/bin/sh"] = lambda argv: Result(0, "\0".join(self.env.values()) + "\0", "")
         self.host.commands["mv"] = self.move
         self.host.commands["sync"] = Result(0, "", "")
         self.host.commands["touch"] = self.touch
@@ -54,12 +63,10 @@ class RabbitNode:
         self.queues: list[dict[str, object]] = []
         self.raft: list[dict[str, object]] = []
         self.certificates = Result(0, '{"result":"ok"}', "")
-        self.users = {"guest"}
         # The answer to the question why the broker accepts no clients.
         self.closed = Result(0, "paused\n", "")
         self.down_vhosts: list[str] = []
         self.vhost_restart = Result(0, "", "")
-        self.refuses_definitions = False
         # The number of queues that are stuck in mirror synchronisation.
         self.stuck = 0
         self.can_unblock = True
@@ -213,23 +220,6 @@ class RabbitNode:
     def ctl_check_if_node_is_mirror_sync_critical(self, args: list[str], vhost: str) -> Result:
         return self.critical("mirrors")
 
-    def ctl_import_definitions(self, args: list[str], vhost: str) -> Result:
-        path = args[0]
-        assert self.host.files.owners[path] == "rabbitmq", "the tool runs as the broker's user"
-        data = json.loads(self.host.files.read(path))
-        if self.refuses_definitions:
-            return Result(70, "", f"Error: cannot import {data}")
-        self.users |= {user["name"] for user in data.get("users", [])}
-        self.vhosts |= {row["name"]: "undefined" for row in data.get("vhosts", [])}
-        return Result(0, "", "")
-
-    def ctl_list_users(self, args: list[str], vhost: str) -> Result:
-        return Result(0, json.dumps([{"user": name, "tags": []} for name in sorted(self.users)]), "")
-
-    def ctl_delete_user(self, args: list[str], vhost: str) -> Result:
-        self.users.remove(args[0])
-        return Result(0, "", "")
-
     def ctl_forget_cluster_node(self, args: list[str], vhost: str) -> Result:
         if "--node" in args:
             self.peer_members.remove(args[0])
@@ -303,3 +293,9 @@ def started(cluster: FakeCluster, release: str = "3.10.8", **params: str) -> Rab
     rc, reason = node.act("start", **params)
     assert (int(rc), reason) == (0, "")
     return node
+
+
+def approve_start_without(cluster: FakeCluster, node: str) -> None:
+    """Publish on n1 what ``quorate-recover`` does once the operator has given up *node*."""
+    approval = Approval((node,), DataState(), int(cluster.clock.time()) + 3600)
+    cluster.write("n1", APPROVAL_ATTRIBUTE.name("rabbitmq"), approval.encode())

@@ -30,6 +30,9 @@ PREVIOUS = {
     "fail-count-": "{id}#backoff-{node}_0",
 }
 RETIRED = {
+    # Only a removed parameter used these.
+    "{run}/{id}.absent",
+    "{home}/quorate-{id}.definitions",
     # The instance starts, and loses its traffic if it alone is not ready.
     "{run}/{id}.unusable",
     # The next SST is not delayed.

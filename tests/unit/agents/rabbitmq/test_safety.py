@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-import subprocess
 from pathlib import Path
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.agents.rabbitmq.environment import SCRIPT
+from quorate.agents.rabbitmq import environment
+from quorate.agents.rabbitmq.datadir import DECISIONS
+from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.policies import PRIORITY
 from quorate.agents.rabbitmq.state import STANDALONE
+from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS
-from tests.support.fake_host import FakeCluster
+from quorate.lib.system.host import RealHost
+from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.rabbit_node import RabbitNode, publish_states, started
 from tests.unit.agents.rabbitmq.test_start import (
     MEMBERSHIP_ATTRIBUTE,
@@ -42,8 +45,10 @@ def cluster() -> FakeCluster:
 def test_env_file_is_evaluated_as_shell(tmp_path: Path) -> None:
     file = tmp_path / "env.conf"
     file.write_text('echo noise\nset -u\nNODENAME="mq@$(echo c2)-int"\nRABBITMQ_MNESIA_BASE=/a\nMNESIA_BASE=/b\n')
-    output = subprocess.check_output(["/bin/sh", "-c", SCRIPT, "sh", file], text=True)
-    assert output.splitlines()[1:] == ["", "mq@c2-int", "/a", ""]
+    host = FakeHost()
+    host.commands["/bin/sh"] = lambda argv: RealHost().run([*argv[:-1], str(file)], timeout=30, env={"HOME": "/"})
+    env = environment.resolve(host, Params(PARAMETERS, {}, lenient=True), 30)
+    assert (env.name, env.base, env.directory) == ("mq@c2-int", "/a", "/a/mq@c2-int")
 
 
 @pytest.mark.parametrize(
@@ -161,10 +166,9 @@ def test_monitor_changes_nothing_while_unmanaged(cluster: FakeCluster) -> None:
         {"name": "a", "policy": "quorate-mirror", "state": "running", "slave_pids": ["x"]},
         {"name": "b", "type": "quorum", "members": node.members, "online": node.peer_members, "leader": "rabbit@n2"},
     ]
-    node.host.files.put("/etc/definitions.json", "{}", 0o600)
     for stuck in (0, 1):
         node.stuck = stuck
-        node.act("monitor", depth=20, recurring=True, definitions="/etc/definitions.json", default_queue_type="quorum")
+        node.act("monitor", depth=20, recurring=True, default_queue_type="quorum")
     assert {argv[4] for argv in node.host.ran if not argv[4].startswith("list_")} == {"cluster_status", "eval"}
     assert (node.stale_log_names, node.stuck) == (1, 1)
     node.host.attributes.unmanaged = ""
@@ -248,3 +252,20 @@ def test_feature_flags_that_a_boot_has_emptied_are_restored(cluster: FakeCluster
     assert ["sync", "--", path] in map(list, node.host.ran)
     # A flag that an operator enables later would be missing in the copy.
     assert not node.host.files.exists(f"{STATE}.feature-flags")
+
+
+def test_parameters_of_version_0_2_are_ignored(cluster: FakeCluster) -> None:
+    removed = {"absent_node_timeout": "60s", "definitions": "/etc/missing.json"}
+    node = started(cluster, **removed)
+    for action in ("validate-all", "monitor", "reload-agent", "stop"):
+        assert node.act(action, **removed) == (SUCCESS, "")
+
+
+@pytest.mark.parametrize("inject", [True, False])
+def test_without_inject_code_the_operator_clears_the_master_nodes(cluster: FakeCluster, inject: bool) -> None:
+    node = RabbitNode(cluster)
+    node.host.files.put(f"{node.data}/{DECISIONS}", "master_nodes")
+    publish_states(cluster, n2="fresh", n3="fresh")
+    assert node.act("start", inject_code=str(inject)) == (SUCCESS, "")
+    assert bool(node.calls_to("eval")) == inject
+    assert any("set_master_nodes" in line for line in node.log.lines) != inject
