@@ -21,12 +21,14 @@ REPORT ?=
 # How often `make chaos-compare` runs them.
 ROUNDS ?= 1
 REPORT := $(or $(REPORT),chaos-$(shell date +%Y%m%d-%H%M%S))
+# The parts that `make test-all` or `make soak` runs (by default all of them), and the directory for their JUnit XML.
+PARTS ?=
+RESULTS ?= build/junit
 HEARTBEAT_TOPOLOGY := lab/topologies/heartbeat.yaml
 ROUND = $(QUORATE) chaos run $(SCENARIOS) --seed $$round
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) --profile $(PROFILE) $(if $(SUBNET),--subnet $(SUBNET))
 # The tests of one file run in one process, because they share expensive fixtures.
 OFFLINE = $(BIN)/pytest --numprocesses 4 --dist loadfile tests/unit tests/conformance
-ON_LAB = $(BIN)/pytest --verbose --durations 15 tests/lab
 UNLESS_ROOT = $(if $(filter 0,$(shell id -u)),, and not root)
 export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
@@ -48,71 +50,22 @@ lab-down: $(VENV)/.installed ## Remove the lab: containers, network, state (imag
 	$(QUORATE) lab down --name $(LAB)
 
 .PHONY: test
-test: engine check ## Run the checks, the unit tests and the representative lab tests
+test: packages check ## Run the static checks and the offline tests, without Docker
 	$(OFFLINE) -m 'not slow$(UNLESS_ROOT)'
-	$(UP)
-	$(ON_LAB) -m core
-
-.PHONY: test-unit
-test-unit: $(VENV)/.installed ## Run the fast tests that need neither root nor Docker
-ifeq ($(shell PATH="$$PATH:/usr/sbin" command -v crm_simulate),)
-	@echo "Not running the CIB tests: they need Pacemaker's command-line tools, which 'make packages' installs."
-	$(OFFLINE) --ignore tests/unit/cib --ignore tests/unit/lab/cluster/test_topologies.py
-else
-	PATH="$$PATH:/usr/sbin" $(OFFLINE)
-endif
-
-.PHONY: test-all
-test-all: check test-offline test-lab test-ndb test-heartbeat test-deploy test-cloud test-debian13 test-khepri test-host ## Run every test: the checks and the next nine targets
-
-.PHONY: test-offline
-test-offline: $(VENV)/.installed ## Run all tests that need no Docker, including the slow ones
-	@lab/setup.sh packages lintian prometheus openssh-server haproxy memcached pcs
-	$(OFFLINE) -m 'not lab$(UNLESS_ROOT)'
 
 .PHONY: test-lab
-test-lab: engine $(VENV)/.installed ## Run all tests on the default lab
-	@lab/setup.sh packages libfaketime
-	$(UP)
-	$(ON_LAB) -m 'not (ndb or heartbeat or deploy or cloud or khepri)'
+test-lab: part-core ## On the lab: load the CIB, run ocf-tester, kill each service, fence a node, cause a total outage
 
-# These create their own labs. A second running lab would compete for the CPUs and cause timeouts.
-.PHONY: test-ndb
-test-ndb: engine lab-down ## Remove the default lab and run the tests on MySQL Cluster (built on first use)
-	$(ON_LAB) -m ndb
-	QUORATE_DB=ndb QUORATE_PROFILE=cloud $(ON_LAB) -m cloud -k test_servers_boot_during_a_fault
-	$(QUORATE) lab down --name $(LAB)
+.PHONY: test-all
+test-all: ## Run both, and test NDB, a deployment, migration and everything that has lost data; removes the lab (PARTS)
+	$(call run_parts,$(TEST_ALL_PARTS))
 
-.PHONY: test-heartbeat
-test-heartbeat: engine lab-down ## Remove the default lab and run the tests on the ocf:heartbeat agents
-	$(ON_LAB) -m heartbeat
+.PHONY: soak
+soak: ## Run the rest: the full matrices, QEMU, Khepri, Tempest and random faults; removes the lab (PARTS)
+	$(call run_parts,$(SOAK_PARTS))
 
-.PHONY: test-deploy
-test-deploy: engine lab-down ## Remove the default lab and deploy and change clusters on stock Debian containers
-	$(ON_LAB) -m deploy
-
-.PHONY: test-cloud
-test-cloud: engine lab-down ## Remove the default lab and run the tests on the complete control plane (DB)
-	QUORATE_DB=$(DB) $(ON_LAB) -m cloud
-
-.PHONY: test-debian13
-test-debian13: override RELEASE = 13
-test-debian13: engine $(VENV)/.installed ## Remove the default lab and run the core lab tests and the profile cloud on Debian 13
-	$(QUORATE) lab down --name $(LAB)
-	$(UP)
-	$(ON_LAB) -m core
-	$(QUORATE) lab down --name $(LAB)
-	QUORATE_PROFILE=cloud $(ON_LAB) -m cloud
-	$(QUORATE) lab down --name $(LAB)
-
-.PHONY: test-khepri
-test-khepri: engine lab-down ## Remove the default lab and inject faults into the current RabbitMQ, with Khepri
-	$(ON_LAB) -m khepri
-
-.PHONY: test-host
-test-host: engine lab-down ## Remove the default lab and run a small one in QEMU, on stock Debian with cgroup v2 and AppArmor
-	@lab/setup.sh packages qemu-system-x86
-	tests/host/run.sh
+# The sources of the Debian package have no tests.
+-include tests/parts.mk
 
 .PHONY: check
 check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation
@@ -161,18 +114,13 @@ bench: $(VENV)/.installed ## List the benchmarks, or run one on the lab: make be
 prove: packages $(VENV)/.installed ## Simulate failures on every lab topology (PROVE adds options)
 	set -e; for file in lab/topology.yaml lab/topologies/*.yaml; do $(QUORATE) cib prove -q $(PROVE) $$file; done
 
-.PHONY: corpus
-corpus: packages $(VENV)/.installed ## Test the CIB tools on Pacemaker's scheduler test cases (about 30 minutes)
-	QUORATE_CORPUS=all $(BIN)/python -m pytest -q -m '' -n auto --dist worksteal --timeout 7200 tests/unit/cib/crmsh/test_round_trip.py \
-	  tests/unit/cib/why/test_corpus.py tests/unit/cib/prove/test_corpus.py tests/unit/cib/test_corpus_output.py
-
 .PHONY: engine
 engine: ## Install the missing packages and start Docker if it is not running
 	@lab/setup.sh engine
 
 .PHONY: packages
-packages: ## Install the missing Debian packages (needs root or sudo)
-	@lab/setup.sh packages
+packages: ## Install the missing Debian packages for `make test`, with sudo unless you are root
+	@lab/setup.sh packages haproxy shellcheck erlang-base
 
 .PHONY: constraints
 constraints: $(VENV)/.installed ## Pin the installed versions of the development environment in constraints.txt

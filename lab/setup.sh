@@ -8,6 +8,7 @@
 # If DOCKER_HOST is set, that engine is used and is never started or modified.
 set -euo pipefail
 
+readonly COMMAND=${1:-}
 readonly ENGINE_PACKAGES=(docker.io iptables)
 readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
     curl openssh-client)
@@ -110,6 +111,12 @@ install_missing() {
         if [ -z "$(apt-get indextargets 2>/dev/null)" ] && [ "$(id -u)" = 0 ]; then
             update_lists
         fi
+        return
+    fi
+    # Only the installation runs as root, so that the tests leave no files of root in the checkout.
+    if [ "$(id -u)" != 0 ] && [ "$COMMAND" = packages ] && command -v sudo >/dev/null; then
+        log "packages: using sudo to install ${missing[*]}"
+        sudo bash "$0" packages "${missing[@]}" || die "could not install ${missing[*]}: install them as root"
         return
     fi
     need_root "installing ${missing[*]}"
@@ -232,7 +239,7 @@ start_engine() {
     die "the Docker engine did not answer within $ENGINE_START_TIMEOUT s"
 }
 
-case "${1:-}" in
+case $COMMAND in
 packages)
     has_apt || require_programs "${PROGRAMS[@]}"
     acquire_lock

@@ -7,6 +7,8 @@ import os
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.support.lab.parts import PARTS
+
 # Use reproducible examples and no deadlines, because the test machine may be busy.
 settings.register_profile(
     "quorate",
@@ -16,6 +18,13 @@ settings.register_profile(
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much],
 )
 settings.load_profile("quorate")
+
+# Pacemaker's tools and HAProxy are here, and Debian does not put it in the PATH of an ordinary user.
+os.environ["PATH"] += ":/usr/sbin"
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", action="append", choices=list(PARTS), help="run this part of tests/lab/parts.yaml")
 
 
 @pytest.fixture(autouse=True)

@@ -15,7 +15,7 @@ from quorate.lab.cluster import health
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt, layers
-from tests.support.lab import sentinels
+from tests.support.lab import parts, sentinels
 from tests.support.lab.agent_actions import maintenance_mode
 from tests.support.lab.release import RELEASE, TOPOLOGY
 from tests.support.lab.sandbox import Sandbox, open_sandbox
@@ -26,11 +26,16 @@ SUBNET = os.environ.get("QUORATE_SUBNET") or None
 BUILD_TIME = 2700
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Add the ``lab`` marker to every test in this directory, and run those that use ``heartbeat_lab`` last.
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Apply ``--part``, mark every test in this directory as ``lab``, and run those that use ``heartbeat_lab`` last.
 
     That lab runs until pytest exits, and would compete for the CPUs with the lab of a later test.
     """
+    if names := config.getoption("--part"):
+        entries = {entry for name in names for entry in parts.PARTS[name]}
+        selected = [item for item in items if parts.entry_of(item.nodeid) in entries]
+        config.hook.pytest_deselected(items=[item for item in items if item not in selected])
+        items[:] = selected
     items.sort(key=lambda item: "heartbeat_lab" in getattr(item, "fixturenames", ()))
     for item in items:
         if "tests/lab/" in str(item.path):

@@ -69,6 +69,19 @@ def test_setup_disables_only_services_that_it_installed(tmp_path: Path) -> None:
     assert "Unpacking" in (tmp_path / "log").read_text()
 
 
+@pytest.mark.parametrize(("missing", "calls"), [("nothing", []), ("haproxy", ["sudo bash setup packages haproxy"])])
+def test_setup_uses_sudo_only_for_missing_packages(missing: str, calls: list[str]) -> None:
+    stubs = f"""
+        id() {{ echo 1000; }}
+        apt-get() {{ :; }}
+        dpkg-query() {{ [ "$4" = {missing} ] || echo installed; }}
+        sudo() {{ echo sudo "$@"; }}
+    """
+    script = stubs + (paths.LAB / "setup.sh").read_text()
+    output = subprocess.check_output(["bash", "-c", script, "setup", "packages", "haproxy"], text=True)
+    assert [line for line in output.splitlines() if line.startswith("sudo")] == calls
+
+
 def test_setup_lists_the_missing_programs_on_a_host_without_apt(tmp_path: Path) -> None:
     for program in ("id", "python3"):
         (tmp_path / program).symlink_to(f"/usr/bin/{program}")
