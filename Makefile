@@ -64,8 +64,7 @@ test-all: ## Run both, and test NDB, a deployment, migration and everything that
 soak: ## Run the rest: the full matrices, QEMU, Khepri, Tempest and random faults; removes the lab (PARTS)
 	$(call run_parts,$(SOAK_PARTS))
 
-# The sources of the Debian package have no tests.
--include tests/parts.mk
+include tests/parts.mk
 
 .PHONY: check
 check: $(VENV)/.installed docs ## Run ruff, mypy and the import checks, and build the documentation

@@ -136,9 +136,11 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
 
 @pytest.mark.parametrize(("name", "index"), [(name, index) for index, name in enumerate(NAMES)])
 @pytest.mark.core
-def test_killed_service_is_reported_by_the_sentinel(ready: Lab, name: str, index: int) -> None:
-    node = ready.nodes[index % len(ready.nodes)]
-    assert_crash_is_reported(ready, target(name), node)
+def test_killed_service_is_reported_by_the_sentinel(lab: Lab, name: str, index: int) -> None:
+    """The default lab has the sentinel, so `make test-lab` can do without the four changes of the CIB in ``ready``."""
+    sentinels.await_watching(lab, instances=NAMES)
+    assert_crash_is_reported(lab, target(name), lab.nodes[index % len(lab.nodes)])
+    detection_time.reset_failures(lab)
 
 
 def test_hung_service_is_detected_within_seconds(ready: Lab) -> None:
