@@ -60,6 +60,12 @@ def action(me: str, states: dict[str, NodeState], quorate: bool = True) -> str:
 # --- examples
 
 
+def test_the_views_of_exactly_half_of_the_nodes_prove_nothing() -> None:
+    states = {"n1": NodeState(WAIT, U, 9, view=("a", "b")), "n2": NodeState(WAIT, U, 8, view=("b", "a"))}
+    assert decide("n1", PEERS, states, quorate=True).action == "bootstrap"
+    assert decide("n1", (*PEERS, "n4"), states, quorate=True).action == "wait"
+
+
 def test_failed_bootstraps_break_a_tie_but_never_outweigh_newer_data() -> None:
     def failed(seqno: int, failures: int) -> NodeState:
         state = NodeState.decode(NodeState(WAIT, U, seqno, view=("a", "b"), failures=failures).encode())

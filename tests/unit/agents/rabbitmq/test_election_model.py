@@ -10,7 +10,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from quorate.agents.rabbitmq.election import elect_after_outage, elect_without_absent
+from quorate.agents.rabbitmq.election import StartAction, elect_after_outage, elect_without_absent
 from quorate.agents.rabbitmq.state import Candidate
 
 PEERS = ("n1", "n2", "n3")
@@ -230,3 +230,9 @@ class Outages(RuleBasedStateMachine):
 
 TestOutagesOfFive = Outages.TestCase
 TestOutagesOfFive.settings = settings(max_examples=150, stateful_step_count=25)
+
+
+def test_an_absent_broker_is_outdated_only_if_a_majority_saw_it_stop() -> None:
+    witness = Candidate(2.0, stopped_earlier=frozenset({"n3"})).encode()
+    assert elect_after_outage("n1", PEERS, {"n1": witness, "n2": witness}).action == StartAction.FORCE_BOOT
+    assert elect_after_outage("n1", PEERS, {"n1": witness, "n2": Candidate(1.0).encode()}).action == StartAction.REJOIN
