@@ -59,7 +59,6 @@ def test_ocf_1_0_metadata_matches_the_dtd(shared_lab: Lab, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", INSTALLED)
-@pytest.mark.core
 def test_ocf_tester_passes(maintenance: Lab, name: str) -> None:
     assert_ocf_tester_passes(maintenance, name)
 
@@ -132,7 +131,6 @@ def test_api_without_its_database_is_degraded_and_not_restarted(lab: Lab, name: 
     assert run_action(lab, name, "monitor", depth=10).rc == SUCCESS
 
 
-@pytest.mark.core
 def test_validate_reports_invalid_parameters(shared_lab: Lab) -> None:
     lab = shared_lab
     for name, params, rc, expected in (
@@ -197,7 +195,6 @@ def test_world_readable_credentials_are_rejected(shared_lab: Lab) -> None:
     assert run_action(shared_lab, "keystone", "validate-all").rc == SUCCESS
 
 
-@pytest.mark.core
 def test_probe_and_stop_work_where_the_service_is_not_installed(shared_lab: Lab) -> None:
     """The binary and configuration are missing. The running servers belong to other resources and are ignored."""
     env = {"OCF_ROOT": "/usr/lib/ocf", "OCF_RESOURCE_INSTANCE": "elsewhere", "OCF_RESKEY_CRM_meta_interval": "0"}
@@ -211,7 +208,6 @@ def test_probe_and_stop_work_where_the_service_is_not_installed(shared_lab: Lab)
             assert (result.rc, result.err) == (rc, ""), (name, action)
 
 
-@pytest.mark.core
 def test_no_secret_in_a_process_list_a_log_or_the_cib(lab: Lab) -> None:
     secrets = [secret for secret in lab.secrets.values() if len(secret) > 8]
     assert secrets

@@ -5,7 +5,6 @@ from __future__ import annotations
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
 from pika.exceptions import AMQPError
 
 from quorate.lab.cluster import health
@@ -17,7 +16,6 @@ DELETED, KEPT = "deleted_fanout_1", "kept_fanout_1"
 CLASSIC = {"x-queue-type": "classic", "x-expires": 60_000}
 
 
-@pytest.mark.core
 def test_the_consumer_of_a_deleted_queue_is_cancelled_and_can_declare_it_again(lab: Lab) -> None:
     client = channel(lab, "n1")
     received: list[bytes] = []

@@ -37,7 +37,6 @@ def cli(*arguments: str) -> Result:
     return CliRunner().invoke(quorate_command, ["lab", *arguments])
 
 
-@pytest.mark.core
 def test_three_nodes_are_online_with_quorum(lab: Lab) -> None:
     health = lab.health()
     assert health.quorate
@@ -45,7 +44,6 @@ def test_three_nodes_are_online_with_quorum(lab: Lab) -> None:
     assert lab.health_problems() == ()
 
 
-@pytest.mark.core
 def test_up_is_idempotent(lab: Lab) -> None:
     before = {c.id: c.attrs["State"]["StartedAt"] for c in containers.of_lab(lab.client, lab.name)}
     text = state.topology_file(lab.name).read_text()
@@ -75,7 +73,6 @@ def test_a_fresh_image_holds_no_secret(lab: Lab) -> None:
     assert b"password" not in options
 
 
-@pytest.mark.core
 def test_secrets_have_strict_permissions_and_are_not_in_container_metadata(lab: Lab) -> None:
     for file in render(config.with_lab_settings(lab.topology), Secrets(lab.secrets.files)).files["n1"]:
         if file.mode & 0o004 == 0:
@@ -104,7 +101,6 @@ def test_each_database_is_synced_behind_the_proxy(lab: Lab) -> None:
 # -- commands ------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.core
 def test_a_row_can_be_updated_after_another_session_has_changed_it(lab: Lab) -> None:
     """Regression: MariaDB 11.8 answered with error 1020 by default, and Nova failed to delete a server."""
     script = """
@@ -195,7 +191,6 @@ def test_fencing_reboots_the_node(lab: Lab) -> None:
     assert remaining == "/root/persistent\n"
 
 
-@pytest.mark.core
 def test_a_frozen_node_is_fenced(lab: Lab) -> None:
     victim = lab.container("n2")
     before = victim.attrs["State"]["StartedAt"]
@@ -225,7 +220,6 @@ def status(lab: Lab) -> Result:
     return CliRunner().invoke(quorate_command, arguments, catch_exceptions=False)
 
 
-@pytest.mark.core
 def test_status_as_json(lab: Lab) -> None:
     result = status(lab)
     assert result.exit_code == 0, result.output
@@ -259,7 +253,6 @@ def test_the_command_line_runs_commands(lab: Lab) -> None:
     assert echoed.output == "to and fro"
 
 
-@pytest.mark.core
 def test_collected_archive_has_all_logs_and_no_secrets(lab: Lab, tmp_path: Path) -> None:
     target = tmp_path / "report.tar.gz"
     assert bundle.collect(lab.remote, target) == []

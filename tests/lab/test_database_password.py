@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from quorate.lab.docker import engine
 from quorate.lab.images import layers
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS
@@ -72,7 +70,6 @@ def test_mariadb(systemd_sandbox: Sandbox) -> None:
     database.expect("start", ERR_ARGS, "set parameter credentials_file", credentials_file="")
 
 
-@pytest.mark.ndb
 def test_mysql() -> None:
     client = engine.connect()
     with open_sandbox(client, layers.ensure(client, ndb=True), systemd=True) as sandbox:

@@ -21,7 +21,7 @@ from tests.support.clients import ApiClient, QueueClient, SqlClient, under_load
 from tests.support.lab.release import RELEASE
 from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_machines
 
-pytestmark = [pytest.mark.deploy, pytest.mark.timeout(3600)]
+pytestmark = pytest.mark.timeout(3600)
 
 THREE, FIVE = ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4", "n5")
 # Not the first three, so that a position in the list changes.

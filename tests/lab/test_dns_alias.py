@@ -73,7 +73,6 @@ def test_ocf_tester_passes(bind: Bind) -> None:
     bind.sandbox.assert_ocf_tester_passes("dns-alias", **PARAMETERS)
 
 
-@pytest.mark.core
 def test_stops_keep_the_last_record_and_a_start_replaces_it(bind: Bind, nodes: list[Node]) -> None:
     for node, remaining in zip(nodes, (of("n2", "n3"), of("n3"), of("n3")), strict=True):
         assert (node("monitor").rc, node("stop").rc, node("monitor").rc) == (SUCCESS, SUCCESS, NOT_RUNNING)

@@ -74,7 +74,6 @@ def nodes_where(lab: Lab, script: str) -> list[str]:
     return [node for node in lab.running() if not lab.exec(node, ["sh", "-c", script], check=False).rc]
 
 
-@pytest.mark.deploy
 class TestDeployed:
     @pytest.fixture(scope="class")
     @classmethod
@@ -169,7 +168,6 @@ class TestDeployed:
             machines.lab.exec("n1", [*managed, "--delete-parameter", "is-managed"])
 
 
-@pytest.mark.heartbeat
 def test_a_cluster_with_the_heartbeat_agents_is_measured(heartbeat_lab: Lab, tmp_path: Path) -> None:
     """The login uses sudo. The lab's ``clouds.yaml`` names the address of one node, which the run must find."""
     lab, names = heartbeat_lab, ["kill-rabbitmq", "kill-galera"]

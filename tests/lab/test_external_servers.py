@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-import pytest
-
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from tests.support.lab.sandbox import Sandbox
-
-pytestmark = pytest.mark.core
 
 
 def wait_for(sandbox: Sandbox, condition: str) -> None:

@@ -183,7 +183,6 @@ def test_every_keyword_that_mariadb_allows_is_read_as_a_name(mariadb: Server) ->
     mariadb.assert_has_the_tables_of(schema("".join(map(create.format, allowed))))
 
 
-@pytest.mark.ndb
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("dumped", [False, True], ids=["shipped", "dumped"])
 @pytest.mark.parametrize("name", SCHEMAS)
@@ -203,7 +202,6 @@ def test_what_convert_accepts_loads_into_ndb(mariadb: Server, ndb: Server, name:
         ndb.run(f"DROP DATABASE {ndb.database}")
 
 
-@pytest.mark.ndb
 def test_alter_script_changes_nothing_unless_the_live_rows_fit(ndb: Server) -> None:
     sql = (SQL_FILES / "narrowing.sql").read_text() + "CREATE INDEX wide ON child (id, a(9));"
     ndb.use_new_database("narrowing")

@@ -77,7 +77,6 @@ def same_cluster_afterwards(lab: Lab) -> Iterator[None]:
     assert lab.exec("n1", query).out == before
 
 
-@pytest.mark.core
 def test_the_newest_node_bootstraps_without_its_grastate_file(lab: Lab, password: str) -> None:
     with same_cluster_afterwards(lab):
         ban(lab, "n2", "n3")

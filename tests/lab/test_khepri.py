@@ -17,7 +17,7 @@ from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lib.version import version_tuple
 
-pytestmark = [pytest.mark.khepri, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.timeout(1800)
 
 NAME = "khepri"
 SUBNET = "172.30.101.0/24"

@@ -20,8 +20,6 @@ from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
-pytestmark = pytest.mark.core
-
 NAME = "loading"
 SUBNET = "172.30.79.0/24"
 

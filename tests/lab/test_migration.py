@@ -28,8 +28,6 @@ from quorate.lab.workloads.base import LoadProfile
 from tests.support.lab import migration_guide as guide
 from tests.support.lab.pacemaker_shell import PacemakerShell
 
-pytestmark = pytest.mark.heartbeat
-
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
 WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
 PROFILES = dict.fromkeys(WORKLOADS, LoadProfile(rate=10))

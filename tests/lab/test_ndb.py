@@ -40,8 +40,6 @@ from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.sandbox import open_sandbox
 from tests.support.lab.tables import prepare_database
 
-pytestmark = pytest.mark.ndb
-
 DATABASES = ("keystone", "nova", "nova_api", "nova_cell0")
 
 NAME = "ndb"

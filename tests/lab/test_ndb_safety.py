@@ -35,7 +35,7 @@ from quorate.lib.system.host import RealHost
 from tests.support.lab.bind import install
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-pytestmark = [pytest.mark.ndb, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 NODES = ("n1", "n2", "n3")
 TOPOLOGY = """

@@ -145,7 +145,6 @@ def test_metrics_and_packet_filters_on_ipv6(systemd_sandbox: Sandbox) -> None:
     assert first.run("python3", "-c", LOST_NODE) == (0, "")
 
 
-@pytest.mark.ndb
 def test_ndb_forms_a_cluster_on_ipv6() -> None:
     client = engine.connect()
     with open_sandbox(client, layers.ensure(client, ndb=True), systemd=True) as sandbox:

@@ -24,7 +24,6 @@ def without_sys_admin(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(systemd, "container_options", lambda: options)
 
 
-@pytest.mark.core
 def test_services_run_in_the_distributions_units(lab: Lab) -> None:
     if not lab.has_systemd:
         pytest.skip("this lab uses direct supervision")
@@ -43,7 +42,6 @@ def test_failed_boot_quotes_the_console(node_image: str) -> None:
     assert "permission denied" in systemd.unavailable_reason(engine.connect(), node_image, {})
 
 
-@pytest.mark.heartbeat  # creates its own lab
 @pytest.mark.timeout(1200)
 @pytest.mark.usefixtures("without_sys_admin")
 def test_lab_falls_back_to_direct_supervision(tmp_path: Path) -> None:

@@ -10,8 +10,6 @@ from quorate.lab.docker import engine
 from quorate.lib.ocf.agent import Agent
 from tests.conformance.test_metadata_documents import document, every_agent
 
-pytestmark = pytest.mark.core
-
 # Debian 12's Pacemaker lacks the schema, so it comes from Debian 13's package.
 FETCH = """
 schema=/usr/share/pacemaker/api/ocf-ra-1.1.rng

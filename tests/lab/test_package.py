@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from quorate import __version__
 from quorate.admin.cluster import File
 from quorate.admin.installer import deb
@@ -21,7 +19,6 @@ timeout 90 sh -c 'until crm_mon -1 | grep Started; do sleep 1; done'
 """
 
 
-@pytest.mark.core
 def test_monitors_and_the_sentinel_survive_an_upgrade(systemd_sandbox: Sandbox) -> None:
     node = systemd_sandbox
     package = File("/root/next.deb", deb.build(next_release())[1])

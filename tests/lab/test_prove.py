@@ -135,7 +135,6 @@ def proven(lab: Lab, *events: Event) -> Result:
     return result
 
 
-@pytest.mark.core
 def test_failed_resources_are_recovered_in_place(lab: Lab) -> None:
     """Check two predictions at once: Keystone fails on one node and RabbitMQ on another."""
     keystone = proven(lab, Failure("keystone", "n1", MONITOR_INTERVAL_MS))

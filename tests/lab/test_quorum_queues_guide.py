@@ -12,7 +12,7 @@ from quorate.lab import paths
 from tests.lab.test_deploy import SHARED_HOST, SMALL, THREE, assert_clean
 from tests.support.machines import FENCING, Machines, node_list, stock_machines
 
-pytestmark = [pytest.mark.deploy, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.timeout(1800)
 
 GUIDE = (paths.PROJECT / "docs/guides/quorum-queues.md").read_text().partition("## Let Quorate migrate")[2]
 TOPOLOGY = f"""{SHARED_HOST}{node_list(THREE)}{FENCING}frontend: {{kind: local}}

@@ -62,7 +62,6 @@ def await_new_instances(lab: Lab, before: dict[tuple[str, str], str], services: 
 
 
 @needs_mirrors
-@pytest.mark.core
 def test_the_policy_mirrors_queues_on_all_nodes(lab: Lab, messages: int) -> None:
     mirror_count, _ = mirrors(lab, "n2", QUEUE)
     assert mirror_count == 2
@@ -84,7 +83,6 @@ def test_the_smoke_scenarios_pass(lab: Lab, tmp_path: Path) -> None:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.core
 def test_a_total_outage_of_database_and_broker_loses_nothing(lab: Lab, messages: int) -> None:
     """Kill all database servers and brokers at once. They must recover without manual intervention."""
     password = prepare_database(lab)

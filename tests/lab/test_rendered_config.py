@@ -75,7 +75,6 @@ def ipv6_node(systemd_sandbox: Sandbox) -> Sandbox:
     return systemd_sandbox
 
 
-@pytest.mark.core
 def test_install_script_sets_owners_and_protects_existing_keys(sandbox: Sandbox) -> None:
     copy_script(sandbox, IPV4)
     keys = "/etc/keystone/fernet-keys"

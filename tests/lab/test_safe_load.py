@@ -99,7 +99,7 @@ def test_empty_cluster_and_second_load(shell: PacemakerShell) -> None:
     assert shell("cibadmin --query --scope configuration") == before
 
 
-@pytest.mark.parametrize("maintenance", [pytest.param("true", marks=pytest.mark.core), "false"])
+@pytest.mark.parametrize("maintenance", ["true", "false"])
 def test_busy_cluster_keeps_everything_else(shell: PacemakerShell, maintenance: str) -> None:
     make_busy(shell)
     shell(f"crm_attribute --name maintenance-mode --update {maintenance}; {SETTLE}")

@@ -117,7 +117,6 @@ def ready(watched: Lab) -> Lab:
     return watched
 
 
-@pytest.mark.core
 def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
     for node in ready.nodes:
         observed = sentinels.status(ready, node)
@@ -135,7 +134,6 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
 
 
 @pytest.mark.parametrize(("name", "index"), [(name, index) for index, name in enumerate(NAMES)])
-@pytest.mark.core
 def test_killed_service_is_reported_by_the_sentinel(lab: Lab, name: str, index: int) -> None:
     """The default lab has the sentinel, so `make test-lab` can do without the four changes of the CIB in ``ready``."""
     sentinels.await_watching(lab, instances=NAMES)

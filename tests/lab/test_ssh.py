@@ -13,7 +13,6 @@ from quorate.admin.status.model import Verdict
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.ssh import GUEST, OPERATOR, SshWorkstation, ssh_workstation
 
-pytestmark = pytest.mark.core
 LOGINS = pytest.mark.parametrize("login", ["", f"{OPERATOR}@"], ids=["root", "sudo"])
 RESOURCE = "ssh-test"
 

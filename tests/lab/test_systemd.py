@@ -48,7 +48,7 @@ def assert_stopped(node: Sandbox, name: str) -> None:
     expect(node, name, "probe", NOT_RUNNING)
 
 
-@pytest.mark.parametrize("name", [pytest.param("galera", marks=pytest.mark.core), "rabbitmq", "sentinel"])
+@pytest.mark.parametrize("name", ["galera", "rabbitmq", "sentinel"])
 def test_only_the_agent_restarts_a_crashed_service(node: Sandbox, name: str) -> None:
     unit = UNITS[name]
     limits = "[Unit]\nStartLimitBurst=1\nStartLimitIntervalSec=1h\n[Service]\nTimeoutStartSec=1ms\nLimitNOFILE=12345"
@@ -231,7 +231,6 @@ def test_broker_does_not_inherit_the_file_limit_of_pacemaker(node: Sandbox, supe
     assert outcome.output.count("ESTAB") == count, outcome.output[-2000:]
 
 
-@pytest.mark.ndb
 def test_ndb_nodes_run_in_the_shipped_units() -> None:
     client, names = engine.connect(), ("ndb-mgmd", "ndb-data", "ndb-sql")
     with open_sandbox(client, layers.ensure(client, ndb=True), systemd=True) as node:

@@ -138,7 +138,6 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
     act(node, topology, "rabbitmq", "monitor", 20)
 
 
-@pytest.mark.ndb
 def test_ndb_admits_only_nodes_with_a_certificate(ndb_image: str) -> None:
     topology = parse_topology(NDB)
     with open_sandbox(engine.connect(), ndb_image, systemd=True) as node:

@@ -22,7 +22,7 @@ from quorate.lab.faults.operations import active_nodes, await_state
 from tests.support.lab.sandbox import Sandbox
 
 # The first test also creates the lab.
-pytestmark = [pytest.mark.cloud, pytest.mark.timeout(2700)]
+pytestmark = pytest.mark.timeout(2700)
 
 CREATE = f"openstack server create --wait --image {cloud.IMAGE} --flavor {cloud.FLAVOR} --network {cloud.NETWORK}"
 BROWSER = Path(__file__).with_name("browser.py")
