@@ -9,7 +9,7 @@ while [ $quiet -lt "$2" ]; do
     [ -e undo ] || exit 0
     if rm alive 2>/dev/null; then quiet=0; else quiet=$((quiet + 1)); fi
 done
-echo "undoing a fault, because quorate chaos is gone"
+echo "undoing a fault, because the drill is gone"
 for _ in $(seq 1200); do
     [ -e undo ] || exit 0
     sh -e undo && exec rm -r "$1"
