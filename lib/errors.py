@@ -5,11 +5,12 @@ Libraries raise these; only the CLI prints them and exits. Agents raise :class:`
 
 from __future__ import annotations
 
+from quorate.lib.redact import redact
+from quorate.lib.untrusted import printable
+
 
 def with_notes(error: BaseException) -> str:
     """Return the message of *error*, followed by its notes (PEP 678), such as a cleanup that also failed."""
-    from quorate.lib.untrusted import printable
-
     return printable("; ".join([str(error), *getattr(error, "__notes__", ())]), keep="\n")
 
 
@@ -20,9 +21,6 @@ class Problem(Exception):
 
     def __str__(self) -> str:
         """Return the message without secrets or control characters: it may quote bad input or a node's output."""
-        from quorate.lib.redact import redact
-        from quorate.lib.untrusted import printable
-
         return printable(redact(super().__str__()), keep="\n")
 
 

@@ -6,16 +6,12 @@ The design follows ``pt-heartbeat``.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from quorate.agents.common.sql_monitor import read_account
+from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.readiness import Unverified
 from quorate.lib.probes import mysql
 from quorate.lib.rc import DEGRADED, OcfError
-
-if TYPE_CHECKING:
-    from quorate.lib.ocf.daemon import Daemon
-    from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.deadline import Deadline
 
 ACCOUNT = "quorate_readiness"
 TABLE = "quorate_readiness.writes"

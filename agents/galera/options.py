@@ -10,9 +10,11 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from quorate.lib.ocf.declare import Command
+
 if TYPE_CHECKING:
-    from quorate.lib.ocf.declare import Command
     from quorate.lib.system.host import Host
+
 
 _REJECTED = re.compile(r"\[ERROR\] .*?(?:unknown (?:variable|option)|Error while setting value '.*' to) '-*([\w.-]+)")
 

@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from quorate.agents.common.clustered import Diverged
 from quorate.agents.common.sql_readiness import commit_write
 from quorate.agents.common.state import parse_integer
-from quorate.agents.galera.client import NotServing, ReplicationOff
+from quorate.agents.galera.client import Component, GaleraClient, NotServing, ReplicationOff
+from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.readiness import require_working_disk
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.disk import DiskProbe
-
-if TYPE_CHECKING:
-    from quorate.agents.galera.client import Component, GaleraClient
-    from quorate.lib.ocf.daemon import Daemon
-    from quorate.lib.system.deadline import Deadline
 
 # A replicated commit returns only after all members have received it. WSREP_LAST_WRITTEN_GTID() would be more direct,
 # but in MariaDB 10.11 a new session inherits it from the previous one of its thread.

@@ -10,21 +10,17 @@ Galera cannot tell a dead server from a slow one, but Pacemaker can:
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 
+from quorate.agents.galera.client import GaleraClient
+from quorate.agents.galera.datadir import Datadir
+from quorate.agents.galera.state import GaleraStore
+from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.log import Log
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from quorate.agents.galera.client import GaleraClient
-    from quorate.agents.galera.datadir import Datadir
-    from quorate.agents.galera.state import GaleraStore
-    from quorate.lib.ocf.agent import Context
-    from quorate.lib.ocf.log import Log
 
 # All in seconds. VIEW_CHANGE_TIMEOUT is the time that the survivors need to agree on a new view.
 GALERA_DEFAULT_SUSPECT_TIMEOUT = 5.0

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files
 
+
 MAGIC = b"NDBBCKUP"
 CONTROL_FILE_SIZES = (4096, 8192)
 

@@ -7,18 +7,16 @@ restarts it. This repeats until every node is up to date.
 
 from __future__ import annotations
 
-from quorate.agents.ndb import config
-from quorate.agents.ndb.client import STARTED
-from quorate.lib.rc import DEGRADED, OcfError
+import hashlib
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate.agents.ndb.client import ManagementClient
-    from quorate.agents.ndb.state import DataNodeStore
-    from quorate.lib.ocf.agent import Context
-    from quorate.lib.ocf.log import Log
-    from quorate.lib.ocf.params import Params
-    from quorate.lib.system.deadline import Deadline
+from quorate.agents.ndb import config
+from quorate.agents.ndb.client import STARTED, ManagementClient
+from quorate.agents.ndb.state import DataNodeStore
+from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.log import Log
+from quorate.lib.ocf.params import Params
+from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.system.deadline import Deadline
 
 CERTIFICATE_NAMES = ("ndb-mgm-server", "ndb-data-node", "ndb-api")
 SECONDS_PER_DAY = 86400
@@ -26,8 +24,6 @@ SECONDS_PER_DAY = 86400
 
 def current_config_digest(client: ManagementClient, params: Params, deadline: Deadline) -> str:
     """Return a digest of the cluster configuration, ``binary`` and ``options``. Raises HealthCheckError."""
-    import hashlib
-
     # Always use the first data node's section, so that digests can be compared between nodes.
     lines = client.show_config(config.FIRST_DATA_ID, deadline)
     lines += [text for name in ("binary", "options") if (text := params.given.get(name))]

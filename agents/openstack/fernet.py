@@ -16,6 +16,7 @@ from quorate.agents.openstack import oslo_config
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files
 
+
 DEFAULT_REPOSITORY = "/etc/keystone/fernet-keys"
 
 

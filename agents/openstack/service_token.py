@@ -13,12 +13,13 @@ from urllib.parse import urlsplit
 from quorate.agents.openstack import oslo_config
 from quorate.lib.probes import http
 from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
     from ssl import SSLContext
 
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
+
 
 SECTION = "keystone_authtoken"
 # Seconds between logins after a refusal, because Keystone may lock an account that keeps failing.

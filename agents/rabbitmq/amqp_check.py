@@ -5,19 +5,21 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
+from quorate.agents.rabbitmq.broker import Broker
 from quorate.agents.rabbitmq.status_cache import read_links
 from quorate.lib.ocf.readiness import BROKEN_SERVICE, LocalFault, Unverified, require_working_disk
 from quorate.lib.probes import amqp
 from quorate.lib.probes.amqp import Login
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import AMQP_HEADER, Connection, HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.disk import DiskProbe
 from quorate.lib.system.secret_file import read_private
 
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.broker import Broker, MayChange
+    from quorate.agents.rabbitmq.broker import MayChange
     from quorate.lib.system.host import Host
+
 
 # Seconds for closing a connection, and between two counts of the peers, which read all of /proc/net/tcp.
 CLOSE_TIMEOUT, COUNT_INTERVAL = 0.5, 15.0
@@ -127,7 +129,6 @@ def tls_handshake(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> 
     """
     import ssl
 
-    from quorate.lib.probes.tcp import AMQP_HEADER
     from quorate.lib.probes.tls import TlsConnection
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

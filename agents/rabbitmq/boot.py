@@ -6,15 +6,17 @@ values described in :mod:`quorate.agents.rabbitmq.state`. A paused broker is one
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq.state import PAUSED, RUN, Candidate, encode_boot_request
+from typing import TYPE_CHECKING
+
+from quorate.agents.rabbitmq.state import PAUSED, RUN, Candidate, Marker, encode_boot_request
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.state import Marker, States
+    from quorate.agents.rabbitmq.state import States
     from quorate.lib.system.host import Clock, Host
+
 
 # Seconds without a new log line after which a boot counts as stalled. A booting broker logs every few seconds.
 STALLED_BOOT_THRESHOLD = 8.0

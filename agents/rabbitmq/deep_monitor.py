@@ -6,26 +6,26 @@ rejects ``cluster_status``, is unresponsive twice in a row without being overloa
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
+from typing import TYPE_CHECKING, Literal
 
-from quorate.agents.rabbitmq import cluster_status, partitions, policies, stores
+from quorate.agents.rabbitmq import amqp_check, cluster_status, partitions, policies, stores
+from quorate.agents.rabbitmq.broker import Broker
 from quorate.agents.rabbitmq.ctl import EX_TEMPFAIL, EX_UNAVAILABLE, EX_USAGE, TOOL_TIMED_OUT, ControlError
 from quorate.agents.rabbitmq.queue_check import MIN_COMMAND_TIME, OutOfTime, QueueCheck, run_check
 from quorate.agents.rabbitmq.status_cache import StatusCache, read_links
 from quorate.lib.ocf.readiness import LocalFault, Unverified
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
+from quorate.lib.system.deadline import Deadline
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Literal
-
-    from quorate.agents.rabbitmq.broker import Broker, MayChange
+    from quorate.agents.rabbitmq.broker import MayChange
     from quorate.agents.rabbitmq.cluster_status import Status
-    from quorate.lib.system.deadline import Deadline
 
-    Check = Literal["status", "message"]
+
+Check = Literal["status", "message"]
 
 # The fraction of the action's time for these checks. On an overloaded node they use all that they get, and the agent
 # needs seconds to start and to exit. If Pacemaker's timeout expired, it would restart a broker that serves.
@@ -178,11 +178,9 @@ class DeepMonitor:
         return stores.restart_down_vhosts(self._broker, self._may_change)
 
     def _check_tls(self) -> list[str]:
-        from quorate.agents.rabbitmq.amqp_check import tls_handshake
-
         deadline = self._deadline.within(self._params.seconds("check_timeout"))
         try:
-            tls_handshake(self._host, self._broker.endpoint("tls_port"), deadline)
+            amqp_check.tls_handshake(self._host, self._broker.endpoint("tls_port"), deadline)
         except HealthCheckError as error:
             return [error.detail]
         return []

@@ -9,17 +9,17 @@ tables by timing or by node name. The tables of a broker that stopped earlier br
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import StrEnum
+from typing import TYPE_CHECKING
 
 from quorate.agents.rabbitmq.state import DATA, FORM, FRESH, LEFT, PAUSED, RUN, Candidate
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from quorate.agents.rabbitmq.state import States
 
-    Candidates = Mapping[str, Candidate]
+
+Candidates = Mapping[str, Candidate]
 
 
 class StartAction(StrEnum):

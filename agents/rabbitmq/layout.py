@@ -6,18 +6,18 @@ See https://www.rabbitmq.com/docs/networking.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from quorate.agents.rabbitmq.environment import ENV_FILE, read_variables
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.addresses import excludes, is_ipv6, with_port
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from quorate.lib.system.host import Host
+
 
 CONFIG_DIR = "/etc/rabbitmq"
 SERVER_FLAGS = ("SERVER_ERL_ARGS", "SERVER_ADDITIONAL_ERL_ARGS", "SERVER_START_ARGS")

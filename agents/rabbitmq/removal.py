@@ -5,7 +5,10 @@ These functions run during a start and raise OcfError if a command fails.
 
 from __future__ import annotations
 
+import re
+
 from quorate.agents.rabbitmq import policies, queue_repair
+from quorate.agents.rabbitmq.broker import Broker
 from quorate.agents.rabbitmq.cluster_status import (
     abbreviate,
     exists_only_on,
@@ -15,10 +18,6 @@ from quorate.agents.rabbitmq.cluster_status import (
 )
 from quorate.agents.rabbitmq.ctl import ControlError
 from quorate.lib.rc import ERR_GENERIC, OcfError
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.broker import Broker
 
 # Seconds.
 CLEAR_TIMEOUT = 15.0
@@ -128,8 +127,6 @@ def prepare_join_as_new(broker: Broker, peer: str) -> None:
 
 def _shrink(broker: Broker, peer: str) -> list[dict[str, object]]:
     """Have *peer* remove this node from all quorum queues, and return a row for each failure."""
-    import re
-
     arguments = ("shrink", broker.name(), "--errors-only", "--node", broker.name_of(peer))
     try:
         return broker.control().rows(*arguments, tool="rabbitmq-queues")

@@ -6,6 +6,8 @@ decisions. All durations are in seconds.
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.recovery import read_approvals, recovery_advice
 from quorate.agents.rabbitmq import boot, election, removal, stores
@@ -28,13 +30,13 @@ from quorate.agents.rabbitmq.state import (
     boot_requested_by,
     statuses_of,
 )
+from quorate.lib.ocf.startup import Startup
 from quorate.lib.probes.tcp import accepts, tcp_check
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.rabbitmq.state import States
-    from quorate.lib.ocf.startup import Startup
+
 
 POLL_INTERVAL = 0.5
 # How long to wait for a peer that is not being started. Then this start fails, and Pacemaker starts both together.

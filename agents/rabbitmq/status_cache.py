@@ -7,17 +7,17 @@ source port. So a healthy ``cluster_status`` remains valid while the links are u
 from __future__ import annotations
 
 import json
+from collections.abc import Collection
+from typing import TYPE_CHECKING
 
+from quorate.agents.rabbitmq.state import Marker
 from quorate.lib.system.addresses import from_proc
 from quorate.lib.system.port_block import ESTABLISHED, read_tables
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection
-
     from quorate.agents.rabbitmq.cluster_status import Status
-    from quorate.agents.rabbitmq.state import Marker
     from quorate.lib.system.host import Clock, Host
+
 
 # Seconds between checks of virtual hosts and policies: just under six intervals of the depth-20 monitor.
 FULL_CHECK_INTERVAL = 1790.0

@@ -6,17 +6,21 @@ the node in maintenance mode, and followers elect a new leader immediately after
 
 from __future__ import annotations
 
+import json
+from typing import TYPE_CHECKING
+
 from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
 from quorate.agents.rabbitmq.cluster_status import abbreviate
 from quorate.agents.rabbitmq.ctl import EX_USAGE, Control
 from quorate.agents.rabbitmq.state import DATA, RUN, statuses_of
 from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts, amqp_start
 from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import Result
 from quorate.lib.system.process import PidRecord, read_recorded_process
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.system.host import Host, Result
+    from quorate.lib.system.host import Host
+
 
 # The largest fraction of the stop timeout that is spent waiting for replicas.
 MAX_WAIT_SHARE = 0.3
@@ -102,8 +106,6 @@ def applicable_checks(running: int, peers: int, *, mirrored: bool, booting: bool
 
 def critical_queues(result: Result) -> str:
     """Summarise the queues that a check reported. Return an empty string if there are none or it is unsupported."""
-    import json
-
     if result.rc in (0, EX_USAGE):
         return ""
     for output in (result.err, result.out):

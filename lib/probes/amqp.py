@@ -10,12 +10,13 @@ import struct
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.lib.probes.tcp import AMQP_HEADER, Connection, HealthCheckError
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
-    Method = tuple[int, int]
+
+Method = tuple[int, int]
 
 METHOD_FRAME, HEADER_FRAME, BODY_FRAME, FRAME_END = 1, 2, 3, b"\xce"
 START, START_OK, TUNE, TUNE_OK, OPEN, OPEN_OK = (10, 10), (10, 11), (10, 30), (10, 31), (10, 40), (10, 41)
