@@ -109,7 +109,12 @@ def show_plan(
         require_healthy(cluster, _SETTLE_TIMEOUT)
     except Failed as failure:
         raise Failed(f"nothing was changed, because {failure}") from None
-    runs, skipped = plan.select(wanted, cluster, [plan.POWER] * allow_power + [plan.OUTAGE] * allow_outage)
+    allowed = []
+    if allow_power:
+        allowed.append(plan.POWER)
+    if allow_outage:
+        allowed.append(plan.OUTAGE)
+    runs, skipped = plan.select(wanted, cluster, allowed)
     weaknesses = cluster.weaknesses
     minutes = suite.estimate(runs, len(cluster.nodes)) / 60
     echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}), about {minutes:.0f} min:")
@@ -117,7 +122,9 @@ def show_plan(
         echo(f"{number:3}. {scenario.name}: {scenario.description}")
     for name in dict.fromkeys(workloads.make(name).service for each in runs for name in each.workloads):
         path = cluster.client_path(name) or cluster.endpoints(name)
-        places = (f"{each.address}:{each.port}{f' through ssh ({each.node})' * bool(each.forwarded)}" for each in path)
+        places = (
+            f"{each.address}:{each.port}" + (f" through ssh ({each.node})" if each.forwarded else "") for each in path
+        )
         echo(f"Clients of {name} connect to {cluster.url(name) or ', '.join(dict.fromkeys(places))}")
     if not cluster.cloud:
         echo("There are no API clients, because there is no clouds.yaml: name one with --clouds.")

@@ -71,7 +71,11 @@ APIS = {
 def services_on(site: Site, node: str) -> list[str]:
     """Return the agents' names of the services whose files are rendered for *node*."""
     names = [name for name, service in site.services.items() if node in service.hosts]
-    return names + ["haproxy"] * (node in site.proxy_hosts) + ["memcached"] * (node in site.cache_hosts)
+    if node in site.proxy_hosts:
+        names.append("haproxy")
+    if node in site.cache_hosts:
+        names.append("memcached")
+    return names
 
 
 def packages(site: Site, node: str) -> list[str]:
@@ -86,7 +90,9 @@ def units(site: Site, node: str) -> list[str]:
     for name in services_on(site, node):
         found.append(site.services[name].parameters["unit"] if name in site.services else f"{name}.service")
         found += _OTHER_UNITS.get(name, ())
-    return found + ["mariadb.service"] * ("ndb-sql" in services_on(site, node))
+    if "ndb-sql" in services_on(site, node):
+        found.append("mariadb.service")
+    return found
 
 
 def endpoints(site: Site, service: Deployed) -> dict[str, Location]:

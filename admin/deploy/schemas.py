@@ -61,7 +61,7 @@ class Schemas:
         # Without that option, cell0 would get the configured URL, which Nova refuses as a duplicate of cell1's.
         commands = [
             f"nova-manage cell_v2 update_cell --cell_uuid {uuid} {self._cell_options(name, brokers)}"
-            + " --transport-url none:///" * (name == "cell0")
+            + (" --transport-url none:///" if name == "cell0" else "")
             for name, uuid in re.findall(r"\| +(cell[01]) +\| +([0-9a-f-]{36}) ", listed)
         ]
         self._manage("nova", node, commands, {})
@@ -79,9 +79,9 @@ class Schemas:
             argv = ["python3", "-c", f"import socket; exit(not socket.create_connection({address}, 3).recv(1))"]
 
             def problems() -> list[str]:
-                return [f"HAProxy on {node} has no database server"] * bool(
-                    self._cluster.exec(node, argv, check=False).rc
-                )
+                if self._cluster.exec(node, argv, check=False).rc:
+                    return [f"HAProxy on {node} has no database server"]
+                return []
 
             self._pacemaker.wait("the database", problems)
 

@@ -105,7 +105,8 @@ def _key_clauses(text: str, edits: list[Edit], key: Key) -> Iterator[str]:
     span, head, tail = key.element.span if key.element and not key.inline else None, "", ""
     first, last = key.parts[0].span, key.parts[-1].span
     if key.statement and first and last:
-        span, head, tail = Span(first.start, last.end), f"{'UNIQUE ' * key.unique}KEY {quoted(key.name)} (", ")"
+        key_type = "UNIQUE KEY" if key.unique else "KEY"
+        span, head, tail = Span(first.start, last.end), f"{key_type} {quoted(key.name)} (", ")"
     if span is None:
         return
     removed = any(edit.span.start <= span.start and span.end <= edit.span.end for edit in edits)

@@ -130,7 +130,7 @@ def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None
         if as_json:
             print(report.as_json(), flush=True)
         else:
-            heading = f"{_CLEAR_SCREEN * sys.stdout.isatty()}{time.strftime('%X')} " if watch else ""
+            heading = f"{_CLEAR_SCREEN if sys.stdout.isatty() else ''}{time.strftime('%X')} " if watch else ""
             print(heading + report.as_text(), flush=True)
         if watch is None:
             return int(report.verdict)

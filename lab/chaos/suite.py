@@ -46,7 +46,7 @@ def estimate(scenarios: Sequence[Scenario], nodes: int = 3) -> float:
     """Return the approximate duration of *scenarios* in seconds, on a cluster of so many *nodes*."""
     total = 0.0
     for scenario in scenarios:
-        seconds = OVERHEAD + AUDIT * scenario.audit + 2 * scenario.steady_load + scenario.hold
+        seconds = OVERHEAD + (AUDIT if scenario.audit else 0) + 2 * scenario.steady_load + scenario.hold
         if isinstance(scenario.fault, RollingRestart):
             seconds += nodes * NODE_RECOVERY
         else:

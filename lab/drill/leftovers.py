@@ -93,8 +93,13 @@ class Caretaker:
     def _clean_database(self) -> None:
         cluster = self._cluster
         ours = re.compile(rf"^{cluster.prefix}\w+$", re.MULTILINE | re.ASCII).findall
-        # NDB shares databases between its SQL nodes, but not users.
-        for node in cluster.nodes if cluster.on_ndb else [cluster.node_with("galera")] * ("galera" in cluster.services):
+        sql_nodes: list[str] = []
+        if cluster.on_ndb:
+            # NDB shares databases between its SQL nodes, but not users.
+            sql_nodes.extend(cluster.nodes)
+        elif "galera" in cluster.services:
+            sql_nodes.append(cluster.node_with("galera"))
+        for node in sql_nodes:
             names = ours(sql(cluster, node, "SHOW DATABASES; SELECT user FROM mysql.user;"))
             if drops := [f"DROP DATABASE IF EXISTS {each}; DROP USER IF EXISTS '{each}'@'%';" for each in set(names)]:
                 change_accounts(cluster, node, "\n".join(drops))

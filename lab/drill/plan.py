@@ -118,7 +118,9 @@ def _hold(scenario: Scenario, cluster: RealCluster) -> float:
 
 def _lasting_effect(fault: Signal, cluster: RealCluster, allowed: Collection[str], earlier: Sequence[Scenario]) -> str:
     """Return why Pacemaker would do more than restart the instance, if the *earlier* scenarios hit the same one."""
-    harmless = ("", "ignore", "demote", "restart", *["fence"] * (POWER in allowed))
+    harmless = ["", "ignore", "demote", "restart"]
+    if POWER in allowed:
+        harmless.append("fence")
     planned = 1 + sum(isinstance(each.fault, Signal) and each.fault.service == fault.service for each in earlier)
     for primitive in cluster.view.primitives_of(cluster.clone_of(fault.service)):
         if reactions := [each.on_fail for each in _monitors(primitive) if each.on_fail not in harmless]:

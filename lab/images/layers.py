@@ -87,8 +87,13 @@ def plan(
     """
     if khepri and release < _KHEPRI_RELEASE:
         raise Problem(f"a topology with the feature flag khepri_db needs --release {_KHEPRI_RELEASE}")
-    names = (*_STOCK_LAYERS, *PROFILE_LAYERS[profile], *["khepri"] * khepri, "config", *["ndb"] * ndb, "node")
-    return _chain(names, release, sources)
+    names = [*_STOCK_LAYERS, *PROFILE_LAYERS[profile]]
+    if khepri:
+        names.append("khepri")
+    names.append("config")
+    if ndb:
+        names.append("ndb")
+    return _chain((*names, "node"), release, sources)
 
 
 def current_tags(release: int, sources: apt.Sources) -> set[str]:
