@@ -109,9 +109,13 @@ def collect(remote: Remote, target: Path) -> list[str]:
     if isinstance(remote, LocalRemote) and os.geteuid():
         raise Unavailable("collecting from this node needs root; or name the cluster's nodes with --host")
     nodes = call_each(lambda node: _collect_node(remote, node), remote.nodes)
-    secrets = {secret for each in nodes.values() for secret in each.secrets}
-    problems = [printable(mask(problem, secrets)) for each in nodes.values() for problem in each.problems]
-    texts = {f"{node}/{name}": mask(text, secrets) for node, each in nodes.items() for name, text in each.texts.items()}
+    secrets = {secret for collected in nodes.values() for secret in collected.secrets}
+    problems = [printable(mask(problem, secrets)) for collected in nodes.values() for problem in collected.problems]
+    texts = {
+        f"{node}/{name}": mask(text, secrets)
+        for node, collected in nodes.items()
+        for name, text in collected.texts.items()
+    }
     if not texts:
         raise Failed("; ".join(problems))
     if problems:
@@ -124,32 +128,32 @@ def collect(remote: Remote, target: Path) -> list[str]:
 
 
 def _collect_node(remote: Remote, node: str) -> _Collected:
-    found = _Collected()
+    collected = _Collected()
     try:
         # Without the node's secrets, its logs could not be redacted.
         for path, text in node_files.read(remote, node, CONFIGURATION, each=MAX_FILE, follow_links=True).items():
             # The names of policy rules, such as identity:validate_token, look like those of secrets.
-            found.secrets.update(() if "policy" in path else secrets_in(text))
-        found.secrets.update(stored_cib_secrets(remote, node))
+            collected.secrets.update(() if "policy" in path else secrets_in(text))
+        collected.secrets.update(stored_cib_secrets(remote, node))
     except Failed as failure:
-        found.problems.append(f"nothing was collected from {node}: {failure}")
-        return found
+        collected.problems.append(f"nothing was collected from {node}: {failure}")
+        return collected
     for part in (*COMMANDS, *LOGS):
         try:
             if part in COMMANDS:
-                found.texts[part] = command_output(remote, node, COMMANDS[part])
+                collected.texts[part] = command_output(remote, node, COMMANDS[part])
             else:
                 logs = node_files.read(remote, node, (part,), each=MAX_FILE, total=MAX_DIRECTORY)
-                found.texts |= {f"log/{path.removeprefix('/var/log/')}": text for path, text in logs.items()}
+                collected.texts |= {f"log/{path.removeprefix('/var/log/')}": text for path, text in logs.items()}
         except LoginFailed as failure:
             # Each further attempt would wait for the connection to time out.
-            found.problems.append(f"{part} and later parts were not collected from {node}: {failure}")
+            collected.problems.append(f"{part} and later parts were not collected from {node}: {failure}")
             break
         except Failed as failure:
-            found.problems.append(f"{part} was not collected from {node}: {failure}")
+            collected.problems.append(f"{part} was not collected from {node}: {failure}")
     # Fence agents log the passwords that their resources have.
-    found.secrets.update(cib_secrets(found.texts.get("cib.xml", "")))
-    return found
+    collected.secrets.update(cib_secrets(collected.texts.get("cib.xml", "")))
+    return collected
 
 
 def cib_secrets(xml: str) -> set[str]:

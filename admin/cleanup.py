@@ -47,7 +47,7 @@ def pending_operations(cib: ElementTree.Element) -> list[Operation]:
     Pacemaker records the result under ``last_failure``, and leaves the original entry pending. That entry has room
     for only one result, so a monitor is also left out if a later start or stop has ended it.
     """
-    found = []
+    operations = []
     for state in cib.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
             name, history = resource.get("id", "").partition(":")[0], resource.findall("lrm_rsc_op")
@@ -58,8 +58,10 @@ def pending_operations(cib: ElementTree.Element) -> list[Operation]:
                 recurring, since = op.get("interval", "0") != "0", float(op.get("last-rc-change", "inf"))
                 has_ended = op.get("transition-key", "") in failed or (recurring and since < restarted)
                 if op.get("op-status") == "-1" and not has_ended:
-                    found.append(Operation(op.get("operation_key", ""), name, state.get("uname", ""), recurring, since))
-    return found
+                    operations.append(
+                        Operation(op.get("operation_key", ""), name, state.get("uname", ""), recurring, since)
+                    )
+    return operations
 
 
 def clean_up(
@@ -88,9 +90,9 @@ def clean_up(
     was_quiet = False
     while True:
         busy = [
-            each
-            for each in _affected_operations(host, resource, node)
-            if (host.clock.time() - each.since < STALE_AFTER if each.recurring else not starts.passed())
+            operation
+            for operation in _affected_operations(host, resource, node)
+            if (host.clock.time() - operation.since < STALE_AFTER if operation.recurring else not starts.passed())
         ]
         # One reading is not enough: it may fall between the end of a start and the record of its first monitor.
         if was_quiet and not busy:
@@ -112,10 +114,14 @@ def _affected_operations(host: Host, resource: str, node: str) -> list[Operation
     except ElementTree.ParseError as error:
         raise OcfError(ERR_GENERIC, f"Cannot parse the CIB: {error}") from None
     # crm_resource extends the cleanup to the whole group or clone.
-    families = ({each.get("id") for each in top.iter()} for top in cib.iterfind("configuration/resources/*"))
+    families = ({element.get("id") for element in top.iter()} for top in cib.iterfind("configuration/resources/*"))
     family = next((ids for ids in families if resource in ids), {resource})
     pending = pending_operations(cib)
-    return [each for each in pending if (not resource or each.resource in family) and node in ("", each.node)]
+    return [
+        operation
+        for operation in pending
+        if (not resource or operation.resource in family) and node in ("", operation.node)
+    ]
 
 
 def _run(host: Host, *argv: str) -> str:

@@ -94,8 +94,8 @@ class Cluster:
 
     def running(self) -> tuple[str, ...]:
         """Return the nodes that are reachable, in the topology's order."""
-        found = set(self._running())
-        return tuple(node for node in self.nodes if node in found)
+        running_nodes = set(self._running())
+        return tuple(node for node in self.nodes if node in running_nodes)
 
     def any_node(self) -> str:
         """Return a running node, or the first node if none is running."""

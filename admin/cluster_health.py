@@ -31,18 +31,24 @@ def health_problems(status: ClusterStatus, nodes: Iterable[str], clones: Mapping
     wanted = tuple(nodes)
     problems = list(membership_problems(status, wanted))
     for clone, promoted in clones.items():
-        running = {each.node: each.role for each in status.instances if each.clone == clone and each.healthy}
+        running = {
+            instance.node: instance.role
+            for instance in status.instances
+            if instance.clone == clone and instance.healthy
+        }
         absent = [name for name in wanted if name not in running]
         if absent and not (running and clone in _ACTIVE_PASSIVE):
             problems.append(f"{clone} is not Started on {', '.join(absent)}")
         promoted_count = sum(running.get(name) == PROMOTED for name in wanted)
         if promoted_count < min(promoted, len(wanted)):
             problems.append(f"{clone} is {PROMOTED} on {promoted_count} of {min(promoted, len(wanted))} nodes")
-    for each in status.instances:
-        if not each.clone and not each.healthy:
-            problems.append(f"{each.resource} is {each.role}{' (failed)' if each.failed else ''}")
-        elif each.failed or each.blocked:
-            problems.append(f"{each.resource} is {'blocked' if each.blocked else 'failed'} on {each.node or '?'}")
+    for instance in status.instances:
+        if not instance.clone and not instance.healthy:
+            problems.append(f"{instance.resource} is {instance.role}{' (failed)' if instance.failed else ''}")
+        elif instance.failed or instance.blocked:
+            problems.append(
+                f"{instance.resource} is {'blocked' if instance.blocked else 'failed'} on {instance.node or '?'}"
+            )
     return tuple(dict.fromkeys(problems))
 
 

@@ -285,8 +285,8 @@ def _start_cluster(host: Host, options: argparse.Namespace) -> None:
 
 def _broker_nodes(local: Node, resource: str) -> list[str]:
     """Return the peers of *resource*, or [] unless it uses our RabbitMQ agent and may run on the *local* node."""
-    brokers = (each for each in local.services("rabbitmq") if each.is_ours and each.resource.id == resource)
-    return [node for each in brokers for node in each.peers]
+    brokers = (service for service in local.services("rabbitmq") if service.is_ours and service.resource.id == resource)
+    return [node for broker in brokers for node in broker.peers]
 
 
 def _failed_starts(cib: Element, resource: str) -> dict[str, str]:
@@ -366,7 +366,9 @@ def local_agent(host: Host, resource: str, node: str) -> Clustered:
         raise Refused(f"'{node}' is not a cluster node ({', '.join(local.addresses)})")
     if node != local.name:
         raise Refused(f"This is {local.name}. Run the command on {node}, which has the data")
-    agents = {each.resource.id: each.agent for each in local.services() if each.is_ours and local.source == "cib"}
+    agents = {
+        service.resource.id: service.agent for service in local.services() if service.is_ours and local.source == "cib"
+    }
     agent = agents.get(resource)
     if not isinstance(agent, Clustered) or node not in agent.peers():
         raise Refused(f"'{resource}' is not a galera, ndb-data or rabbitmq primitive of {node}. Do not name its clone")
@@ -440,8 +442,8 @@ def _describe_rebuild(agent: Clustered, serving: list[str], target: str, caveat:
         f"The data of {resource} on {node} will be replaced by a copy from {', '.join(serving) or 'another node'}.",
         f"The old data is kept in {target}." if target else f"WILL BE LOST: everything that only {node} has.",
         *(
-            f"An interrupted run has left old data in {each}."
-            for each in rebuild.interrupted_targets(agent.host, resource)
+            f"An interrupted run has left old data in {interrupted}."
+            for interrupted in rebuild.interrupted_targets(agent.host, resource)
         ),
         caveat,
     ]

@@ -62,7 +62,7 @@ def haproxy_files(host: Host, config: str) -> Iterator[tuple[str, bool]]:
             paths = _listed(host, path.rstrip("/"), (".pem", ".crt"))
         except OSError:
             paths = []
-        yield from ((each, is_ca) for each in paths or [path])
+        yield from ((file, is_ca) for file in paths or [path])
 
 
 def galera_options(agent: Agent, deadline: Deadline) -> dict[str, str]:

@@ -13,9 +13,9 @@ from quorate.lib.ocf.declare import State
 def declarations() -> Iterator[tuple[str, str, State]]:
     """Yield the module name, the constant's name and the value of each declaration. Imports every agent module."""
     for package in ("quorate.lib.ocf", "quorate.agents"):
-        for found in walk_packages(import_module(package).__path__, f"{package}."):
-            module = import_module(found.name)
+        for module_info in walk_packages(import_module(package).__path__, f"{package}."):
+            module = import_module(module_info.name)
             for name, value in vars(module).items():
                 # The source tells a declaration from an import of it.
                 if isinstance(value, State) and f"\n{name} = " in inspect.getsource(module):
-                    yield found.name, name, value
+                    yield module_info.name, name, value

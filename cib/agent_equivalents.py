@@ -79,14 +79,14 @@ def translate(resource: Primitive) -> Translation | None:
         return None
     if not service:
         return None
-    result = Translation(service, {name: each.value for name, each in resource.parameters.items()})
+    result = Translation(service, {name: parameter.value for name, parameter in resource.parameters.items()})
     if service == APACHE and resource.provider != QUORATE_PROVIDER:
         text = f"{resource.id} {result.remaining.get('statusurl')} {result.remaining.get('testurl')}".lower()
         hinted = [name for name, hints in _APACHE_HINTS.items() if any(hint in text for hint in hints)]
         result.service, result.assumed = (*hinted, APACHE)[0], not hinted
     steps(result, resource)
     if resource.provider != QUORATE_PROVIDER:
-        defaults = {each.name: each.default for each in registry.load(result.service).parameters}
+        defaults = {parameter.name: parameter.default for parameter in registry.load(result.service).parameters}
         result.parameters = {name: value for name, value in result.parameters.items() if value != defaults.get(name)}
     if result.service == "galera" and "packet_filter" not in result.parameters:
         # A topology turns it on by default, which would cut off a member that the CIB does not show, such as garbd.
@@ -173,7 +173,7 @@ def _apache(result: Translation, _: Primitive) -> None:
 
 def _openstack(result: Translation, resource: Primitive) -> None:
     """See https://opendev.org/openstack/openstack-resource-agents, whose agents run each service's own binary."""
-    given, declared = result.remaining, {each.name for each in registry.load(result.service).parameters}
+    given, declared = result.remaining, {parameter.name for parameter in registry.load(result.service).parameters}
     result.carry("config", "user", console_port="port")
     if "options" in declared:
         result.carry(additional_parameters="options")
@@ -196,13 +196,13 @@ def _anything(result: Translation, _: Primitive) -> None:
     result.drop("pidfile", "logfile", "errlogfile", "monitor_hook", "stop_timeout")
     options = dict(re.findall(r"--([\w-]+)(?:[ =]+([^-\s]\S*))?", result.remaining.pop("cmdline_options", "")))
     host, port = split_port(options.pop("http-socket", ""))
-    found = {
+    parameters = {
         "bind": "" if host == ANY_IPV4 else host,
         "port": port,
         "ini": options.pop("ini", ""),
         "config": options.pop("config-file", ""),
     }
-    result.parameters |= {name: text for name, text in found.items() if text}
+    result.parameters |= {name: text for name, text in parameters.items() if text}
     result.notes += (f"option --{name} is not imported; move it to the configuration file" for name in options)
 
 

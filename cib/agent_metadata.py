@@ -64,17 +64,19 @@ class Metadata:
 
     def has(self, action: str) -> bool:
         """Return whether the agent advertises *action*."""
-        return any(each.name == action for each in self.actions)
+        return any(declared.name == action for declared in self.actions)
 
     def advised_timeout(self, action: str, role: str = "") -> int | None:
         """Return the advised timeout in milliseconds for *role*, or else the shortest one advised for *action*."""
-        candidates = [each for each in self.actions if each.name == action and each.timeout is not None]
+        candidates = [declared for declared in self.actions if declared.name == action and declared.timeout is not None]
         exact = [
-            each
-            for each in candidates
-            if role and each.role.lower() in _ROLE_ALIASES.get(role.lower(), (role.lower(),))
+            candidate
+            for candidate in candidates
+            if role and candidate.role.lower() in _ROLE_ALIASES.get(role.lower(), (role.lower(),))
         ]
-        return min((each.timeout for each in exact or candidates if each.timeout is not None), default=None)
+        return min(
+            (candidate.timeout for candidate in exact or candidates if candidate.timeout is not None), default=None
+        )
 
     @property
     def reloadable_parameters(self) -> frozenset[str]:

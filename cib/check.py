@@ -57,10 +57,14 @@ def check_change(
         return []
     before, after = None if current is None else read_cib(current), read_cib(target)
     findings, skipped = _lint_change(before, after, set(allowed) - {COLD_START}, agents or InstalledCatalogue())
-    if errors := [each for each in findings if each.rule.severity is Severity.ERROR]:
-        faults = [f"{each.message} ({each.rule.id}: {each.rule.fix})" for each in errors]
-        raise _refusal("the resulting configuration has a new error", faults, sorted({each.rule.id for each in errors}))
-    warnings = [f"{each.message} ({each.rule.id}: {each.rule.fix})" for each in findings if before] + skipped
+    if errors := [finding for finding in findings if finding.rule.severity is Severity.ERROR]:
+        faults = [f"{finding.message} ({finding.rule.id}: {finding.rule.fix})" for finding in errors]
+        raise _refusal(
+            "the resulting configuration has a new error", faults, sorted({finding.rule.id for finding in errors})
+        )
+    warnings = [
+        f"{finding.message} ({finding.rule.id}: {finding.rule.fix})" for finding in findings if before
+    ] + skipped
     if COLD_START in allowed or not after.members:
         return warnings
     if len(after.hosts) > MAX_SIMULATED_NODES:
@@ -75,7 +79,7 @@ def check_change(
         return [*warnings, f"the cold start was not checked: {error}"]
     if faults := list(_cold_start_faults(before, old, after, new)):
         raise _refusal("a cold start would fail", Redactor([target]).redact(faults), [COLD_START])
-    had, has = (Counter(each.resource for each in state.active) for state in (old or new, new))
+    had, has = (Counter(instance.resource for instance in state.active) for state in (old or new, new))
     return warnings + [
         f"after a cold start, {name} has {has[name]} instead of {had[name]} instances"
         for name in after.by_id
@@ -108,14 +112,18 @@ def _new_findings(before: CibView | None, after: CibView, allowed: set[str], age
         # Such a cluster loses nothing, and disabling fencing always takes an explicit setting.
         allowed = allowed | {"fencing-off"}
     rules = select_rules(ignore=allowed, min_severity=Severity.WARNING)
-    found = lint(Document("", after.root), rules, agents, Severity.WARNING)
-    old = lint(Document("", before.root), rules, agents, Severity.WARNING) if before and found else []
+    findings = lint(Document("", after.root), rules, agents, Severity.WARNING)
+    old = lint(Document("", before.root), rules, agents, Severity.WARNING) if before and findings else []
     if before and not before.primitives and after.primitives:
         # crm_verify reports the lack of a fencing device even in an empty cluster, where it did no harm yet.
         old = [finding for finding in old if finding.rule is not crm_verify.crm_verify_error]
     # A change can alter the wording of an old finding, or the id of its element.
-    known = {(each.rule.id, key) for each in old for key in (each.message, each.id) if key}
-    return [each for each in found if known.isdisjoint({(each.rule.id, each.message), (each.rule.id, each.id)})]
+    known = {(finding.rule.id, key) for finding in old for key in (finding.message, finding.id) if key}
+    return [
+        finding
+        for finding in findings
+        if known.isdisjoint({(finding.rule.id, finding.message), (finding.rule.id, finding.id)})
+    ]
 
 
 def _previous_cold_start(before: CibView | None) -> Simulation | None:
@@ -130,13 +138,13 @@ def _previous_cold_start(before: CibView | None) -> Simulation | None:
 def _cold_start_faults(
     before: CibView | None, old: Simulation | None, after: CibView, new: Simulation
 ) -> Iterator[str]:
-    known = {(each.task, each.resource) for each in old.stalls} if old else set()
-    stalls = {each.resource: each for each in reversed(new.stalls) if (each.task, each.resource) not in known}
+    known = {(stall.task, stall.resource) for stall in old.stalls} if old else set()
+    stalls = {stall.resource: stall for stall in reversed(new.stalls) if (stall.task, stall.resource) not in known}
     yield from map(str, reversed(stalls.values()))
     started, promoted = _running(new)
     was_started, was_promoted = _running(old) if old else (set(), set())
-    blocked = {each.resource: f" ({each.reason})" for each in new.actions if each.blocked and each.reason}
-    for name in (each for each in after.by_id if each not in stalls):
+    blocked = {action.resource: f" ({action.reason})" for action in new.actions if action.blocked and action.reason}
+    for name in (resource for resource in after.by_id if resource not in stalls):
         is_new = before is None or name not in before.by_id
         if name not in started:
             if is_new or name in was_started:
@@ -147,5 +155,5 @@ def _cold_start_faults(
 
 def _running(state: Simulation) -> tuple[set[str], set[str]]:
     """Return the ids of the active primitives, and of the promoted ones."""
-    promoted = {each.resource for each in state.active if each.role in PROMOTED_ROLES}
-    return {each.resource for each in state.active}, promoted
+    promoted = {instance.resource for instance in state.active if instance.role in PROMOTED_ROLES}
+    return {instance.resource for instance in state.active}, promoted

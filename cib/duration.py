@@ -33,7 +33,9 @@ def milliseconds(text: str | None) -> int | None:
     iso = _ISO.fullmatch(normalized)
     if iso is None or not any(iso.groups()):
         return None
-    return 1000 * sum(int(part) * each for part, each in zip(iso.groups(), _ISO_SECONDS, strict=True) if part)
+    return 1000 * sum(
+        int(part) * unit_seconds for part, unit_seconds in zip(iso.groups(), _ISO_SECONDS, strict=True) if part
+    )
 
 
 def canonical(value: int) -> str:

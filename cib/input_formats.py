@@ -59,7 +59,7 @@ def decode(data: bytes, name: str) -> str:
 
 def decompress(data: bytes, name: str) -> bytes:
     """Decompress *data*, for which :func:`is_compressed` is true. Raises :class:`Problem`, prefixed with *name*."""
-    decompressor = next(each for magic, each in _DECOMPRESSORS.items() if data.startswith(magic))
+    decompressor = next(candidate for magic, candidate in _DECOMPRESSORS.items() if data.startswith(magic))
     try:
         with decompressor(io.BytesIO(data)) as stream:
             content = stream.read(MAX_DECOMPRESSED_MIB << 20)

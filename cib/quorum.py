@@ -38,7 +38,7 @@ def lacks_third_vote(cib: CibView) -> bool:
     """Return whether *cib* has two nodes, and a watchdog or devices with which :func:`two_node` is not possible."""
     if len(cib.members) != 2 or not (cib.fencing_enabled and cib.has_fencing_method):
         return False
-    devices = ((each.primitive.type, each.hosts) for each in cib.devices)
+    devices = ((device.primitive.type, device.hosts) for device in cib.devices)
     return not two_node(cib.members, devices, watchdog=cib.watchdog)
 
 
@@ -46,17 +46,17 @@ def without_spare_member(cib: CibView) -> Iterator[tuple[Primitive, str]]:
     """Yield each database or broker that has no majority after one member is lost, with a message."""
     for resource in cib.services if len(cib.hosts) > 1 else ():
         clone = cib.clone_of(resource.id)
-        found = translate(resource) if clone else None
-        if clone is None or found is None or found.service not in (*VOTING_SERVICES, "ndb-data"):
+        translation = translate(resource) if clone else None
+        if clone is None or translation is None or translation.service not in (*VOTING_SERVICES, "ndb-data"):
             continue
         # The member list can include an arbitrator outside the cluster.
-        count = len(found.hosts)
+        count = len(translation.hosts)
         if not count:
             limit = replicas(clone) if clone.kind == "bundle" else number(value(clone.meta, "clone-max"))
             count = len(permitted_nodes(cib, resource.id)[:limit])
-        if found.service == "ndb-data" and count == 2:
+        if translation.service == "ndb-data" and count == 2:
             # NDB's arbitrator is a third vote, unless it is lost together with a data node.
-            managers = (each.id for each in cib.services if each.type == "ndb-mgmd")
+            managers = (service.id for service in cib.services if service.type == "ndb-mgmd")
             count = len({node for name in (resource.id, *managers) for node in permitted_nodes(cib, name)})
         # In this mode, ocf:heartbeat:galera restores the primary component after the peer is fenced.
         if count in (1, 2) and not boolean(value(resource.parameters, "two_node_mode")):

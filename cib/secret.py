@@ -83,8 +83,8 @@ class Redactor:
 
 
 def _embedded_secret_error(key: str, value: str) -> str | None:
-    found = find_secrets(value)
-    return _refusal_message(f"the value of {key!r} contains a password ({found[0][0]})") if found else None
+    secrets = find_secrets(value)
+    return _refusal_message(f"the value of {key!r} contains a password ({secrets[0][0]})") if secrets else None
 
 
 def _refusal_message(cause: str) -> str:

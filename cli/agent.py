@@ -64,8 +64,8 @@ def list_agents(as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps([{"name": a.name, "shortdesc": a.shortdesc} for a in AGENTS], indent=2))
         return
-    for each in AGENTS:
-        click.echo(f"ocf:quorate:{each.name:<12} {each.shortdesc}")
+    for agent_class in AGENTS:
+        click.echo(f"ocf:quorate:{agent_class.name:<12} {agent_class.shortdesc}")
 
 
 @agent.command()
@@ -167,7 +167,7 @@ def run(
       quorate agent run galera stop --timeout 60
     """
     agent_class = _find(name)
-    actions = sorted({each.name for each in agent_class.actions} - {"meta-data"})
+    actions = sorted({declared.name for declared in agent_class.actions} - {"meta-data"})
     if action not in actions:
         raise Problem(f"agent {name} has no action '{action}': choose from {', '.join(actions)}")
     # Ignore inherited OCF variables, so that only the command line sets parameters.

@@ -53,7 +53,7 @@ def chaos() -> None:
 def list_(group: str | None) -> None:
     """List the basic scenarios, scenario groups, faults and workloads, or the scenarios of GROUP."""
     if group:
-        members = [(each.name, each.description) for each in scenarios.select([group])]
+        members = [(scenario.name, scenario.description) for scenario in scenarios.select([group])]
         chaos_report.print_listing(Console(), {"Scenarios": members})
         return
     loads = [kind() for kind in workloads.WORKLOADS]
@@ -61,14 +61,14 @@ def list_(group: str | None) -> None:
         Console(),
         {
             "Scenarios": [
-                *((each.name, each.description) for each in scenarios.SCENARIOS),
+                *((scenario.name, scenario.description) for scenario in scenarios.SCENARIOS),
                 (schedule.NAME, schedule.DESCRIPTION),
             ],
             "Groups": [
                 (name, f"{description} ({len(group)})") for name, (description, group) in scenarios.GROUPS.items()
             ],
-            "Faults": [(each.name, each.description) for each in faults.FAULTS],
-            "Workloads": [(each.name, each.description) for each in loads],
+            "Faults": [(fault.name, fault.description) for fault in faults.FAULTS],
+            "Workloads": [(load.name, load.description) for load in loads],
         },
     )
 
@@ -161,12 +161,12 @@ def run_(
         _refuse(("name", "duration", "topology", "db", "subnet", "release"), "applies only to the lab, not to --host")
         if schedule.NAME in names:
             raise click.UsageError(f"the scenario {schedule.NAME} overlaps faults, so it runs only in the lab")
-        wanted = [with_limits(each, **limits) for each in scenarios.select(names or ["drill"])]
+        wanted = [with_limits(scenario, **limits) for scenario in scenarios.select(names or ["drill"])]
         return _run_drill(wanted, names, folder, seed, console, progress, **options)
     _refuse(tuple(options), "needs --host")
     if not names:
         raise click.UsageError("name a scenario or a group for the lab, or your own cluster with --host")
-    selected = scenarios.select([each for each in names if each != schedule.NAME])
+    selected = scenarios.select([requested for requested in names if requested != schedule.NAME])
     seconds = _random_duration(names, duration)
     try:
         from quorate.lab.docker import engine, state  # noqa: F401
@@ -195,7 +195,7 @@ def run_(
 def _refuse(names: Sequence[str], reason: str) -> None:
     """Raise UsageError if the command line has one of the options *names*."""
     context = click.get_current_context()
-    for option in (each for each in context.command.params if each.name in names):
+    for option in (parameter for parameter in context.command.params if parameter.name in names):
         if context.get_parameter_source(option.name or "") is click.core.ParameterSource.COMMANDLINE:
             raise click.UsageError(f"{option.opts[0]} {reason}")
 
@@ -284,7 +284,7 @@ def _run(
     progress: ConsoleProgress,
     weaknesses: Sequence[Weakness] = (),
 ) -> int:
-    planned = [each.name for each in runs]
+    planned = [run.name for run in runs]
     writer = write.ReportWriter(folder, cluster, planned=planned, skipped=skipped, weaknesses=weaknesses)
     interrupted = False
     try:

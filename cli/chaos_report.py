@@ -62,8 +62,8 @@ def print_summary(console: Console, entries: Sequence[Entry]) -> None:
 
 def print_conclusion(console: Console, report: Report) -> None:
     """Print the weak points, the likely cause of each unexpected verdict, and whether the cluster passed."""
-    lines = [f"Weak point: {each.message}" for each in report.weaknesses]
-    for entry in (each for each in report.entries if not each.expected):
+    lines = [f"Weak point: {weakness.message}" for weakness in report.weaknesses]
+    for entry in (other for other in report.entries if not other.expected):
         lines.append(f"Likely cause for {entry.name}: {conclusion.likely_cause(entry, report.weaknesses)}")
     for line in (*lines, *conclusion.conclusion(report).splitlines()):
         console.print(Text(printable(line)), soft_wrap=True)
@@ -80,10 +80,8 @@ def _summary_table(entries: Sequence[Entry]) -> Table:
         grid.add_column(heading, justify="right", no_wrap=True)
     for entry in entries:
         worst = max(entry.workloads, key=lambda stats: stats.gap, default=None)
-        errors, requests = (
-            sum(stats.errors for stats in entry.workloads),
-            sum(stats.requests for stats in entry.workloads),
-        )
+        errors = sum(stats.errors for stats in entry.workloads)
+        requests = sum(stats.requests for stats in entry.workloads)
         grid.add_row(
             Text(entry.name),
             _verdict(entry),

@@ -120,10 +120,11 @@ def show_plan(
     echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}), about {minutes:.0f} min:")
     for number, scenario in enumerate(runs, 1):
         echo(f"{number:3}. {scenario.name}: {scenario.description}")
-    for name in dict.fromkeys(workloads.make(name).service for each in runs for name in each.workloads):
+    for name in dict.fromkeys(workloads.make(name).service for run in runs for name in run.workloads):
         path = cluster.client_path(name) or cluster.endpoints(name)
         places = (
-            f"{each.address}:{each.port}" + (f" through ssh ({each.node})" if each.forwarded else "") for each in path
+            f"{endpoint.address}:{endpoint.port}" + (f" through ssh ({endpoint.node})" if endpoint.forwarded else "")
+            for endpoint in path
         )
         echo(f"Clients of {name} connect to {cluster.url(name) or ', '.join(dict.fromkeys(places))}")
     if not cluster.cloud:

@@ -112,7 +112,10 @@ def _ndb_rules() -> Iterator[str]:
     yield "## Runtime differences from InnoDB"
     yield _table(
         ("Difference", "Error", "Evidence", "Workaround"),
-        ((each.description, each.error, each.evidence, each.workaround) for each in DIFFERENCES),
+        (
+            (difference.description, difference.error, difference.evidence, difference.workaround)
+            for difference in DIFFERENCES
+        ),
     )
 
 

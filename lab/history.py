@@ -108,10 +108,10 @@ class History:
 
     @cached_property
     def _by_workload(self) -> Mapping[str, tuple[Op, ...]]:
-        found: dict[str, list[Op]] = {}
+        by_workload: dict[str, list[Op]] = {}
         for op in self.ops:
-            found.setdefault(op.workload, []).append(op)
-        return {workload: tuple(ops) for workload, ops in found.items()}
+            by_workload.setdefault(op.workload, []).append(op)
+        return {workload: tuple(ops) for workload, ops in by_workload.items()}
 
     @property
     def workloads(self) -> tuple[str, ...]:

@@ -131,7 +131,7 @@ def topology_text(path: Path, subnet: str | None = None, profile: str = "default
     """
     nodes = reader.read_topology(path).nodes
     text = path.read_text(encoding="utf-8")
-    additions = [readdress(each, [_PROFILE_NODE], subnet_of(nodes)) for each in profiles.overlays(profile)]
+    additions = [readdress(overlay, [_PROFILE_NODE], subnet_of(nodes)) for overlay in profiles.overlays(profile)]
     text = profiles.merged(text, additions)
     return text if subnet is None else readdress(text, nodes, subnet)
 

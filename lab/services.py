@@ -127,7 +127,7 @@ SERVICES = (
     _full("ceilometer-central", ("ceilometer-poll",), "ceilometer"),
     _full("ceilometer-notification", ("ceilometer-agen",), "ceilometer"),
 )
-BASE_SERVICES = tuple(each for each in SERVICES if each.profile == PROFILES[0])
+BASE_SERVICES = tuple(known for known in SERVICES if known.profile == PROFILES[0])
 """The services of a lab without a profile."""
 
 

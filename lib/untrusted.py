@@ -13,7 +13,7 @@ def printable(text: str, keep: str = "") -> str:
     That covers ESC and the C1 controls, which drive terminals, the bidirectional overrides, which reorder the visible
     text, and line breaks, with which a value could pose as another line of a report.
     """
-    return "".join(each if each.isprintable() or each in keep else " " for each in text)
+    return "".join(character if character.isprintable() or character in keep else " " for character in text)
 
 
 def is_plain_name(name: str) -> bool:
@@ -45,10 +45,10 @@ def decode_json(text: str, shape: object) -> Any:
 
 def _checked(value: object, shape: object) -> object:
     if isinstance(shape, list) and isinstance(value, list):
-        return [_checked(each, shape[0]) for each in value]
+        return [_checked(item, shape[0]) for item in value]
     if isinstance(shape, dict) and isinstance(value, dict):
         shapes = dict.fromkeys(value, shape[str]) if str in shape else shape
-        return {key: _checked(each, shapes[key]) for key, each in value.items() if key in shapes}
+        return {key: _checked(item, shapes[key]) for key, item in value.items() if key in shapes}
     if isinstance(shape, frozenset) and isinstance(value, str) and value in shape:
         return value
     if isinstance(shape, (type, tuple)) and isinstance(value, shape):

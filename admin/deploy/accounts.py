@@ -40,12 +40,12 @@ def change_accounts(cluster: Cluster, node: str, statements: str | bytes, timeou
     Raises Failed, without having run *statements*, after *timeout* seconds. An SST that begins later is missed.
     """
 
-    def is_upgrading(each: str) -> bool:
-        return cluster.exec(each, scripts.command("database_is_starting"), check=False).rc == 0
+    def is_upgrading(name: str) -> bool:
+        return cluster.exec(name, scripts.command("database_is_starting"), check=False).rc == 0
 
     def problems() -> list[str]:
-        busy = [each for each, found in call_each(is_upgrading, cluster.running()).items() if found]
-        return [f"MariaDB on {each} is starting or running mariadb-upgrade; try again afterwards" for each in busy]
+        busy = [name for name, upgrading in call_each(is_upgrading, cluster.running()).items() if upgrading]
+        return [f"MariaDB on {name} is starting or running mariadb-upgrade; try again afterwards" for name in busy]
 
     cluster.wait_for(problems, timeout)
     sql(cluster, node, statements)
@@ -95,7 +95,7 @@ class Accounts:
     def allow_plain_logins(self) -> None:
         """Undo the ``REQUIRE SSL`` of ``tls: all``. accounts.sql does not, because an operator may have set it."""
         users = map(self._secrets.account, database.databases(self._site))
-        statements = "".join(f"ALTER USER IF EXISTS '{each}'@'%' REQUIRE NONE;" for each in users)
+        statements = "".join(f"ALTER USER IF EXISTS '{user}'@'%' REQUIRE NONE;" for user in users)
 
         def alter() -> list[str]:
             for node in self._independent_servers():
@@ -106,24 +106,24 @@ class Accounts:
 
     def clients_of_old(self) -> list[str]:
         """Return the addresses that are still connected with an account from before the last rotation."""
-        found = set()
+        clients = set()
         if users := self._old_database_users():
             query = f"SELECT host FROM information_schema.processlist WHERE user IN ({_quoted(users)})"
             for node in self._database_hosts():
-                found |= {host.rpartition(":")[0] or host for host in sql(self._cluster, node, query).split()}
+                clients |= {host.rpartition(":")[0] or host for host in sql(self._cluster, node, query).split()}
         for node in self._hosts("rabbitmq")[:1]:
             rows = Ctl(Gateway(self._cluster.remote, node)).rows("list_connections", "user", "name")
             old = self._secrets.old_accounts(rabbitmq.AMQP_USER)
             # A connection is named "CLIENT:PORT -> SERVER:PORT".
-            found |= {text(row, "name").split(" ")[0].rpartition(":")[0] for row in rows if text(row, "user") in old}
-        return sorted(found)
+            clients |= {text(row, "name").split(" ")[0].rpartition(":")[0] for row in rows if text(row, "user") in old}
+        return sorted(clients)
 
     def remove_old(self) -> None:
         """Delete the accounts from before the last rotation."""
         for node in self._independent_servers():
             self._change(
                 node,
-                "".join(f"DROP USER IF EXISTS '{each}'@'%';" for each in self._old_database_users()),
+                "".join(f"DROP USER IF EXISTS '{user}'@'%';" for user in self._old_database_users()),
             )
         for node in self._hosts("rabbitmq")[:1]:
             ctl = Ctl(Gateway(self._cluster.remote, node))
@@ -134,7 +134,7 @@ class Accounts:
     def remove_proxies(self, addresses: Sequence[str]) -> None:
         """Delete the health check's account, which has no password, for *addresses* that have left the cluster."""
         for node in self._independent_servers() if addresses else ():
-            drops = "".join(f"DROP USER IF EXISTS '{CHECK_USER}'@'{each}';" for each in addresses)
+            drops = "".join(f"DROP USER IF EXISTS '{CHECK_USER}'@'{address}';" for address in addresses)
             self._change(node, drops)
 
     def _change(self, node: str, statements: str | bytes) -> None:

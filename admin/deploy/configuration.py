@@ -20,9 +20,9 @@ _LEVELS = "configuration/fencing-topology/*"
 def primitives(cib: etree._Element) -> dict[str, str]:
     """Map the id of each primitive in *cib* to that of its outermost clone or group, or to itself."""
     return {
-        each.get("id", ""): top.get("id", "")
+        primitive.get("id", ""): top.get("id", "")
         for top in cib.iterfind("configuration/resources/*")
-        for each in top.iter("primitive")
+        for primitive in top.iter("primitive")
     }
 
 
@@ -32,26 +32,27 @@ def primitive_of(cib: etree._Element, service: str) -> str:
     A primitive with another agent counts if it has that id, or a unit of that name.
     """
     candidates = cib.findall("configuration/resources//primitive")
-    by_agent = (each for each in candidates if each.get("type", "").removesuffix(".service") == service)
-    by_id = (each for each in candidates if each.get("id") == service)
-    return next((each.get("id", "") for found in (by_agent, by_id) for each in found), "")
+    by_agent = (candidate for candidate in candidates if candidate.get("type", "").removesuffix(".service") == service)
+    by_id = (candidate for candidate in candidates if candidate.get("id") == service)
+    return next((primitive.get("id", "") for matches in (by_agent, by_id) for primitive in matches), "")
 
 
 def changed_devices(live: etree._Element | None, wanted: etree._Element) -> tuple[str, ...]:
     """Return the fence devices of *wanted* whose agent or agent's parameters are not in *live*, if there is one."""
 
     def devices(cib: etree._Element) -> dict[str, object]:
-        found: dict[str, object] = {}
+        by_id: dict[str, object] = {}
         for device in cib.iterfind("configuration/resources//primitive[@class='stonith']"):
             pairs = (
-                (each.get("name", ""), each.get("value")) for each in device.iterfind("instance_attributes/nvpair")
+                (nvpair.get("name", ""), nvpair.get("value"))
+                for nvpair in device.iterfind("instance_attributes/nvpair")
             )
             # Pacemaker's own parameters change with the list of nodes.
-            found[device.get("id", "")] = (
+            by_id[device.get("id", "")] = (
                 device.get("type"),
-                {each for each in pairs if not each[0].startswith("pcmk_")},
+                {pair for pair in pairs if not pair[0].startswith("pcmk_")},
             )
-        return found
+        return by_id
 
     old = {} if live is None else devices(live)
     return tuple(name for name, settings in devices(wanted).items() if old.get(name) != settings)
@@ -69,7 +70,7 @@ def without(cib: etree._Element, resources: Collection[str]) -> etree._Element:
     removed: set[str | None] = set()
     for top in result.findall("configuration/resources/*"):
         if top.get("id") in resources:
-            removed |= {each.get("id") for each in top.iter("clone", "group", "primitive")}
+            removed |= {resource.get("id") for resource in top.iter("clone", "group", "primitive")}
             _remove(top)
     for tag in result.findall("configuration/tags/tag"):
         for reference in tag.findall("obj_ref"):
@@ -80,7 +81,7 @@ def without(cib: etree._Element, resources: Collection[str]) -> etree._Element:
             _remove(tag)
     for constraint in result.findall("configuration/constraints/*"):
         referenced = {constraint.get(key) for key in _REFERENCES}
-        if removed & (referenced | {each.get("id") for each in constraint.iter("resource_ref")}):
+        if removed & (referenced | {reference.get("id") for reference in constraint.iter("resource_ref")}):
             _remove(constraint)
     return result
 
@@ -99,7 +100,9 @@ def with_members(cib: etree._Element, adding: Collection[str], leaving: Collecti
     for element in result.xpath("configuration/nodes/node | status/node_state"):
         if element.get("uname") in leaving:
             _remove(element)
-    highest = max((int(each) for each in cib.xpath("configuration/nodes/node/@id") if each.isdecimal()), default=0)
+    highest = max(
+        (int(node_id) for node_id in cib.xpath("configuration/nodes/node/@id") if node_id.isdecimal()), default=0
+    )
     for number, name in enumerate(adding, highest + 1):
         etree.SubElement(result.xpath("configuration/nodes")[0], "node", id=str(number), uname=name)
     return result
@@ -127,7 +130,7 @@ def target(
         stale = set(map(str, deployed.xpath(f"{_OBJECTS}/@id"))) - set(wanted.xpath("configuration//@id"))
         # The ids of fencing levels are only numbered, so they shift when a node is removed.
         dropped = set(map(level_key, deployed.xpath(_LEVELS))) - set(map(level_key, wanted.xpath(_LEVELS)))
-        stale |= {each.get("id") for each in live.xpath(_LEVELS) if level_key(each) in dropped}
+        stale |= {level.get("id") for level in live.xpath(_LEVELS) if level_key(level) in dropped}
     pruned = without(live, stale)
     for element in pruned.xpath(f"{_OBJECTS} | {_LEVELS}"):
         if element.get("id") in stale:

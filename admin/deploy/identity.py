@@ -55,7 +55,7 @@ class Identity:
 
     def add_users(self, users: Sequence[User]) -> None:
         """Create those of *users*, their projects and their roles that are missing."""
-        self._run(applies=True, users=[each._asdict() for each in users])
+        self._run(applies=True, users=[user._asdict() for user in users])
 
     def register(self, *, applies: bool, may_bypass: bool = False) -> list[str]:
         """Return the changes that give Keystone the services' users and endpoints, and make them if it *applies*.
@@ -66,7 +66,7 @@ class Identity:
             {"name": self._site.services[name].project, "kind": projects.APIS[name].type, "urls": urls}
             for name, urls in projects.catalog(self._site).items()
         ]
-        users = [each._asdict() for each in self.service_users()]
+        users = [user._asdict() for user in self.service_users()]
         run = partial(self._run, applies=applies, users=users, services=services)
         try:
             return run()
@@ -79,7 +79,7 @@ class Identity:
     def disable_old_users(self) -> None:
         """Disable the services' users from before the last rotation of their passwords."""
         rotated = [project for project in self._projects() if project not in openstack.TRUSTEES]
-        self._run(applies=True, disable=[name for each in rotated for name in self._secrets.old_accounts(each)])
+        self._run(applies=True, disable=[name for account in rotated for name in self._secrets.old_accounts(account)])
 
     def use_endpoints(self, services: Sequence[str]) -> list[str]:
         """Log in, send a request through each registered endpoint of *services*, and return those URLs."""
@@ -87,7 +87,7 @@ class Identity:
 
     def _nodes(self) -> list[Node]:
         hosts = self._site.services["keystone"].hosts
-        return [each for each in self._site.topology.nodes if each.name in hosts and each.name in self._cluster.nodes]
+        return [node for node in self._site.topology.nodes if node.name in hosts and node.name in self._cluster.nodes]
 
     def _instances(self) -> Iterator[tuple[Node, Location]]:
         """Yield each node with its own Keystone, which has the other protocol until `tls: all` has been switched.

@@ -75,8 +75,8 @@ class Keystone:
         user = self.ensure("user", name, {"name": name, **DOMAIN}, {"password": password})["id"]
         path = f"/projects/{project_id}/users/{user}/roles"
         if "new" not in (project_id, user):
-            assigned = [each["name"] for each in self.call("GET", path)["roles"]]
-            for role in (each for each in roles if each not in assigned):
+            assigned = [assignment["name"] for assignment in self.call("GET", path)["roles"]]
+            for role in (wanted for wanted in roles if wanted not in assigned):
                 role_id = self.ensure("role", role, {"name": role})["id"]
                 self.change(f"give {name} the role {role}", "PUT", f"{path}/{role_id}")
 

@@ -65,7 +65,7 @@ class Pacemaker:
         nodes: list[str] = []
 
         def problems() -> list[str]:
-            online = {each.name for each in self.status().nodes if each.online and not each.pending}
+            online = {node.name for node in self.status().nodes if node.online and not node.pending}
             nodes[:] = [node for node in self.cluster.nodes if node in online]
             return [] if nodes else [f"no node of {self.cluster} is online; see crm_mon"]
 
@@ -74,14 +74,14 @@ class Pacemaker:
 
     def status(self) -> ClusterStatus:
         """Return the status, waiting for the end of a DC election."""
-        found: list[ClusterStatus] = []
+        statuses: list[ClusterStatus] = []
 
         def problems() -> list[str]:
-            found[:] = [self.cluster.health(timeout=30)]
-            return [] if found[0].dc else ["no DC"]
+            statuses[:] = [self.cluster.health(timeout=30)]
+            return [] if statuses[0].dc else ["no DC"]
 
         self.wait("Pacemaker to elect a DC", problems, 120)
-        return found[0]
+        return statuses[0]
 
     def run(self, *argv: str) -> str:
         """Run a command on a node that is online, and return its output."""
@@ -110,7 +110,11 @@ class Pacemaker:
         hosts: list[str] = []
 
         def problems() -> list[str]:
-            started = {each.node for each in self.status().instances if each.resource == resource and each.healthy}
+            started = {
+                instance.node
+                for instance in self.status().instances
+                if instance.resource == resource and instance.healthy
+            }
             hosts[:] = [node for node in self.cluster.nodes if node in started]
             return [] if hosts else [f"{service} runs on no node"]
 
@@ -143,7 +147,7 @@ class Pacemaker:
         )
         if node:
             rule.append(E.expression(id=f"{HOLD}-node", attribute="#uname", operation="eq", value=node))
-        references = (E.resource_ref(id=top) for top in sorted({tops[each] for each in resources}))
+        references = (E.resource_ref(id=top) for top in sorted({tops[resource] for resource in resources}))
         constraint = E.rsc_location(E.resource_set(*references, id=f"{HOLD}-set"), rule, id=HOLD)
 
         def change(live: etree._Element) -> etree._Element:
@@ -162,8 +166,10 @@ class Pacemaker:
         return int(answer)
 
     def _active(self, resources: Collection[str], node: str) -> list[str]:
-        instances = [each for each in self.status().instances if each.resource in resources and _is_active(each)]
-        return [_state(each) for each in instances if node in ("", each.node)]
+        instances = [
+            instance for instance in self.status().instances if instance.resource in resources and _is_active(instance)
+        ]
+        return [_state(instance) for instance in instances if node in ("", instance.node)]
 
     def release(self) -> None:
         """Let the instances start again that :meth:`hold` has stopped, in this run or in an interrupted one."""
@@ -174,9 +180,9 @@ class Pacemaker:
 
         def failed() -> set[str]:
             status = self.status()
-            found = {each.resource for each in status.failures if each.node == node}
-            found |= {each.resource for each in status.fail_counts if each.node == node}
-            return found.intersection(resources)
+            failed_resources = {failure.resource for failure in status.failures if failure.node == node}
+            failed_resources |= {fail_count.resource for fail_count in status.fail_counts if fail_count.node == node}
+            return failed_resources.intersection(resources)
 
         probed = {resource for resource, where in probe_records(self.cib()) if where == node}
         for resource in sorted(failed() | probed.intersection(resources)):
@@ -223,20 +229,23 @@ class Pacemaker:
 
         def problems() -> list[str]:
             status = self.status()
-            instances = [each for each in status.instances if each.resource in resources and not each.disabled]
+            instances = [
+                instance for instance in status.instances if instance.resource in resources and not instance.disabled
+            ]
             # crm_mon does not say where a stopped instance belongs.
-            here = {each.resource for each in instances if node and each.node == node}
+            here = {instance.resource for instance in instances if node and instance.node == node}
             waiting = [
-                each
-                for each in instances
-                if not _has_started(each) and (node in ("", each.node) or (not each.node and each.resource not in here))
+                instance
+                for instance in instances
+                if not _has_started(instance)
+                and (node in ("", instance.node) or (not instance.node and instance.resource not in here))
             ]
             for failure in failed_starts(status, attempts):
-                if failure.resource in {each.resource for each in waiting} and node in ("", failure.node):
+                if failure.resource in {instance.resource for instance in waiting} and node in ("", failure.node):
                     raise Hopeless(f"{failure.resource} does not start on {failure.node}: {failure.reason or failure}")
             if waiting:
                 self._require_no_standby(status)
-            unknown = set(resources) - {each.resource for each in status.instances}
+            unknown = set(resources) - {instance.resource for instance in status.instances}
             return [*map(_state, waiting), *(f"{name} is not configured" for name in sorted(unknown))]
 
         self.wait(f"the services to start{f' on {node}' if node else ''}", problems)
@@ -269,10 +278,10 @@ class Pacemaker:
         def problems() -> list[str]:
             reports[:] = [self.report(limit)]
             # A degraded instance may serve its clients and still be unfit to replace a peer that is about to stop.
-            found = [replace(row, resource=row.concerns or row.resource) for row in reports[0].problems]
+            reported = [replace(row, resource=row.concerns or row.resource) for row in reports[0].problems]
             failing = (row for row in reports[0].problems if row.verdict in (Verdict.WARNING, Verdict.CRITICAL))
             excused = {row.resource for row in failing if excuses(row)}
-            rows = [row for row in found if matters(row) and row.resource not in excused]
+            rows = [row for row in reported if matters(row) and row.resource not in excused]
             if not rows:
                 return []
             status = self.status()
@@ -365,9 +374,9 @@ def _has_started(instance: Instance) -> bool:
 
 def is_chosen(row: Row, instances: Collection[Instance]) -> bool:
     """Return whether the problem in *row* follows from the configuration, so that no wait would end it."""
-    is_steered = {f"{QUORATE}haproxy", QUORATE + SENTINEL} <= {each.agent for each in instances}
+    is_steered = {f"{QUORATE}haproxy", QUORATE + SENTINEL} <= {instance.agent for instance in instances}
     return (
-        any(each.resource == row.resource and each.disabled for each in instances)
+        any(instance.resource == row.resource and instance.disabled for instance in instances)
         or row.pacemaker in ("unfenced", "unreplicated")
         or (row.pacemaker == "misrouted" and not row.node and not is_steered)
         or (bool(row.answers) and row.cause.endswith("set parameter credentials_file"))
@@ -378,11 +387,13 @@ def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
     """Return the last failure of each instance that has not started. See :meth:`Pacemaker.wait_started`."""
     # An agent sets INFINITY for its retry delay, from its second failure on. See quorate.lib.ocf.backoff.
     places = {
-        (each.resource, each.node)
-        for each in status.fail_counts
-        if (2 if each.count == INFINITY else each.count) >= (attempts or each.threshold // 2)
+        (fail_count.resource, fail_count.node)
+        for fail_count in status.fail_counts
+        if (2 if fail_count.count == INFINITY else fail_count.count) >= (attempts or fail_count.threshold // 2)
     }
-    places -= {(each.resource, each.node) for each in status.instances if _has_started(each)}
+    places -= {(instance.resource, instance.node) for instance in status.instances if _has_started(instance)}
     return [
-        each for each in status.failures if (each.resource, each.node) in places and each.operation.endswith("_start_0")
+        failure
+        for failure in status.failures
+        if (failure.resource, failure.node) in places and failure.operation.endswith("_start_0")
     ]

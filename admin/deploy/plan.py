@@ -181,7 +181,10 @@ class Plan:
 def _grouped(values: Mapping[str, tuple[str, ...]]) -> list[tuple[tuple[str, ...], str]]:
     """Return each value that is not empty, with the names that have it."""
     distinct = dict.fromkeys(filter(None, values.values()))
-    return [(each, ", ".join(name for name, value in values.items() if value == each)) for each in distinct]
+    return [
+        (shared_value, ", ".join(name for name, value in values.items() if value == shared_value))
+        for shared_value in distinct
+    ]
 
 
 def require_subnets(topology: Topology, facts: Collection[Facts]) -> None:
@@ -189,17 +192,17 @@ def require_subnets(topology: Topology, facts: Collection[Facts]) -> None:
 
     Nothing is refused if a node's subnets are unknown, as those of Pacemaker Remote nodes are.
     """
-    if topology.remotes or not all(each.subnets for each in facts):
+    if topology.remotes or not all(node_facts.subnets for node_facts in facts):
         return
-    subnets = sorted({subnet for each in facts for subnet in each.subnets})
-    for primitive in (each for resource in topology.resources for each in resource.primitives):
+    subnets = sorted({subnet for node_facts in facts for subnet in node_facts.subnets})
+    for primitive in (member for resource in topology.resources for member in resource.primitives):
         parameters = dict(primitive.parameters)
         if primitive.type != "IPaddr2" or parameters.keys() >= {"nic", "cidr_netmask"}:
             continue
         # An IPv6 address or a malformed subnet leaves the decision to the agent.
         with suppress(ValueError):
             address = ipaddress.IPv4Interface(f"{parameters.get('ip')}/{parameters.get('cidr_netmask', 32)}")
-            if not any(address.network.subnet_of(ipaddress.IPv4Network(each)) for each in subnets):
+            if not any(address.network.subnet_of(ipaddress.IPv4Network(subnet)) for subnet in subnets):
                 raise Problem(
                     f"{primitive.id}: no node is on the subnet of {address}, so nothing was changed. Their subnets are "
                     f"{', '.join(subnets)[:200]}. Correct the address, or give its interface and prefix"
@@ -225,7 +228,7 @@ def plan_node(
         # Every action starts a new agent process, but the sentinel keeps running.
         restarts.add(SENTINEL)
     missing = [name for name in projects.packages(site, node.name) if name not in facts.installed]
-    fence_agents = {each.agent for each in site.topology.fencing} - facts.installed
+    fence_agents = {device.agent for device in site.topology.fencing} - facts.installed
     if fence_agents:
         missing.append("fence-agents")
     if "fence_ipmilan" in fence_agents:
@@ -247,7 +250,9 @@ def plan_node(
 def _differs(file: ConfigFile, files: Sequence[ConfigFile], facts: Facts) -> bool:
     if not is_repository(file):
         return facts.files.get(file.path) != fingerprint(file)
-    keys = {each.path.rpartition("/")[2]: each.content.strip() for each in files if each.key_store == file.key_store}
+    keys = {
+        other.path.rpartition("/")[2]: other.content.strip() for other in files if other.key_store == file.key_store
+    }
     return facts.keys.get(file.key_store.rpartition("/")[2]) != keys
 
 

@@ -220,14 +220,14 @@ class Planner:
         if not keystone or "keystone" not in self._site.services:
             return plan
         changes = None
-        if any(each.resource == keystone and each.healthy for each in status.instances):
+        if any(instance.resource == keystone and instance.healthy for instance in status.instances):
             # A Keystone that does not work must not prevent the change that repairs it.
             with suppress(Failed):
                 changes = identity.Identity(ours, self._site, self._change.secrets).register(
                     applies=False, may_bypass=True
                 )
         plan = replace(plan, catalog=tuple(changes or ()))
-        if not any(each.is_running and "haproxy" in each.restarts for each in plan.nodes):
+        if not any(node.is_running and "haproxy" in node.restarts for node in plan.nodes):
             return plan
         if changes is None:
             # If Keystone stops anyway, such as after an interrupted move, there is no outage to miss.
@@ -246,7 +246,10 @@ class Planner:
         The services find each other in Keystone's catalog, which has one URL for all nodes. While only some proxies
         have moved, that URL is wrong for the others, so a restart of one node at a time could never finish.
         """
-        names = ["haproxy", *(each.name for each in self._site.services.values() if each.project or each.is_http)]
+        names = [
+            "haproxy",
+            *(service.name for service in self._site.services.values() if service.project or service.is_http),
+        ]
         return dict.fromkeys(filter(None, (configuration.primitive_of(live, name) for name in names)), MOVE)
 
     def _queue_outages(
@@ -260,11 +263,11 @@ class Planner:
         ]
         if not files:
             return {}
-        broker, vhost = (
-            configuration.primitive_of(live, "rabbitmq"),
-            rabbitmq.services_vhost(self._site.services["rabbitmq"]),
-        )
-        for node in [each.node for each in status.instances if each.resource == broker and each.healthy][:1]:
+        broker = configuration.primitive_of(live, "rabbitmq")
+        vhost = rabbitmq.services_vhost(self._site.services["rabbitmq"])
+        for node in [
+            instance.node for instance in status.instances if instance.resource == broker and instance.healthy
+        ][:1]:
             ctl = Ctl(Gateway(self._cluster.remote, node))
             queues.require_no_obstacle(ctl.rows("list_queues", "--vhost", vhost, "name", "type", "durable"), files[0])
         clients = sorted({configuration.primitive_of(live, name) for file in files for name in file.read_by})
@@ -279,7 +282,7 @@ class Planner:
             return {name: "Corosync must restart" for name in present if name not in devices}
         # apply() avoids the restarts that only a probe record would cause, and moves the resources of leaving nodes.
         before, after = (
-            history_workarounds.clear_stale_history(configuration.without_hold(each)) for each in (live, target)
+            history_workarounds.clear_stale_history(configuration.without_hold(version)) for version in (live, target)
         )
         causes = {
             name: "the topology no longer has it"

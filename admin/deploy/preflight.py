@@ -46,7 +46,7 @@ def require_managed(status: ClusterStatus, nodes: Collection[str]) -> None:
             raise Problem(
                 f"{node.name} is in {state}, so nothing was changed. End that with: crm node {command} {node.name}"
             )
-    if unmanaged := sorted({each.resource for each in status.instances if not each.managed}):
+    if unmanaged := sorted({instance.resource for instance in status.instances if not instance.managed}):
         raise Problem(
             f"Pacemaker does not manage {', '.join(unmanaged)}, so nothing was changed. End the maintenance first"
         )
@@ -78,11 +78,13 @@ def examine_nodes(cluster: Cluster, nodes: Sequence[str]) -> list[str]:
     """Run the doctor on *nodes*, and return its warnings. Raises Failed with its errors."""
     report = examine(_Some(cluster.remote, tuple(nodes)), topology_requests(cluster.topology))
     lines: dict[str, list[str]] = {}
-    for each in report.findings:
-        lines.setdefault(each.severity, []).append(f"{each.node or 'cluster'}: {each.message}. Fix: {each.fix}")
+    for finding in report.findings:
+        lines.setdefault(finding.severity, []).append(
+            f"{finding.node or 'cluster'}: {finding.message}. Fix: {finding.fix}"
+        )
     if errors := lines.pop(ERROR, []):
         raise Failed("\n  ".join(["the doctor has found errors. Correct them, and run this command again:", *errors]))
-    return [f"warning: {line}" for found in lines.values() for line in found]
+    return [f"warning: {line}" for node_lines in lines.values() for line in node_lines]
 
 
 def require_unused(cluster: Cluster, addresses: Collection[str]) -> None:
@@ -102,7 +104,7 @@ def check_fencing(cluster: Cluster, names: Collection[str]) -> list[str]:
     Raises Failed if every device of some node has failed everywhere.
     """
     devices, warnings, broken = cluster.topology.fencing, [], set()
-    for device in (each for each in devices if each.name in names):
+    for device in (other for other in devices if other.name in names):
         is_stopped = dict(device.meta).get("target-role", "").lower() == "stopped"
         if is_stopped or device.agent in _NEED_A_CLUSTER or not device.agent.startswith("fence_"):
             continue
@@ -115,7 +117,7 @@ def check_fencing(cluster: Cluster, names: Collection[str]) -> list[str]:
         if faults and len(faults) == len(users):
             broken.add(device.name)
             # Fail at once, because each further device that does not answer takes minutes.
-            if any(all(each.name in broken for each in devices if node in each.nodes) for node in device.nodes):
+            if any(all(other.name in broken for other in devices if node in other.nodes) for node in device.nodes):
                 advice = "Correct the device or its parameters, and run this command again"
                 raise Failed(f"fencing: {faults[0]}\n  {advice}")
     return warnings
@@ -131,7 +133,9 @@ def _monitor(cluster: Cluster, device: FencingDevice, node: str) -> str:
     stdin = "".join(f"{name}={value}\n" for name, value in options.items())
     # With this variable, the agents turn their own short timeouts off, as they do under Pacemaker.
     argv = ["env", "PCMK_service=pacemaker-fenced", device.agent]
-    limits = (duration.milliseconds(each.timeout) or 0 for each in device.operations if each.name == "monitor")
+    limits = (
+        duration.milliseconds(operation.timeout) or 0 for operation in device.operations if operation.name == "monitor"
+    )
     seconds = max(_FENCE_TIMEOUT, max(limits, default=0) / 1000)
     try:
         result = cluster.exec(node, argv, stdin=stdin, timeout=seconds, check=False)
@@ -147,12 +151,13 @@ def topology_requests(topology: Topology) -> dict[str, Request]:
     """Return the resources of each node by its name. Only our agents' parameters are included: others may be secret."""
     nodes: Nodes = (*topology.nodes, *topology.remotes)
     placed = [
-        (each.placement, Resource(each.id, QUORATE + each.name, dict(each.parameters))) for each in topology.services
+        (service.placement, Resource(service.id, QUORATE + service.name, dict(service.parameters)))
+        for service in topology.services
     ]
     for resource in topology.resources:
-        for each in resource.primitives:
-            parameters = dict(each.parameters) if each.agent.startswith(QUORATE) else {}
-            placed.append((resource.placement, Resource(each.id, each.agent, parameters)))
+        for primitive in resource.primitives:
+            parameters = dict(primitive.parameters) if primitive.agent.startswith(QUORATE) else {}
+            placed.append((resource.placement, Resource(primitive.id, primitive.agent, parameters)))
     addresses = {node.name: [*filter(None, (node.address, node.ring1_address))] for node in topology.nodes}
     requests = {}
     for node in nodes:

@@ -86,13 +86,13 @@ def packages(site: Site, node: str) -> list[str]:
 
 def units(site: Site, node: str) -> list[str]:
     """Return the systemd units that Debian enables on *node*, although only Pacemaker may start them."""
-    found = []
+    unit_names = []
     for name in services_on(site, node):
-        found.append(site.services[name].parameters["unit"] if name in site.services else f"{name}.service")
-        found += _OTHER_UNITS.get(name, ())
+        unit_names.append(site.services[name].parameters["unit"] if name in site.services else f"{name}.service")
+        unit_names += _OTHER_UNITS.get(name, ())
     if "ndb-sql" in services_on(site, node):
-        found.append("mariadb.service")
-    return found
+        unit_names.append("mariadb.service")
+    return unit_names
 
 
 def endpoints(site: Site, service: Deployed) -> dict[str, Location]:
@@ -122,7 +122,9 @@ def endpoints(site: Site, service: Deployed) -> dict[str, Location]:
 def catalog(site: Site) -> dict[str, dict[str, str]]:
     """Return the URL of each interface, by the agent's name of each API that *site* has."""
     return {
-        name: {interface: each.url + api.path for interface, each in endpoints(site, site.services[name]).items()}
+        name: {
+            interface: endpoint.url + api.path for interface, endpoint in endpoints(site, site.services[name]).items()
+        }
         for name, api in APIS.items()
         if name in site.services
     }

@@ -47,7 +47,9 @@ def _two_broker_outage(pacemaker: Pacemaker, site: Site) -> str:
     if broker.parameters["partition_handling"] == "pause_minority":
         return "one of two brokers is a minority, and pauses"
     resource = configuration.primitive_of(pacemaker.cib(), "rabbitmq")
-    for node in (each.node for each in pacemaker.status().instances if each.resource == resource and each.healthy):
+    for node in (
+        instance.node for instance in pacemaker.status().instances if instance.resource == resource and instance.healthy
+    ):
         # A broker that does not work must not prevent the change that repairs it.
         with suppress(Failed):
             _, queues = forget.read_cluster(Ctl(Gateway(pacemaker.cluster.remote, node)))
@@ -72,8 +74,8 @@ class Rollout:
     def order(self, nodes: Collection[str]) -> list[str]:
         """Return *nodes* with the failed ones first, and otherwise backwards, because the first has the SQL clients."""
         status = self._pacemaker.status()
-        working = [each.node for each in status.instances if each.healthy and each.clone]
-        failed = {each.node for each in status.failures if each.operation.endswith("_start_0")}
+        working = [instance.node for instance in status.instances if instance.healthy and instance.clone]
+        failed = {failure.node for failure in status.failures if failure.operation.endswith("_start_0")}
         most = max(map(working.count, nodes), default=0)
         backwards = [node for node in reversed(self._cluster.nodes) if node in nodes]
         return sorted(backwards, key=lambda node: not (node in failed and working.count(node) < most))
@@ -138,7 +140,7 @@ class Rollout:
 
         A node that is offline is not touched. If it returns, Corosync rejects it, and it has no quorum by itself.
         """
-        state = next(each for each in self._pacemaker.status().nodes if each.name == node)
+        state = next(member for member in self._pacemaker.status().nodes if member.name == node)
         if state.unclean:
             raise Failed(
                 f"{node} is lost and not fenced. Make sure that it is off, and run: stonith_admin --confirm {node}"
@@ -151,7 +153,9 @@ class Rollout:
         self._pacemaker.wait(
             f"{node} to leave",
             lambda: [
-                f"{node} is online" for each in self._pacemaker.status().nodes if each.name == node and each.online
+                f"{node} is online"
+                for member in self._pacemaker.status().nodes
+                if member.name == node and member.online
             ],
         )
         if configuration.primitive_of(self._pacemaker.cib(), "rabbitmq"):
@@ -168,13 +172,17 @@ class Rollout:
             raise Failed(f"without {node}, only {votes} of {len(members)} nodes would be online, so it was not stopped")
 
     def _resources_on(self, node: str) -> set[str]:
-        return {each.resource for each in self._pacemaker.status().instances if each.node == node and each.clone}
+        return {
+            instance.resource
+            for instance in self._pacemaker.status().instances
+            if instance.node == node and instance.clone
+        }
 
     def _require_peers(self, node: str, resources: Collection[str], *, may_repair: bool = False) -> None:
         """Wait until the other nodes can do without those of *resources* that run on *node*."""
         running = self._resources_on(node).intersection(resources)
         peers = set(self._cluster.nodes) - {node}
-        if all(each.name in self._cluster.nodes for each in self._pacemaker.status().nodes if not each.remote):
+        if all(member.name in self._cluster.nodes for member in self._pacemaker.status().nodes if not member.remote):
             # A stopped instance of a service that runs on only some nodes has no node. It may be a leaving node's.
             peers.add("")
 
@@ -182,7 +190,7 @@ class Rollout:
             return row.resource in running and row.node in peers
 
         live = self._pacemaker.cib()
-        openstack = (each.name for each in self._site.services.values() if each.project or each.is_http)
+        openstack = (service.name for service in self._site.services.values() if service.project or service.is_http)
         stateless = {configuration.primitive_of(live, name) for name in openstack}
 
         def is_useless(row: Row) -> bool:
@@ -219,7 +227,7 @@ class Rollout:
                 scripts.run(self._cluster.remote, proxy, "haproxy", "drain", *names)
 
         def busy() -> list[str]:
-            rows = [row for found in call_each(servers, proxies).values() for row in found]
+            rows = [row for proxy_rows in call_each(servers, proxies).values() for row in proxy_rows]
             return [f"{row['# pxname']} has requests in progress" for row in rows if row.get("scur") != "0"]
 
         try:

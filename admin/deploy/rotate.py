@@ -86,7 +86,7 @@ class Rotation:
             # A node without the staged key would reject the tokens of those that have made it their primary.
             description = "Finish the last rotation of the Fernet keys, which has not reached every node."
         else:
-            options = [found for node in installed for found in change.facts[node].options.values()]
+            options = [option for node in installed for option in change.facts[node].options.values()]
             ages = change.directory.fernet_key_ages() if own == chosen else {}
             description = rotation.rotate_fernet_keys(values, ages, rotation.token_lifetime(change.site, options))
         change.use_secrets(values)

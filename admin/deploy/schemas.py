@@ -67,7 +67,9 @@ class Schemas:
         self._manage("nova", node, commands, {})
 
     def _service(self, project: str) -> Deployed:
-        return next(each for each in self._site.services.values() if each.project == project and each.databases)
+        return next(
+            service for service in self._site.services.values() if service.project == project and service.databases
+        )
 
     def _node(self, project: str) -> str:
         return projects.first_node(self._site, self._service(project)).name
@@ -129,7 +131,9 @@ class Schemas:
             if not ndb.has_tables(self._cluster, node, name)
         ]
         missing = [project for project in names if owned[project].intersection(empty)]
-        with ndb.temporary_server(self._cluster, node, [name for each in missing for name in owned[each]]) as url:
+        with ndb.temporary_server(
+            self._cluster, node, [name for missing_name in missing for name in owned[missing_name]]
+        ) as url:
 
             def migrate(project: str) -> None:
                 # oslo.config prefers its environment to its files.

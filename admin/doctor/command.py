@@ -70,8 +70,10 @@ def examine(
 
     sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items()}
     program = visit.pack(sources, __name__)
-    found = call_each(lambda node: visit.inspect_remote(remote, node, program, request(node), timeout), remote.nodes)
-    return Report(found, _selected(checks))
+    inspections = call_each(
+        lambda node: visit.inspect_remote(remote, node, program, request(node), timeout), remote.nodes
+    )
+    return Report(inspections, _selected(checks))
 
 
 def argument_parser() -> argparse.ArgumentParser:

@@ -91,7 +91,9 @@ def _inspect(node: Node) -> Iterator[Finding]:
             fix = f"correct the option files, so that {service.get('user')} can run '{command}'"
             yield Finding("options", f"'{command}' failed or printed no options", fix, UNKNOWN)
             continue
-        node.facts.setdefault("galera", {}).update({name: options.get(name, each) for name, each in _SHARED.items()})
+        node.facts.setdefault("galera", {}).update(
+            {name: options.get(name, default) for name, default in _SHARED.items()}
+        )
         # This default depends on the version, and servers before 10.11.8 lack the option.
         if isolation := re.search(r"(?m)^innodb-snapshot-isolation +(\w+)", usage.out):
             options["innodb_snapshot_isolation"] = "ON" if isolation[1] in _ON else "OFF"

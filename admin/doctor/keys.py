@@ -142,7 +142,7 @@ def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
         yield Finding(path, f"{name} in {path} {' and '.join(states)}, so {effect}", reason + fix.format(source))
     # A node generates these for itself when its service first starts.
     for name in ("the Erlang cookie", _HORIZON_KEY):
-        keys = [each[name] for each in facts.values() if name in each]
+        keys = [node_facts[name] for node_facts in facts.values() if name in node_facts]
         if len(keys) > 1 and all(key["digest"] == _ABSENT for key in keys):
             fix = "install the output of 'quorate config render', or the same random key on all nodes"
             yield Finding(keys[0]["path"], f"no node has {name}, so each would generate its own", fix)

@@ -87,14 +87,20 @@ class Report:
     """The findings of *inspections*, which are given by node, and of comparing them with *checks*."""
 
     def __init__(self, inspections: Mapping[str, Inspection], checks: Iterable[Check]) -> None:
-        self.sources = {node: each.source for node, each in inspections.items()}
+        self.sources = {node: inspection.source for node, inspection in inspections.items()}
         self.compared = sum(map(bool, self.sources.values())) > 1
-        found = [replace(finding, node=node) for node, each in inspections.items() for finding in each.findings]
+        findings = [
+            replace(finding, node=node) for node, inspection in inspections.items() for finding in inspection.findings
+        ]
         for check in checks:
-            facts = {node: each.facts[check.name] for node, each in inspections.items() if check.name in each.facts}
+            facts = {
+                node: inspection.facts[check.name]
+                for node, inspection in inspections.items()
+                if check.name in inspection.facts
+            }
             if len(facts) > 1:
-                found += (replace(finding, check=check.name) for finding in _compare(check, facts))
-        self.findings = [_displayable(each) for each in found]
+                findings += (replace(finding, check=check.name) for finding in _compare(check, facts))
+        self.findings = [_displayable(finding) for finding in findings]
 
     @property
     def verdict(self) -> str:
@@ -112,14 +118,17 @@ class Report:
     def as_text(self) -> str:
         """Return the findings and a summary."""
         lines = [
-            f"{each.node or 'cluster'}: {each.severity} [{each.check}] {each.message}\n    Fix: {each.fix}"
-            for each in self.findings
+            f"{finding.node or 'cluster'}: {finding.severity} [{finding.check}] {finding.message}\n"
+            f"    Fix: {finding.fix}"
+            for finding in self.findings
         ]
         if guessed := [node for node, source in self.sources.items() if source == "installed"]:
             lines.append(f"The CIB on {', '.join(guessed)} has no resources, so all installed services were checked.")
         if not self.compared:
             lines.append("Keys, clocks and settings were not compared with other nodes.")
-        counts = [sum(each.severity == severity for each in self.findings) for severity in (ERROR, WARNING, UNKNOWN)]
+        counts = [
+            sum(finding.severity == severity for finding in self.findings) for severity in (ERROR, WARNING, UNKNOWN)
+        ]
         summary = "{} error(s), {} warning(s), {} not checked".format(*counts)
         return "\n".join([*lines, f"{', '.join(self.sources)}: {self.verdict} ({summary})"])
 

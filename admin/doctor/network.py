@@ -38,7 +38,7 @@ def _is_loopback(address: str) -> bool:
 
 def _known_addresses(node: Node) -> dict[str, list[str]]:
     """Return the addresses or host names that the cluster uses for each node."""
-    known = {name: list(each) for name, each in node.addresses.items()}
+    known = {name: list(node_addresses) for name, node_addresses in node.addresses.items()}
     for service in node.services():
         for name, address in service.peers.items():
             known.setdefault(name, []).insert(0, address)
@@ -49,23 +49,23 @@ def _inspect_names(node: Node) -> Iterator[Finding]:
     known = _known_addresses(node)
     if len(known) == 1:
         return
-    names = list(dict.fromkeys([*known, *(each for hosts in known.values() for each in hosts)]))
+    names = list(dict.fromkeys([*known, *(host for hosts in known.values() for host in hosts)]))
     resolved = call_each(_resolve, names, TIMEOUT)
     for name in names:
-        expected = [each for each in map(addresses.numeric, known.get(name, ())) if each]
-        found, line = resolved.get(name), f"'{expected[0] if expected else 'ADDRESS'} {name}'"
-        if found is None:
+        expected = [address for address in map(addresses.numeric, known.get(name, ())) if address]
+        actual, line = resolved.get(name), f"'{expected[0] if expected else 'ADDRESS'} {name}'"
+        if actual is None:
             yield Finding(name, f"resolving {name} timed out", f"add {line} to /etc/hosts", UNKNOWN)
-        elif not found:
+        elif not actual:
             yield Finding(name, f"{name} does not resolve", f"add {line} to /etc/hosts")
         elif addresses.numeric(name):
             continue
-        elif (loopback := [*filter(_is_loopback, found)]) and not any(map(_is_loopback, expected)):
+        elif (loopback := [*filter(_is_loopback, actual)]) and not any(map(_is_loopback, expected)):
             message = f"{name} resolves to the loopback address {loopback[0]}, which other nodes cannot reach"
             yield Finding(name, message, f"remove {name} from that line of /etc/hosts, and add {line}")
-        elif expected and not set(found) & set(expected):
+        elif expected and not set(actual) & set(expected):
             # A management network is legitimate, but RabbitMQ's nodes connect to each other by name.
-            message = f"{name} resolves to {found[0]}, but its cluster address is {expected[0]}"
+            message = f"{name} resolves to {actual[0]}, but its cluster address is {expected[0]}"
             severity = ERROR if any(name in service.peers for service in node.services("rabbitmq")) else WARNING
             yield Finding(name, message, f"correct DNS, or use {line} in /etc/hosts", severity)
 
@@ -81,7 +81,7 @@ def _inspect_ports(node: Node) -> Iterator[Finding]:
     for service in services:
         ports = _ports(service, _PROBED.get(service.name, ())) + ([EPMD_PORT] if service.name == "rabbitmq" else [])
         listening += [port for port in ports if node.host.listeners(port)]
-        peers = service.peers or {name: (*each, name)[0] for name, each in node.addresses.items()}
+        peers = service.peers or {name: (*node_addresses, name)[0] for name, node_addresses in node.addresses.items()}
         targets += [(peer, address, port) for peer, address in peers.items() if peer != node.name for port in ports]
     # The sentinel's rules for a lost node would look like a mistake in the firewall.
     isolated = blocks_in_force(node.run(*LIST_BLOCKS).out) if targets else set()
@@ -89,7 +89,9 @@ def _inspect_ports(node: Node) -> Iterator[Finding]:
     for peer in sorted(lost):
         message = f"{peer} has just left the cluster, so the sentinel blocks some ports to and from it"
         yield Finding(peer, message, f"run the doctor again in {RULE_LIFETIME:g} s", UNKNOWN)
-    errors = call_each(lambda target: _connect(node, *target[1:]), [each for each in targets if each[0] not in lost])
+    errors = call_each(
+        lambda target: _connect(node, *target[1:]), [target for target in targets if target[0] not in lost]
+    )
     blocked: dict[tuple[str, str], list[str]] = {}
     refused = []
     for (peer, address, port), error in errors.items():
@@ -134,7 +136,7 @@ def _connect(node: Node, address: str, port: int) -> OSError | None:
 
 def _conflicts(node: Node, services: list[Service]) -> Iterator[Finding]:
     owners = {file: process for process in all_processes(node.host) for file in open_files(node.host, process.pid)}
-    own = [each for each in map(addresses.numeric, _known_addresses(node).get(node.name, ())) if each]
+    own = [address for address in map(addresses.numeric, _known_addresses(node).get(node.name, ())) if address]
     for service in services:
         bound = [addresses.numeric(service.get("bind"))] if addresses.numeric(service.get("bind")) else []
         wanted = {addresses.ANY_IPV4, addresses.ANY_IPV6, *(bound or own)}
@@ -162,14 +164,14 @@ def _belongs_to(node: Node, process: Process, service: Service) -> bool:
 
 
 def _compare_ports(facts: Mapping[str, Any]) -> Iterator[Finding]:
-    listening = {each["name"]: each["listening"] for each in facts.values()}
-    filtered = {each["name"]: each.get("filtered", {}) for each in facts.values()}
-    for node, each in facts.items():
-        for peer in filter(listening.__contains__, each["silent"]):
+    listening = {node_facts["name"]: node_facts["listening"] for node_facts in facts.values()}
+    filtered = {node_facts["name"]: node_facts.get("filtered", {}) for node_facts in facts.values()}
+    for node, node_facts in facts.items():
+        for peer in filter(listening.__contains__, node_facts["silent"]):
             message = f"{peer} is up, but none of its service ports can be reached"
             yield Finding(peer, message, "correct the firewall, or the route to its cluster address", node=node)
-        for peer, address, port in each["refused"]:
-            if port in listening.get(peer, ()) and port != filtered[peer].get(each["name"]):
+        for peer, address, port in node_facts["refused"]:
+            if port in listening.get(peer, ()) and port != filtered[peer].get(node_facts["name"]):
                 message = f"{peer} listens on port {port}, but refuses connections to {address}"
                 fix = f"unless the service was just starting, correct the firewall or the listen address on {peer}"
                 yield Finding(peer, message, fix, node=node)

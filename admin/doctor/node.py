@@ -84,7 +84,7 @@ class Service:
 
     def get(self, parameter: str) -> str:
         """Return the value or default of *parameter*, or "" if the agent has no such parameter."""
-        declared = any(each.name == parameter for each in self.agent.parameters)
+        declared = any(candidate.name == parameter for candidate in self.agent.parameters)
         return self.agent.params.text(parameter) if declared else ""
 
 

@@ -41,7 +41,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
         if not node.which(program):
             yield missing(program, "the cluster", package)
     yield from _agents(node)
-    is_required = any(each.agent.startswith(QUORATE) and not each.optional for each in node.resources)
+    is_required = any(resource.agent.startswith(QUORATE) and not resource.optional for resource in node.resources)
     if node.services() and not is_required and not node.host.files.exists(path := f"{OCF_AGENTS}/quorate"):
         yield Finding(path, "Quorate's agents are not installed", "install quorate-agents", WARNING)
     yield from _services(node)

@@ -62,18 +62,18 @@ def resources_on(cib: Element, node: str) -> Iterator[Resource]:
     configuration = cib.find("configuration")
     if configuration is None:
         return
-    entry = [each for each in configuration.iterfind("nodes/node") if each.get("uname") == node]
+    entry = [element for element in configuration.iterfind("nodes/node") if element.get("uname") == node]
     is_remote = node not in members(cib)
     attributes = {**_values(configuration, entry), "#uname": node, "#kind": "remote" if is_remote else "cluster"}
     symmetric = configuration.iterfind("crm_config//nvpair[@name='symmetric-cluster']")
     opt_in = any(pair.get("value", "").lower() in FALSE for pair in symmetric)
-    templates = {each.get("id"): each for each in configuration.iterfind("resources/template")}
+    templates = {element.get("id"): element for element in configuration.iterfind("resources/template")}
     for primitive in configuration.iterfind("resources//primitive"):
         lineage = primitive_and_parents(configuration, primitive.attrib["id"])
-        ids = {each.get("id") for each in lineage}
-        locations = [each for each in configuration.iter("rsc_location") if each.get("rsc") in ids]
+        ids = {element.get("id") for element in lineage}
+        locations = [location for location in configuration.iter("rsc_location") if location.get("rsc") in ids]
         allowed = _is_allowed(locations, attributes)
-        if allowed is False or any(each.tag == "bundle" for each in lineage):
+        if allowed is False or any(element.tag == "bundle" for element in lineage):
             continue
         template = templates.get(primitive.get("template"), primitive)
         agent = ":".join(filter(None, map(template.get, ("class", "provider", "type"))))
@@ -86,11 +86,15 @@ def _values(configuration: Element, owners: list[Element]) -> dict[str, str]:
     """Return the instance attributes that do not depend on a rule. Those of the last owner take precedence."""
     values = {}
     for owner in owners:
-        for each in reversed(owner.findall("instance_attributes")):
-            if reference := each.get("id-ref"):
-                each = next((s for s in configuration.iter(each.tag) if s.get("id") == reference), each)
-            if each.find("rule") is None:
-                values.update({pair.get("name", ""): pair.get("value", "") for pair in each.iterfind("nvpair")})
+        for attribute_set in reversed(owner.findall("instance_attributes")):
+            if reference := attribute_set.get("id-ref"):
+                attribute_set = next(
+                    (s for s in configuration.iter(attribute_set.tag) if s.get("id") == reference), attribute_set
+                )
+            if attribute_set.find("rule") is None:
+                values.update(
+                    {pair.get("name", ""): pair.get("value", "") for pair in attribute_set.iterfind("nvpair")}
+                )
     return values
 
 
@@ -102,9 +106,9 @@ def _is_allowed(locations: list[Element], attributes: dict[str, str]) -> bool | 
         # A ban by crm_resource is temporary, and one for a role leaves the other role.
         if location.get("id", "").startswith("cli-") or location.get("role", "Started") != "Started":
             continue
-        for each in location.findall("rule") or [location]:
-            applies = each.get("node") == attributes["#uname"] if each is location else _matches(each, attributes)
-            if each.get("score", "").upper() == "-INFINITY":
+        for rule in location.findall("rule") or [location]:
+            applies = rule.get("node") == attributes["#uname"] if rule is location else _matches(rule, attributes)
+            if rule.get("score", "").upper() == "-INFINITY":
                 bans.append(applies)
             elif location.get("resource-discovery") == "exclusive":
                 exclusive.append(applies)
@@ -114,7 +118,7 @@ def _is_allowed(locations: list[Element], attributes: dict[str, str]) -> bool | 
 
 
 def _matches(rule: Element, attributes: dict[str, str]) -> bool | None:
-    if not len(rule) or rule.get("role") or any(each.get("operation") not in ("eq", "ne") for each in rule):
+    if not len(rule) or rule.get("role") or any(expression.get("operation") not in ("eq", "ne") for expression in rule):
         return None
     results = [(attributes.get(e.get("attribute", "")) == e.get("value")) == (e.get("operation") == "eq") for e in rule]
     return any(results) if rule.get("boolean-op") == "or" else all(results)

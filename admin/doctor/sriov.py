@@ -22,7 +22,9 @@ def timer_resources(script: str) -> Iterator[Resource]:
     for line in script.replace("\\\n", " ").splitlines():
         if line.lstrip().startswith('"$1" '):
             _, name, agent, *assignments = shlex.split(line)
-            yield Resource(name, QUORATE + agent, dict(each.removeprefix(PREFIX).split("=", 1) for each in assignments))
+            yield Resource(
+                name, QUORATE + agent, dict(assignment.removeprefix(PREFIX).split("=", 1) for assignment in assignments)
+            )
 
 
 def _inspect(node: Node) -> Iterator[Finding]:

@@ -38,7 +38,7 @@ def answer(inspect: Callable[[Request], Inspection]) -> None:
     """Run the node's side of the protocol on standard input and output."""
     message = json.loads(sys.stdin.readline())
     if message["resources"] is not None:
-        message["resources"] = [Resource(**each) for each in message["resources"]]
+        message["resources"] = [Resource(**resource) for resource in message["resources"]]
     print(json.dumps(asdict(inspect(Request(**message)))), flush=True)
 
 
@@ -55,7 +55,7 @@ def inspect_remote(remote: Remote, node: str, program: bytes, request: Request, 
         if result.rc:
             raise Failed(result.last_line())
         reply = decode_json(result.out.strip().rpartition("\n")[2], _INSPECTION)
-        inspection = Inspection(reply["source"], [Finding(**each) for each in reply["findings"]], reply["facts"])
+        inspection = Inspection(reply["source"], [Finding(**finding) for finding in reply["findings"]], reply["facts"])
         if not request.checks or CLOCK.name in request.checks:
             inspection.facts[CLOCK.name] = clock_offset(remote, node)
     except (Failed, ValueError, TypeError, KeyError) as error:

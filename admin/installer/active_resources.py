@@ -26,4 +26,8 @@ def active_resources() -> list[str]:
     if status.rc or name.rc:
         raise Failed("Pacemaker does not report which resources run on this node: retry, or stop Pacemaker first")
     instances = crm_mon.parse(status.out).instances
-    return sorted(each.resource for each in instances if ":quorate:" in each.agent and each.node == name.out.strip())
+    return sorted(
+        instance.resource
+        for instance in instances
+        if ":quorate:" in instance.agent and instance.node == name.out.strip()
+    )

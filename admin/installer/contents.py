@@ -75,7 +75,9 @@ def site_directory() -> str:
     """
     script = "import site, sys; assert sys.version_info >= (3, 11); print(*site.getsitepackages())"
     try:
-        found = subprocess.run([PYTHON, "-ISc", script], capture_output=True, text=True, check=True).stdout.split()
+        directories = subprocess.run(
+            [PYTHON, "-ISc", script], capture_output=True, text=True, check=True
+        ).stdout.split()
     except (OSError, subprocess.CalledProcessError):
         raise Unavailable(f"the agents need Python 3.11 or later at {PYTHON}") from None
-    return next((path for path in found if path.startswith("/usr/lib/")), found[0]).lstrip("/")
+    return next((path for path in directories if path.startswith("/usr/lib/")), directories[0]).lstrip("/")

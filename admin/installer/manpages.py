@@ -14,13 +14,13 @@ from quorate.lib.ocf.declare import Parameter
 
 def pages() -> dict[str, str]:
     """Return each page by its path, such as ``man7/ocf_quorate_galera.7``, named as in resource-agents."""
-    found = {}
+    by_path = {}
     for agent in map(load, CLASSES):
         name = f"ocf_quorate_{agent.name}"
-        found[f"man7/{name}.7"] = _page(name, 7, agent.shortdesc, _agent_sections(agent))
+        by_path[f"man7/{name}.7"] = _page(name, 7, agent.shortdesc, _agent_sections(agent))
     for name, (_, summary) in COMMANDS.items():
-        found[f"man8/{name}.8"] = _page(name, 8, summary, _command_sections(load_command(name).argument_parser()))
-    return found
+        by_path[f"man8/{name}.8"] = _page(name, 8, summary, _command_sections(load_command(name).argument_parser()))
+    return by_path
 
 
 def _page(name: str, section: int, summary: str, body: Iterator[str]) -> str:

@@ -12,12 +12,12 @@ Files = dict[str, tuple[bytes, int]]
 
 def read_tree(directory: Path) -> Files:
     """Read the files below *directory*, except bytecode and editors' backups. Modes become 0755 or 0644."""
-    found: Files = {}
+    files: Files = {}
     for path in sorted(directory.rglob("*")):
         name = path.relative_to(directory).as_posix()
         if path.is_file() and not name.endswith(("~", ".swp")) and "__pycache__" not in name:
-            found[name] = (path.read_bytes(), 0o755 if path.stat().st_mode & 0o100 else 0o644)
-    return found
+            files[name] = (path.read_bytes(), 0o755 if path.stat().st_mode & 0o100 else 0o644)
+    return files
 
 
 def below(directory: str, files: Files) -> Files:

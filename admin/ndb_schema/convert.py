@@ -49,9 +49,11 @@ def convert(schema: Schema, charset: str = "utf8mb4", *, small: bool = False) ->
     With *small*, each table gets one partition per node group, and single-column primary keys become hash-only.
     """
     source = schema.source
-    found = check(schema)
+    all_findings = check(schema)
     # An error in an earlier form of a table may disappear with the other fixes, so it is left to the second check.
-    errors = [finding for finding in found if finding.rule.severity is not Severity.WARNING and not finding.superseded]
+    errors = [
+        finding for finding in all_findings if finding.rule.severity is not Severity.WARNING and not finding.superseded
+    ]
     replacements = tuple(_replacement(finding, finding.edit) for finding in errors if finding.edit)
     findings = [finding for finding in errors if not finding.edit]
     tables = {table.label: table for table in schema.tables}
@@ -77,13 +79,15 @@ def convert(schema: Schema, charset: str = "utf8mb4", *, small: bool = False) ->
     after = read_schema(read_source(text, source.name), charset)
     if remaining := [finding for finding in check(after) if finding.rule.severity is not Severity.WARNING]:
         # Prefer the original finding, whose line number is that of the input.
-        original = {(finding.rule, finding.table, finding.column): finding for finding in found}
-        remaining = [original.get((each.rule, each.table, each.column), each) for each in remaining]
-        return _refused(schema, [Refusal(each, _SUPERSEDED if each.superseded else _REMAINS) for each in remaining])
+        original = {(finding.rule, finding.table, finding.column): finding for finding in all_findings}
+        remaining = [original.get((finding.rule, finding.table, finding.column), finding) for finding in remaining]
+        return _refused(
+            schema, [Refusal(finding, _SUPERSEDED if finding.superseded else _REMAINS) for finding in remaining]
+        )
     narrowings = narrowed_columns(schema, after)
     if refusals := check_rows(schema, narrowings):
         return _refused(schema, refusals)
-    warnings = [finding for finding in found if finding.rule.severity is Severity.WARNING]
+    warnings = [finding for finding in all_findings if finding.rule.severity is Severity.WARNING]
     warnings += [narrowing.finding for narrowing in narrowings]
     return replace(result, text=text, narrowings=narrowings, warnings=tuple(sorted(warnings, key=attrgetter("line"))))
 

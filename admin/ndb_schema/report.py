@@ -56,13 +56,13 @@ def as_json(name: str, schema: Schema, findings: Sequence[Finding], *, differenc
         "findings": [_finding_json(finding) for finding in findings],
     }
     if differences:
-        data["differences"] = [{**asdict(each), "error": each.error or None} for each in DIFFERENCES]
+        data["differences"] = [{**asdict(difference), "error": difference.error or None} for difference in DIFFERENCES]
     return data
 
 
 def notes(name: str, conversion: Conversion) -> Iterator[str]:
     """Yield one line for each warning, and for each other change to a column, key or option."""
-    narrowed = {(each.table.label, each.column.name) for each in conversion.narrowings}
+    narrowed = {(narrowing.table.label, narrowing.column.name) for narrowing in conversion.narrowings}
     fixed = {rule.id for rule in RULES}
     lines = [(finding.line, format_finding(name, finding)) for finding in conversion.warnings]
     lines += [

@@ -95,8 +95,8 @@ class Statement:
 
     def keywords(self, count: int) -> tuple[str, ...]:
         """Return the keywords of the first *count* tokens, padded with empty strings."""
-        found = tuple(token.keyword for token in islice(self.scan(), count))
-        return found + ("",) * (count - len(found))
+        words = tuple(token.keyword for token in islice(self.scan(), count))
+        return words + ("",) * (count - len(words))
 
 
 @dataclass(eq=False)

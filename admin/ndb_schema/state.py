@@ -50,9 +50,9 @@ class State:
     def conditional(self, cursor: Cursor, phrase: str) -> bool:
         """Consume MariaDB's ``IF EXISTS`` or ``IF NOT EXISTS`` for a column or key, and return whether it was there."""
         since = cursor.position
-        if found := cursor.accept(phrase):
+        if accepted := cursor.accept(phrase):
             self.mariadb_only(cursor, since, f"{phrase} for columns and keys")
-        return bool(found)
+        return bool(accepted)
 
     def drop_index(self, cursor: Cursor, table: Table, name: str) -> Table:
         """Return *table* without the index *name*. Report each foreign key that depends on the index."""

@@ -67,11 +67,11 @@ class Decision:
 
 def find_member(cluster: Members, node: str) -> str:
     """Return the Erlang name of the member given as *node*, an Erlang name or a host name. Raises Problem."""
-    found = [name for name in cluster.nodes if node in (name, _host(name), _host(name).partition(".")[0])]
-    if len(found) != 1:
+    matches = [name for name in cluster.nodes if node in (name, _host(name), _host(name).partition(".")[0])]
+    if len(matches) != 1:
         known = ", ".join(cluster.nodes) or "none"
-        raise Problem(f"{node} {'matches several members' if found else 'is not a member'} of the cluster ({known})")
-    return found[0]
+        raise Problem(f"{node} {'matches several members' if matches else 'is not a member'} of the cluster ({known})")
+    return matches[0]
 
 
 def decide(cluster: Members, status: PacemakerStatus, queues: Sequence[QueueReplicas], member: str) -> Decision:

@@ -40,13 +40,15 @@ def read_status(cluster: Gateway) -> PacemakerStatus:
         raise Failed(f"cannot confirm that the node is down: {result.last_line()}")
     view = crm_mon.parse(result.out)
     active = [
-        each for each in view.instances if _AGENT_SUBSTRING in each.agent and each.node and each.role != "Stopped"
+        instance
+        for instance in view.instances
+        if _AGENT_SUBSTRING in instance.agent and instance.node and instance.role != "Stopped"
     ]
     return PacemakerStatus(
         bool(view.dc),
         view.quorate,
         tuple(node.name for node in view.nodes),
         frozenset(node.name for node in view.nodes if node.unclean),
-        tuple((each.resource, each.node, each.role) for each in active),
-        tuple(sorted({each.resource for each in active if each.agent.endswith(_QUORATE_AGENT)})),
+        tuple((instance.resource, instance.node, instance.role) for instance in active),
+        tuple(sorted({instance.resource for instance in active if instance.agent.endswith(_QUORATE_AGENT)})),
     )

@@ -41,12 +41,12 @@ def with_root_causes(
     """Return *rows* with ``affected_by``. *unavailable* are the resources that have no usable instance."""
     if not view.quorate:
         return list(rows)
-    agents = {each.resource: _service_of(each.agent) for each in view.instances}
+    agents = {instance.resource: _service_of(instance.agent) for instance in view.instances}
     aliases = records_by_alias(list(observations.values()))
     failing = [row for row in rows if row.resource in agents and row.verdict in (Verdict.WARNING, Verdict.CRITICAL)]
-    disabled = {each.resource for each in view.instances if each.disabled}
-    out_of_use = {each.name for each in view.nodes if each.unclean or each.standby or not each.online}
-    in_maintenance = {each.name for each in view.nodes if each.maintenance}
+    disabled = {instance.resource for instance in view.instances if instance.disabled}
+    out_of_use = {node.name for node in view.nodes if node.unclean or node.standby or not node.online}
+    in_maintenance = {node.name for node in view.nodes if node.maintenance}
     unfenced = [row for row in rows if (row.resource, row.pacemaker) == (CLUSTER, "unclean")]
 
     def explains(other: Row, row: Row) -> bool:
@@ -70,9 +70,9 @@ def with_root_causes(
         name = agents[row.resource]
         if not _waits_to_start(view, row) or name not in registry.CLASSES:
             return []
-        retried = {each.resource for each in view.failures}.intersection(unavailable)
+        retried = {failure.resource for failure in view.failures}.intersection(unavailable)
         earlier = registry.load(name).starts_after
-        return [each for each in failing if each.resource in retried and agents[each.resource] in earlier]
+        return [other for other in failing if other.resource in retried and agents[other.resource] in earlier]
 
     def root_of(row: Row) -> Row:
         if row.verdict is Verdict.CRITICAL or row.resource in disabled or row.node in out_of_use:
@@ -81,11 +81,13 @@ def with_root_causes(
         if unfenced and _waits_to_start(view, row) and row.node not in in_maintenance:
             return unfenced[0]
         if row.resource in aliases:
-            targets = [each for each in aliases[row.resource].targets if each not in aliases]
-            causes = [each for each in failing if each.resource in targets and each.node == row.node]
+            targets = [target for target in aliases[row.resource].targets if target not in aliases]
+            causes = [other for other in failing if other.resource in targets and other.node == row.node]
         else:
-            needed = [each for name in needs(agents[row.resource]) for each in failing if agents[each.resource] == name]
-            causes = [each for each in needed if explains(each, row)] or awaited_by(row)
+            needed = [
+                other for name in needs(agents[row.resource]) for other in failing if agents[other.resource] == name
+            ]
+            causes = [candidate for candidate in needed if explains(candidate, row)] or awaited_by(row)
         return root_of(causes[0]) if causes else row
 
     roots = {row: root_of(row) for row in failing}
@@ -94,7 +96,7 @@ def with_root_causes(
 
 def _waits_to_start(view: ClusterStatus, row: Row) -> bool:
     """Return whether the instance is stopped without a failure of its own."""
-    has_failed = any(each.resource == row.resource and row.node in ("", each.node) for each in view.failures)
+    has_failed = any(failure.resource == row.resource and row.node in ("", failure.node) for failure in view.failures)
     return row.pacemaker == "Stopped" and not has_failed
 
 

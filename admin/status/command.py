@@ -87,11 +87,11 @@ def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEO
         steps.append(partial(ask_others, ssh))
     call_each(lambda step: step(), steps, remaining())
     # The threads that are late may still add to both dictionaries.
-    found = {node: Observation(node, error=f"no answer within {timeout} s") for node in remote.nodes}
-    found.update(sorted(answers.copy().items()))
-    by_name = {observation.node: observation for observation in found.values()}
+    observations = {node: Observation(node, error=f"no answer within {timeout} s") for node in remote.nodes}
+    observations.update(sorted(answers.copy().items()))
+    by_name = {observation.node: observation for observation in observations.values()}
     # A host that claims the name of another one must not replace that one's own answer.
-    by_name.update({host: observation for host, observation in found.items() if observation.node == host})
+    by_name.update({host: observation for host, observation in observations.items() if observation.node == host})
     return build_report(list(by_name.values()), no_login.copy())
 
 

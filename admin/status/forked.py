@@ -43,15 +43,15 @@ def run_forked(jobs: Mapping[_Key, Job], seconds: float, spread: float = 0) -> d
                     children.append(os.fork() or _run_child(jobs[key], writer))
             until = began + (min(waiting[0][0], seconds) if waiting else seconds)
             ready: list[Any] = wait(list(running), max(until - time.monotonic(), 0))
-            for each in ready:
+            for connection in ready:
                 try:
-                    result = each.recv()
+                    result = connection.recv()
                 except (EOFError, OSError):
                     result = None
                 if result is None:
-                    del running[each]
+                    del running[connection]
                 else:
-                    results[running[each]] = result
+                    results[running[connection]] = result
     finally:
         for pid in children:
             with suppress(OSError):

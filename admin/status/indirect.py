@@ -79,5 +79,5 @@ def _supersedes(other: Element, entry: Element) -> bool:
     if other.get("op-status") == _PENDING or _is_degraded(other):
         return False
     related = other.get("operation") in ("start", "stop") or other.get("interval") == entry.get("interval")
-    order = [(_number(each, "last-rc-change"), _number(each, "call-id")) for each in (other, entry)]
+    order = [(_number(operation, "last-rc-change"), _number(operation, "call-id")) for operation in (other, entry)]
     return related and order[0] > order[1]

@@ -96,8 +96,8 @@ class Report:
     @property
     def verdict(self) -> Verdict:
         """The worst verdict. It is CRITICAL if a resource is unavailable."""
-        found = {row.verdict for row in self.rows} | {Verdict.CRITICAL if self.unavailable else Verdict.OK}
-        return min(found, key=_BY_SEVERITY.index)
+        verdicts = {row.verdict for row in self.rows} | {Verdict.CRITICAL if self.unavailable else Verdict.OK}
+        return min(verdicts, key=_BY_SEVERITY.index)
 
     @property
     def problems(self) -> list[Row]:
@@ -154,7 +154,9 @@ class Report:
             if row.resource != CLUSTER:
                 cells.setdefault(row.resource, {})[row.node] = _cell(row)
         lines += _table("RESOURCE", sorted({row.node for row in self.rows} - {""}), cells)
-        lines += _table("HAPROXY BACKEND", sorted({n for each in self.backends.values() for n in each}), self.backends)
+        lines += _table(
+            "HAPROXY BACKEND", sorted({n for servers in self.backends.values() for n in servers}), self.backends
+        )
         aliases = {name: {"RECORDS": ", ".join(nodes) or "none"} for name, nodes in self.aliases.items()}
         lines += _table("DNS ALIAS", ["RECORDS"], aliases)
         if self.indirect:
@@ -176,7 +178,7 @@ def for_command(name: str, placeholder: str) -> str:
 def _table(title: str, columns: Sequence[str], cells: Mapping[str, Mapping[str, str]]) -> list[str]:
     """Return an empty line and a table, or nothing without *cells*. The cell of the column "" fills a line's gaps."""
     table = [[title, *columns]]
-    table += [[name, *(line.get(each, line.get("", "-")) for each in columns)] for name, line in cells.items()]
+    table += [[name, *(line.get(column, line.get("", "-")) for column in columns)] for name, line in cells.items()]
     widths = [max(map(len, column)) for column in zip(*table, strict=False)]
     return ["", *("  ".join(map(str.ljust, line, widths)).rstrip() for line in table)] if cells else []
 

@@ -113,7 +113,9 @@ _OBSERVATION = {
 
 def parse_readiness(fields: dict[str, dict[str, dict[str, Any]]]) -> dict[str, dict[str, Readiness]]:
     """Convert JSON data that has READINESS_SHAPE."""
-    return {node: {name: Readiness(**each) for name, each in verdicts.items()} for node, verdicts in fields.items()}
+    return {
+        node: {name: Readiness(**verdict) for name, verdict in verdicts.items()} for node, verdicts in fields.items()
+    }
 
 
 @dataclass(frozen=True)
@@ -147,17 +149,17 @@ class Observation:
         """Parse the last line of *output*. If that fails, return an empty observation of *node* with *error*."""
         try:
             fields = decode_json(output.strip().rpartition("\n")[2], _OBSERVATION)
-            for each in fields["checks"].values():
-                each["backends"] = [Backend(**server) for server in each.get("backends", ())]
+            for check in fields["checks"].values():
+                check["backends"] = [Backend(**server) for server in check.get("backends", ())]
             return cls(
                 fields["node"] or node,
                 fields["crm_mon"],
-                {name: Check(**each) for name, each in fields["checks"].items()},
+                {name: Check(**check) for name, check in fields["checks"].items()},
                 fields["error"],
-                [Symptom(**each) for each in fields.get("symptoms", ())],
+                [Symptom(**symptom) for symptom in fields.get("symptoms", ())],
                 parse_readiness(fields.get("readiness", {})),
                 fields.get("reported", {}),
-                {name: Records(**each) for name, each in fields.get("aliases", {}).items()},
+                {name: Records(**records) for name, records in fields.get("aliases", {}).items()},
                 fields.get("peers", {}),
             )
         except (KeyError, TypeError, ValueError):

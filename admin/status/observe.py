@@ -77,7 +77,11 @@ def observe(host: Host, deadline: Deadline) -> Observation:
         host.call_with_timeout(lambda: nodes.append(Node(host, Request(), registry.BY_NAME)), deadline.length / 2)
         node, end = nodes[0], deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
         jobs = _jobs(node, end)
-        peers = {each.resource.id: list(each.peers) for each in node.services() if isinstance(each.agent, Clustered)}
+        peers = {
+            service.resource.id: list(service.peers)
+            for service in node.services()
+            if isinstance(service.agent, Clustered)
+        }
         results = run_forked(overview | jobs, deadline.remaining() - REFRESH_TIME, end.remaining() - CHECK_TIME)
         # Pacemaker's view should not be older than the checks.
         results |= run_forked(overview, deadline.remaining())
@@ -94,31 +98,31 @@ def observe(host: Host, deadline: Deadline) -> Observation:
     if view is None or view.rc:
         error = PACEMAKER_DOWN if view else "crm_mon did not answer in time"
     sentinel = results.get(("sentinel", ""), {})
-    reports = [each for each in sentinel.get("reports", ()) if each["outcome"].startswith(REPORTED)]
+    reports = [report for report in sentinel.get("reports", ()) if report["outcome"].startswith(REPORTED)]
     return Observation(
         node.name,
         view.out if view and not view.rc else "",
-        each_of("check") | {name: each for name, each in each_of("proxy").items() if not each.late},
+        each_of("check") | {name: result for name, result in each_of("proxy").items() if not result.late},
         error,
         symptoms,
         parse_readiness(sentinel.get("readiness", {})),
-        {each["instance"]: redact(each["reason"]) for each in reports},
-        {name: each for (kind, name), each in results.items() if kind == "alias"},
+        {report["instance"]: redact(report["reason"]) for report in reports},
+        {name: result for (kind, name), result in results.items() if kind == "alias"},
         peers,
     )
 
 
 def _jobs(node: Node, deadline: Deadline) -> dict[tuple[str, str], Job]:
     """Return what to run for the resources of *node*, by the kind of its result and the resource id."""
-    services = [each for each in node.services() if each.is_ours and node.source == "cib"]
+    services = [service for service in node.services() if service.is_ours and node.source == "cib"]
     jobs: dict[tuple[str, str], Job] = {("symptoms", ""): partial(_symptoms, node, services)}
-    for each in services:
+    for service in services:
         # In this action, Agent.may_change() refuses a test write while the resource is unmanaged.
-        each.agent.context.action, each.agent.deadline = "status", deadline
-        if isinstance(each.agent, Daemon):
-            jobs["check", each.resource.id] = partial(check, each.agent, node)
-        elif isinstance(each.agent, DnsAlias):
-            jobs["alias", each.resource.id] = partial(_read_records, each.agent, node.cib)
+        service.agent.context.action, service.agent.deadline = "status", deadline
+        if isinstance(service.agent, Daemon):
+            jobs["check", service.resource.id] = partial(check, service.agent, node)
+        elif isinstance(service.agent, DnsAlias):
+            jobs["alias", service.resource.id] = partial(_read_records, service.agent, node.cib)
     for resource in node.resources if node.source == "cib" else ():
         if is_foreign_proxy(resource.agent):
             jobs["proxy", resource.id] = partial(_check_foreign_proxy, node.host, deadline)
@@ -150,7 +154,7 @@ def _ask_sentinel(host: Host, deadline: Deadline) -> Iterator[dict[str, Any]]:
 
 def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Symptom], str]]:
     try:
-        clustered = [each.agent for each in services if isinstance(each.agent, Clustered)]
+        clustered = [service.agent for service in services if isinstance(service.agent, Clustered)]
         published = [symptom for agent in clustered for symptom in published_symptoms(agent)]
         yield [*published, *degraded_monitors(node.cib)], ""
     except (OcfError, Problem, OSError) as cause:
@@ -222,7 +226,7 @@ def _backend(server: haproxy.Server) -> Backend:
 
 def _check_foreign_proxy(host: Host, deadline: Deadline) -> Iterator[Check]:
     """Yield the check of an HAProxy that has another agent, unless it has no admin socket in the usual place."""
-    socket = next(each.default for each in Haproxy.parameters if each.name == "socket")
+    socket = next(parameter.default for parameter in Haproxy.parameters if parameter.name == "socket")
     try:
         servers = haproxy.read_servers(host, str(socket), deadline.within(QUERY_TIMEOUT))
     except HealthCheckError as error:
@@ -237,26 +241,30 @@ def _read_records(agent: DnsAlias, cib: Element) -> Iterator[Records]:
     yield replace(records, error="The DNS server did not answer in time")
     try:
         alias = Alias(agent)
-        found = address_records(agent.host, alias.server, alias.name, agent.deadline.within(QUERY_TIMEOUT))
+        addresses = address_records(agent.host, alias.server, alias.name, agent.deadline.within(QUERY_TIMEOUT))
     except (HealthCheckError, OcfError) as error:
         yield replace(records, error=redact(f"Cannot read the records of {records.name}: {error}"))
     else:
-        listed = sorted({alias.owners.get(address, address) for address in found})
-        yield replace(records, listed=listed, absent=sorted({alias.owners[key] for key in alias.owners.keys() - found}))
+        listed = sorted({alias.owners.get(address, address) for address in addresses})
+        yield replace(
+            records, listed=listed, absent=sorted({alias.owners[key] for key in alias.owners.keys() - addresses})
+        )
 
 
 def _colocated_with(cib: Element, resource: str) -> list[str]:
     """Return the primitives that a colocation constraint without resource sets places *resource* with."""
-    own = {each.get("id") for part in cib.iterfind("configuration") for each in primitive_and_parents(part, resource)}
-    others = {each.get("with-rsc") for each in cib.iter("rsc_colocation") if each.get("rsc") in own}
-    targets = [each for each in cib.iterfind("configuration/resources//*[@id]") if each.get("id") in others]
-    return [primitive.attrib["id"] for each in targets for primitive in each.iter("primitive")]
+    own = {
+        element.get("id") for part in cib.iterfind("configuration") for element in primitive_and_parents(part, resource)
+    }
+    others = {colocation.get("with-rsc") for colocation in cib.iter("rsc_colocation") if colocation.get("rsc") in own}
+    targets = [element for element in cib.iterfind("configuration/resources//*[@id]") if element.get("id") in others]
+    return [primitive.attrib["id"] for target in targets for primitive in target.iter("primitive")]
 
 
 def _reach_peers(agent: Daemon, node: Node) -> dict[str, bool]:
     """Connect to the service on the other nodes. Their own checks use the loopback interface and miss a firewall."""
     endpoint = agent.listens_on()
-    addresses = {name: each[0] for name, each in node.addresses.items() if each}
+    addresses = {name: node_addresses[0] for name, node_addresses in node.addresses.items() if node_addresses}
 
     def reaches(name: str) -> bool:
         return bool(endpoint and accepts(agent.host, (addresses[name], endpoint[1]), CONNECT_TIMEOUT))

@@ -42,9 +42,9 @@ _CLEAN_UP = "correct the cause, then run: quorate-recover {resource} --cleanup"
 def _cluster_view(observations: Sequence[Observation]) -> ClusterStatus | None:
     """Return Pacemaker's status, preferably from a partition with quorum and a DC, or None if no node has one."""
     views = []
-    for each in observations:
+    for observation in observations:
         try:
-            views.append(crm_mon.parse(each.crm_mon))
+            views.append(crm_mon.parse(observation.crm_mon))
         except (Failed, ValueError):
             continue
     return max(views, key=lambda view: (view.quorate, bool(view.dc)), default=None)
@@ -55,29 +55,35 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
 
     A node without an observation is judged by what the others know. *login_errors* say why it has none, by node.
     """
-    by_node = {each.node: each for each in observations}
+    by_node = {observation.node: observation for observation in observations}
     view = _cluster_view(observations)
     if view is None:
         return Report(tuple(_rows_without_pacemaker(observations)))
     view = _with_sentinels_reasons(view, by_node)
     rows = list(_cluster_rows(view))
     unavailable = []
-    for resource in dict.fromkeys(each.resource for each in view.instances):
-        found = [_without_outdated_advice(view, row, observations) for row in _resource_rows(view, resource, by_node)]
-        found = _with_divergence(found, resource, by_node)
-        rows += [*found, *_safeguard_rows(resource, observations), *_membership_rows(resource, found, by_node)]
-        usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in found)
-        if not usable and not any(each.agent.startswith("stonith:") for each in _instances(view, resource)):
+    for resource in dict.fromkeys(instance.resource for instance in view.instances):
+        resource_rows = [
+            _without_outdated_advice(view, row, observations) for row in _resource_rows(view, resource, by_node)
+        ]
+        resource_rows = _with_divergence(resource_rows, resource, by_node)
+        rows += [
+            *resource_rows,
+            *_safeguard_rows(resource, observations),
+            *_membership_rows(resource, resource_rows, by_node),
+        ]
+        usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in resource_rows)
+        if not usable and not any(instance.agent.startswith("stonith:") for instance in _instances(view, resource)):
             unavailable.append(resource)
     rows = traffic.with_records(rows, observations)
     rows += traffic.warnings(view, rows, observations)
     rows = with_root_causes(view, rows, unavailable, by_node)
-    online = [each.name for each in view.nodes if each.online and not each.unclean]
+    online = [node.name for node in view.nodes if node.online and not node.unclean]
     indirect = {name: (login_errors or {}).get(name, "") for name in online if name not in by_node}
-    if indirect and all(each.error for each in observations):
-        cause = next(each.error for each in observations if each.crm_mon)
+    if indirect and all(observation.error for observation in observations):
+        cause = next(observation.error for observation in observations if observation.crm_mon)
         rows.append(cluster_row("unknown", Verdict.UNKNOWN, cause, "try again, or name every node with --host"))
-    checked = tuple(each.node for each in observations if each.checks)
+    checked = tuple(observation.node for observation in observations if observation.checks)
     routes = traffic.describe_backends(observations), traffic.describe_aliases(observations)
     return Report(tuple(rows), tuple(unavailable), checked, indirect, *routes)
 
@@ -95,8 +101,8 @@ def _with_sentinels_reasons(view: ClusterStatus, observations: Mapping[str, Obse
 
 def _readiness(observations: Mapping[str, Observation], resource: str, node: str) -> Readiness | None:
     """Return the verdict of the sentinel on *node*, at first hand if possible."""
-    sources = sorted(observations.values(), key=lambda each: each.node != node)
-    return next((each.readiness[node].get(resource) for each in sources if node in each.readiness), None)
+    sources = sorted(observations.values(), key=lambda observation: observation.node != node)
+    return next((source.readiness[node].get(resource) for source in sources if node in source.readiness), None)
 
 
 def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[str, Observation]) -> Iterator[Row]:
@@ -104,8 +110,8 @@ def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[s
     working = [row.node for row in rows if not row.verdict]
     if all(node in observations for node in working):
         return
-    for node, each in observations.items():
-        if resource in each.checks and 0 < (count := len(each.checks[resource].members)) < len(working):
+    for node, observation in observations.items():
+        if resource in observation.checks and 0 < (count := len(observation.checks[resource].members)) < len(working):
             cause = f"Its {resource} cluster has {count} member(s), but Pacemaker runs {len(working)} instances"
             advice = "if this lasts, run quorate-status on the other nodes: one of them may form a second cluster"
             yield cluster_row("incomplete", Verdict.WARNING, cause, advice, node)
@@ -113,22 +119,22 @@ def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[s
 
 def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[str, Symptom]:
     """Return one known problem of *resource* on each node that has not checked it. A monitor's result comes last."""
-    found: dict[str, Symptom] = {}
-    known = [each for observation in observations.values() for each in observation.symptoms]
-    for symptom in sorted(known, key=lambda each: each.degraded):
+    symptoms: dict[str, Symptom] = {}
+    known = [symptom for observation in observations.values() for symptom in observation.symptoms]
+    for symptom in sorted(known, key=lambda candidate: candidate.degraded):
         own = observations.get(symptom.node)
         if symptom.resource == resource and not (own and resource in own.checks and not own.checks[resource].late):
-            found.setdefault(symptom.node, symptom)
-    return found
+            symptoms.setdefault(symptom.node, symptom)
+    return symptoms
 
 
 def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Iterator[Row]:
     """Yield a warning for each instance that lacks a protection. Its own row stays OK, because clients can use it."""
-    for each in observations:
-        if resource in each.checks and (cause := each.checks[resource].missing_safeguard):
+    for observation in observations:
+        if resource in observation.checks and (cause := observation.checks[resource].missing_safeguard):
             advice = f"restart {resource} there, one node at a time; if this remains, see the troubleshooting guide"
-            yield cluster_row("unprotected", Verdict.WARNING, cause, advice, each.node)
-        if resource in each.checks and (cause := each.checks[resource].unreplicated):
+            yield cluster_row("unprotected", Verdict.WARNING, cause, advice, observation.node)
+        if resource in observation.checks and (cause := observation.checks[resource].unreplicated):
             yield cluster_row("unreplicated", Verdict.WARNING, cause, queues.FIX)
 
 
@@ -138,9 +144,9 @@ def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequen
     Pacemaker keeps an exit reason after its cause has gone, and that start gives up what only those nodes have.
     """
     cause = row.cause.removesuffix(recovery_advice(row.resource))
-    peers = {name for each in observations for name in each.peers.get(row.resource, ())}
-    present = {each.name for each in view.nodes if (each.online or each.pending) and not each.standby}
-    is_running = any(each.healthy and each.node in present for each in _instances(view, row.resource))
+    peers = {name for observation in observations for name in observation.peers.get(row.resource, ())}
+    present = {node.name for node in view.nodes if (node.online or node.pending) and not node.standby}
+    is_running = any(instance.healthy and instance.node in present for instance in _instances(view, row.resource))
     if cause == row.cause:
         return row
     if (absent := ", ".join(sorted(peers - present))) and not is_running:
@@ -153,14 +159,22 @@ def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequen
 
 def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, Observation]) -> list[Row]:
     """Return *rows*, with CRITICAL for each node that has diverged or that serves clients in a second cluster."""
-    checks = {name: each.checks[resource] for name, each in observations.items() if resource in each.checks}
-    views = {name: Membership(each.cluster, each.members, each.member) for name, each in checks.items() if each.members}
+    checks = {
+        name: observation.checks[resource]
+        for name, observation in observations.items()
+        if resource in observation.checks
+    }
+    views = {
+        name: Membership(check.cluster, check.members, check.member) for name, check in checks.items() if check.members
+    }
     causes = {
         name: f"It does not form one cluster with {', '.join(others)}, and may have writes that they lack"
         for name, others in separated(views).items()
     }
-    causes.update({name: each.problem for name, each in checks.items() if each.diverged})
-    causes.update({name: each.problem for name, each in _symptoms(observations, resource).items() if each.diverged})
+    causes.update({name: check.problem for name, check in checks.items() if check.diverged})
+    causes.update(
+        {name: symptom.problem for name, symptom in _symptoms(observations, resource).items() if symptom.diverged}
+    )
     advice = "keep the data of the other nodes by running this on {node}, which sets its own data aside: "
     advice += rebuild_command("{resource}", "{node}")
     unlisted = [Row(resource, name, "Stopped") for name in causes if all(row.node != name for row in rows)]
@@ -171,21 +185,25 @@ def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, 
 
 
 def _instances(view: ClusterStatus, resource: str) -> list[Instance]:
-    return [each for each in view.instances if each.resource == resource]
+    return [instance for instance in view.instances if instance.resource == resource]
 
 
 def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row]:
-    for each in observations:
-        if each.checks and each.error != PACEMAKER_DOWN:
-            yield cluster_row("unknown", Verdict.UNKNOWN, each.error, "read pacemaker.log on {node}", each.node)
-        elif each.checks:
-            yield cluster_row("down", Verdict.CRITICAL, each.error, "systemctl start pacemaker", each.node)
+    for observation in observations:
+        if observation.checks and observation.error != PACEMAKER_DOWN:
+            yield cluster_row(
+                "unknown", Verdict.UNKNOWN, observation.error, "read pacemaker.log on {node}", observation.node
+            )
+        elif observation.checks:
+            yield cluster_row(
+                "down", Verdict.CRITICAL, observation.error, "systemctl start pacemaker", observation.node
+            )
         else:
             advice = "use --host USER@HOST with a node that runs Pacemaker, and that needs no prompt to log in"
-            yield replace(_not_checked(CLUSTER, each.node, "unknown", each), advice=advice)
-        for resource, check in each.checks.items():
-            row = Row(resource, each.node, "unknown", check.answers, check.replication, cause=check.problem)
-            if check.problem and each.error != PACEMAKER_DOWN:
+            yield replace(_not_checked(CLUSTER, observation.node, "unknown", observation), advice=advice)
+        for resource, check in observation.checks.items():
+            row = Row(resource, observation.node, "unknown", check.answers, check.replication, cause=check.problem)
+            if check.problem and observation.error != PACEMAKER_DOWN:
                 verdict = Verdict.UNKNOWN if check.answers is None or check.unverified else Verdict.WARNING
                 row = replace(row, verdict=verdict, advice="see the troubleshooting guide")
             yield row
@@ -205,15 +223,22 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
     if not view.instances:
         yield cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
     # Without a device, the operator has chosen `fencing: none`, about which the generator warns.
-    has_device = any(each.agent.startswith("stonith:") for each in view.instances)
+    has_device = any(instance.agent.startswith("stonith:") for instance in view.instances)
     if has_device and view.options.get("stonith-enabled") == "false":
         cause = "Fencing is disabled, so a hung or partitioned node can cause a split brain"
         yield cluster_row("unfenced", Verdict.WARNING, cause, "crm_attribute --name stonith-enabled --update true")
     explained = {"", *(node.name for node in view.nodes if node.maintenance)}
-    if unmanaged := [each for each in view.instances if not each.managed and each.node not in explained]:
-        cause = f"Pacemaker does not manage or recover {', '.join(sorted({each.resource for each in unmanaged}))}"
+    if unmanaged := [
+        instance for instance in view.instances if not instance.managed and instance.node not in explained
+    ]:
+        cause = (
+            f"Pacemaker does not manage or recover {', '.join(sorted({instance.resource for instance in unmanaged}))}"
+        )
         commands = sorted(
-            {f"crm resource manage {for_command(each.clone or each.resource, 'RESOURCE')}" for each in unmanaged}
+            {
+                f"crm resource manage {for_command(instance.clone or instance.resource, 'RESOURCE')}"
+                for instance in unmanaged
+            }
         )
         whole_cluster = view.options.get("maintenance-mode") == "true"
         advice = f"end the maintenance with: {'crm maintenance off' if whole_cluster else '; '.join(commands)}"
@@ -240,8 +265,8 @@ def _node_problem(view: ClusterStatus, node: NodeState) -> tuple[str, str] | Non
 
 def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str, Observation]) -> Iterator[Row]:
     instances = _instances(view, resource)
-    active = {each.node: each for each in instances if each.node}
-    lost = {each.name: _node_problem(view, each) for each in view.nodes if each.unclean or not each.online}
+    active = {instance.node: instance for instance in instances if instance.node}
+    lost = {node.name: _node_problem(view, node) for node in view.nodes if node.unclean or not node.online}
     for node, instance in sorted(active.items()):
         observation = observations.get(node)
         readiness, check = _readiness(observations, resource, node), _check_of(observations, resource, node)
@@ -269,7 +294,7 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
             yield replace(row, verdict=Verdict.UNKNOWN, cause=cause, advice="run quorate-status on {node}")
         else:
             yield row
-    stopped = [each for each in instances if not each.node]
+    stopped = [instance for instance in instances if not instance.node]
     if stopped:
         # crm_mon does not say where an instance should run. A clone with one per node belongs on the remaining nodes.
         idle = [node.name for node in view.nodes if node.name not in active and not node.remote]
@@ -324,8 +349,12 @@ def _indirect_symptom(observations: Mapping[str, Observation], resource: str, no
 
 def _cannot_connect(observations: Mapping[str, Observation], resource: str, node: str) -> str:
     """Return the nodes that tried the instance's port, as ``n1 or n2``, if all of them failed. Otherwise ""."""
-    checks = {name: each.checks[resource] for name, each in observations.items() if resource in each.checks}
-    reached = {name: each.peers[node] for name, each in checks.items() if name != node and node in each.peers}
+    checks = {
+        name: observation.checks[resource]
+        for name, observation in observations.items()
+        if resource in observation.checks
+    }
+    reached = {name: check.peers[node] for name, check in checks.items() if name != node and node in check.peers}
     return "" if any(reached.values()) else " or ".join(reached)
 
 
@@ -336,7 +365,7 @@ def _not_checked(resource: str, node: str, state: str, observation: Observation 
 
 
 def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
-    failures = [each for each in view.failures if each.resource == resource and node in ("", each.node)]
+    failures = [failure for failure in view.failures if failure.resource == resource and node in ("", failure.node)]
     reason = redact(failures[-1].reason or str(failures[-1])) if failures else ""
     standard, _, unit = _instances(view, resource)[0].agent.partition(":")
     if standard == "systemd" and reason not in ("", _REPORTED):
@@ -395,7 +424,7 @@ def _step_after_check(instance: Instance, check: Check | None) -> str:
 
 def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
     resource = instance.resource
-    node_problem = next((_node_problem(view, each) for each in view.nodes if each.name == node), None)
+    node_problem = next((_node_problem(view, member) for member in view.nodes if member.name == node), None)
     if node_problem:
         cause, step = f"The node is {node_problem[0]}", node_problem[1]
     elif instance.disabled:

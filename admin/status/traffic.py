@@ -19,7 +19,7 @@ _STEERING = "clients stay on an instance that is not ready"
 def _servers(observation: Observation) -> dict[str, list[Backend]]:
     """Return the servers that the node's HAProxy has for each service."""
     services: dict[str, list[Backend]] = {}
-    for server in (each for check in observation.checks.values() for each in check.backends):
+    for server in (backend for check in observation.checks.values() for backend in check.backends):
         services.setdefault(server.service, []).append(server)
     return services
 
@@ -32,7 +32,9 @@ def servers_in_use(observation: Observation) -> dict[str, list[str]]:
     """
     used = {}
     for service, servers in _servers(observation).items():
-        usable = [each.server for each in sorted(servers, key=lambda each: each.name == service) if not each.problem]
+        usable = [
+            server.server for server in sorted(servers, key=lambda server: server.name == service) if not server.problem
+        ]
         used[service] = usable[:1] if service in DATABASES else usable
     return used
 
@@ -43,7 +45,9 @@ def describe_backends(observations: Sequence[Observation]) -> dict[str, dict[str
     for observation in observations:
         used = servers_in_use(observation)
         for service, servers in _servers(observation).items():
-            avoided = [f"{each.server} {each.problem}" for each in servers if each.problem and each.name == service]
+            avoided = [
+                f"{server.server} {server.problem}" for server in servers if server.problem and server.name == service
+            ]
             parts = [f"uses {', '.join(used[service]) or 'none'}", *avoided]
             table.setdefault(service, {})[observation.node] = "; ".join(parts)
     return table
@@ -51,13 +55,13 @@ def describe_backends(observations: Sequence[Observation]) -> dict[str, dict[str
 
 def records_by_alias(observations: Sequence[Observation]) -> dict[str, Records]:
     """Return the records of each alias resource, from a node that could read them if there is one."""
-    found = [pair for each in observations for pair in each.aliases.items()]
-    return dict(sorted(found, key=lambda pair: not pair[1].error))
+    pairs = [pair for observation in observations for pair in observation.aliases.items()]
+    return dict(sorted(pairs, key=lambda pair: not pair[1].error))
 
 
 def describe_aliases(observations: Sequence[Observation]) -> dict[str, list[str]]:
     """Return what each DNS name resolves to, if that could be read."""
-    return {each.name: each.listed for each in records_by_alias(observations).values() if not each.error}
+    return {records.name: records.listed for records in records_by_alias(observations).values() if not records.error}
 
 
 def with_records(rows: Sequence[Row], observations: Sequence[Observation]) -> list[Row]:
@@ -83,7 +87,7 @@ def with_records(rows: Sequence[Row], observations: Sequence[Observation]) -> li
 
 def warnings(view: ClusterStatus, rows: Sequence[Row], observations: Sequence[Observation]) -> list[Row]:
     """Return a row for each way in which traffic does not follow readiness."""
-    agents = {each.resource: each.agent for each in view.instances}
+    agents = {instance.resource: instance.agent for instance in view.instances}
     ready = {(agents[row.resource], row.node) for row in rows if row.resource in agents and not row.verdict}
     problems = [*_proxy_problems(ready, observations), *_steering_problems(view, ready, observations)]
     return [cluster_row("misrouted", Verdict.WARNING, *problem) for problem in problems]
@@ -92,21 +96,25 @@ def warnings(view: ClusterStatus, rows: Sequence[Row], observations: Sequence[Ob
 def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observation]) -> Iterator[tuple[str, str, str]]:
     """Yield the cause, the advice and the node, given the (agent, node) pairs that are *ready*."""
     for service in DATABASES:
-        chosen = {each.node: used[0] for each in observations if (used := servers_in_use(each).get(service))}
+        chosen = {
+            observation.node: used[0]
+            for observation in observations
+            if (used := servers_in_use(observation).get(service))
+        }
         if len(set(chosen.values())) > 1:
             choices = ", ".join(f"{node} uses {server}" for node, server in chosen.items())
             advice = "if this lasts, compare haproxy.cfg on the nodes, and check the network between them"
             yield f"The proxies use different {service} servers, so writes can conflict: {choices}", advice, ""
     for observation in observations:
         for service, servers in _servers(observation).items():
-            for each in servers:
-                if each.problem and each.name == service and (QUORATE + service, each.server) in ready:
-                    cause = f"Its HAProxy does not use {service} on {each.server}, which is ready: {each.problem}"
-                    target = f"{for_command(service, 'BACKEND')}/{for_command(each.server, 'SERVER')}"
+            for server in servers:
+                if server.problem and server.name == service and (QUORATE + service, server.server) in ready:
+                    cause = f"Its HAProxy does not use {service} on {server.server}, which is ready: {server.problem}"
+                    target = f"{for_command(service, 'BACKEND')}/{for_command(server.server, 'SERVER')}"
                     advice = "if this lasts, check the connection from {node} to that server, and its haproxy.cfg"
-                    if each.problem.startswith(("MAINT", "DRAIN")):
+                    if server.problem.startswith(("MAINT", "DRAIN")):
                         advice = f"send 'set server {target} state ready' to its admin socket"
-                    elif each.problem == "weight 0":
+                    elif server.problem == "weight 0":
                         advice = "wait a few seconds; if this lasts, for example in maintenance, send "
                         advice += f"'set server {target} weight 100%' to the admin socket on {{node}}"
                     yield cause, advice, observation.node
@@ -115,7 +123,7 @@ def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observat
 def _steering_problems(
     view: ClusterStatus, ready: set[tuple[str, str]], observations: Sequence[Observation]
 ) -> Iterator[tuple[str, str, str]]:
-    agents, sentinel = {each.agent for each in view.instances}, f"{QUORATE}sentinel"
+    agents, sentinel = {instance.agent for instance in view.instances}, f"{QUORATE}sentinel"
     # Without an HAProxy resource, the operator has another load balancer, of which nothing is known.
     if f"{QUORATE}haproxy" in agents:
         if sentinel not in agents:
@@ -123,8 +131,8 @@ def _steering_problems(
     elif foreign := next(filter(is_foreign_proxy, sorted(agents)), ""):
         yield f"HAProxy runs as {foreign}, so {_STEERING}", f"change its agent to {QUORATE}haproxy", ""
     members = [node.name for node in view.nodes if not node.remote and (sentinel, node.name) in ready]
-    for each in observations:
-        silent = [name for name in members if name != each.node and name not in each.readiness]
-        if each.node in members and each.readiness and silent:
+    for observation in observations:
+        silent = [name for name in members if name != observation.node and name not in observation.readiness]
+        if observation.node in members and observation.readiness and silent:
             advice = "open the sentinel's readiness_port (UDP, by default 5404), and check its parameter peers"
-            yield f"Its sentinel does not hear {', '.join(silent)}, so {_STEERING}", advice, each.node
+            yield f"Its sentinel does not hear {', '.join(silent)}, so {_STEERING}", advice, observation.node

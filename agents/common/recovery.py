@@ -148,7 +148,7 @@ def read_approvals(host: Host, resource: str) -> list[Approval]:
     for text in host.attributes.all(APPROVAL_ATTRIBUTE.name(resource)).values():
         with suppress(ValueError):
             approvals.append(Approval.decode(text))
-    return [each for each in approvals if host.clock.time() < each.expires]
+    return [approval for approval in approvals if host.clock.time() < approval.expires]
 
 
 class RecoveryState:
@@ -250,7 +250,9 @@ class RecoveryState:
     def approved_absent(self, position: int) -> frozenset[str]:
         """Return the nodes without which the operator has approved a start from *position*."""
         approvals = read_approvals(self._host, self._resource)
-        return frozenset(node for each in approvals if each.data.position == position for node in each.nodes)
+        return frozenset(
+            node for approval in approvals if approval.data.position == position for node in approval.nodes
+        )
 
     def needs_operator(self, cause: str) -> OcfError:
         """Return the error for a start that only the operator can unblock. Keep *cause* short: crm_mon truncates."""

@@ -101,7 +101,7 @@ class Survey:
             node for node, at in positions.items() if not can_follow(timelines.get(node, ()), at, self.timeline)
         )
         self.ineligible = self.diverged.union(erased if positions else ())
-        self._other_forks = {fork for each in timelines.values() for fork in each} - set(self.timeline)
+        self._other_forks = {fork for timeline in timelines.values() for fork in timeline} - set(self.timeline)
         self._number = self.timeline[-1].number if self.timeline else 0
         # Half of the nodes include at least one member of any majority that recorded a fork.
         enough_nodes = 2 * len(timelines.keys() | positions.keys()) >= peer_count

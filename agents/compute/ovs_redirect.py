@@ -177,8 +177,8 @@ class OvsRedirect(HostSetting):
         if self._port is None:
             self._port = "", False
             for description in self._ofctl("dump-ports-desc", self.value("bridge")).split(" Mbps max"):
-                head, found, state = description.partition(f"({self.value('fast_port')}): addr:")
-                if found:
+                head, separator, state = description.partition(f"({self.value('fast_port')}): addr:")
+                if separator:
                     self._port = head.split()[-1], "LIVE" in state.split()
         return self._port
 

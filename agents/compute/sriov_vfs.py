@@ -97,7 +97,7 @@ class SriovVfs(HostSetting):
 
     def _unbound(self) -> list[PciDevice]:
         functions = self._device.virtual_functions() if self.params.flag("vfio") else []
-        return [each for each in functions if "vfio" not in each.linked("driver")]
+        return [function for function in functions if "vfio" not in function.linked("driver")]
 
     def _create(self, device: PciDevice, count: int) -> None:
         autoprobe = device.read("sriov_drivers_autoprobe")
@@ -132,7 +132,7 @@ class SriovVfs(HostSetting):
         # A VFIO group can be open only once. Holding it keeps an instance from taking a VF after the check above.
         held = []
         try:
-            for group, function in {each.linked("iommu_group"): each for each in functions}.items():
+            for group, function in {other.linked("iommu_group"): other for other in functions}.items():
                 try:
                     held += [os.open(f"/dev/vfio/{group}", os.O_RDWR)] if group else []
                 except OSError as error:

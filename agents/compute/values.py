@@ -66,4 +66,7 @@ def _first_octet(address: str) -> int:
 
 def _is_hex(text: str, layout: str) -> bool:
     """Return whether *text* equals *layout*, with a hexadecimal digit for each ``x``."""
-    return "".join("x" if each in _HEX else "?" if each == "x" else each for each in text.lower()) == layout
+    return (
+        "".join("x" if character in _HEX else "?" if character == "x" else character for character in text.lower())
+        == layout
+    )

@@ -274,7 +274,7 @@ class Datadir:
                 names.append(name)
             else:
                 try:
-                    names += [f"{name}/{each}" for each in sorted(self._files.listdir(f"{self.path}/{name}"))]
+                    names += [f"{name}/{entry}" for entry in sorted(self._files.listdir(f"{self.path}/{name}"))]
                 except OSError:
                     continue
         return hashlib.sha256(repr(names).encode("utf-8", "backslashreplace")).hexdigest()

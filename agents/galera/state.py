@@ -211,7 +211,7 @@ class NodeState:
     def decode(cls, text: str) -> NodeState | None:
         """Parse an attribute value. Return None if it is malformed. An unrecognised condition becomes UNKNOWN."""
         fields = text.split(":")
-        phase = next((each for each in _PUBLISHED_PHASES if each == fields[0]), None)
+        phase = next((known for known in _PUBLISHED_PHASES if known == fields[0]), None)
         if phase is None:
             return None
         if phase not in (WAIT, BOOT):
@@ -220,7 +220,7 @@ class NodeState:
         if len(fields) != 4 or failures is None or (seqno := parse_integer(fields[2])) is None:
             return None
         name, _, view = fields[3].partition("/")
-        condition: DatadirCondition = next((each for each in CONDITIONS if each == name), UNKNOWN)
+        condition: DatadirCondition = next((known for known in CONDITIONS if known == name), UNKNOWN)
         return cls(phase, fields[1], seqno, condition, tuple(view.split(",")) if view else (), failures)
 
 

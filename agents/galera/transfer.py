@@ -36,11 +36,11 @@ def end_helpers(host: Host, server: Process, find: Callable[[], list[Process]], 
     """
     signalled: set[int] = set()
     while not deadline.passed():
-        found = find()
+        candidates = find()
         family = {server.pid} | signalled
-        while children := {each.pid for each in found if each.parent in family} - family:
+        while children := {process.pid for process in candidates if process.parent in family} - family:
             family |= children
-        helpers = {each.pid for each in found} & family - {server.pid}
+        helpers = {process.pid for process in candidates} & family - {server.pid}
         if not helpers:
             return
         # Only once, because a script cleans up when it gets the signal.
@@ -64,7 +64,7 @@ def find_failure(log: list[str]) -> tuple[str, str] | None:
     donors = [match[1] for line in log[begin:] if (match := _DONOR.search(line))]
     if not causes:
         return None
-    return donors[-1] if donors else "", redact(next((each for each in causes if "on donor" in each), causes[0]))
+    return donors[-1] if donors else "", redact(next((cause for cause in causes if "on donor" in cause), causes[0]))
 
 
 def record_failure(store: GaleraStore, log: list[str]) -> None:

@@ -87,5 +87,5 @@ class NdbNode(Clustered):
         """Return a client that tries the local management node first."""
         own = self.address()
         port = self.params.number(self.management_parameter)
-        addresses = [(address, port) for address in sorted(self.peers().values(), key=lambda each: each != own)]
+        addresses = [(address, port) for address in sorted(self.peers().values(), key=lambda address: address != own)]
         return ManagementClient(self.host, addresses, self.certificate())

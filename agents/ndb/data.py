@@ -301,7 +301,7 @@ class NdbData(NdbNode):
         except StillStarting as error:
             raise Joining(error.detail) from None
         statuses = self.management_client().data_node_statuses(self.check_deadline()).values()
-        return f"{sum(each.status == STARTED for each in statuses)} of {len(statuses)} data nodes started"
+        return f"{sum(status.status == STARTED for status in statuses)} of {len(statuses)} data nodes started"
 
     def membership(self) -> Membership | None:
         from quorate.agents.common.membership import Membership

@@ -180,7 +180,7 @@ class NdbSql(NdbNode):
         return (connectable(self._bind_addresses()[0]), self.params.number("port"))
 
     def _bind_addresses(self) -> list[str]:
-        return [numeric(each) or each for each in (self.params.text("bind") or self.address()).split(",")]
+        return [numeric(address) or address for address in (self.params.text("bind") or self.address()).split(",")]
 
     def port_block(self) -> PortBlock:
         from quorate.agents.common.sql_drain import client_port_block
@@ -198,7 +198,9 @@ class NdbSql(NdbNode):
         seconds = 2 if idle_seconds > 0.5 else 1
         monitor = SqlMonitor(self.host, self.params)
         for (connection,) in monitor.query(IDLE_CLIENTS_QUERY.format(seconds=seconds), deadline):
-            *before, kill = (each.format(seconds=seconds, connection=int(connection)) for each in KILL_IF_IDLE)
+            *before, kill = (
+                statement.format(seconds=seconds, connection=int(connection)) for statement in KILL_IF_IDLE
+            )
             monitor.query(kill, deadline, tuple(before), pipelined=True)
 
     def check_health(self, deadline: Deadline) -> None:

@@ -31,7 +31,7 @@ def stop_gracefully(
         if own_id not in statuses or statuses[own_id].status not in (STARTED, SHUTTING_DOWN):
             return
         if statuses[own_id].status == STARTED:
-            is_last = not any(node_id != own_id and each.status == STARTED for node_id, each in statuses.items())
+            is_last = not any(node_id != own_id and status.status == STARTED for node_id, status in statuses.items())
             refusal = client.request_stop(own_id, deadline, is_last=is_last)
             if refusal and refusal != last_refusal:
                 context.log.info(f"stop: retrying the STOP command, which failed: {refusal}")

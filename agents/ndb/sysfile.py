@@ -74,7 +74,7 @@ def read(files: Files, directory: str, node: int) -> Sysfile:
     Raises ValueError or OSError if there is data, but its system files cannot be read.
     """
     file_system = f"{directory}/ndb_{node}_fs"
-    found = Sysfile({})
+    newest = Sysfile({})
     damaged_path = ""
     has_sysfile = False
     for disk in ("D1", "D2"):
@@ -86,23 +86,23 @@ def read(files: Files, directory: str, node: int) -> Sysfile:
         has_sysfile = True
         if system is None:
             damaged_path = path
-        elif system.last.get(node, 0) > found.last.get(node, 0):
-            found = system
-    if not found.last and damaged_path:
+        elif system.last.get(node, 0) > newest.last.get(node, 0):
+            newest = system
+    if not newest.last and damaged_path:
         raise ValueError(f"{damaged_path} cannot be read")
     if not has_sysfile and _has_tables(files, file_system):
         # NDB would take this for an initial start, and erase the directory.
         raise ValueError(f"{file_system} has tables but no DBDIH/P0.sysfile")
-    return found if _is_restorable(files, file_system) else Sysfile({})
+    return newest if _is_restorable(files, file_system) else Sysfile({})
 
 
 def foreign_file_systems(files: Files, directory: str, node: int) -> list[str]:
     """Return the ``ndb_ID_fs`` directories of other node ids, unless *node* has its own in *directory*."""
     try:
-        found = [name for name in files.listdir(directory) if name.startswith("ndb_") and name.endswith("_fs")]
+        names = [name for name in files.listdir(directory) if name.startswith("ndb_") and name.endswith("_fs")]
     except FileNotFoundError:
         return []
-    return [] if f"ndb_{node}_fs" in found else sorted(found)
+    return [] if f"ndb_{node}_fs" in names else sorted(names)
 
 
 def _has_tables(files: Files, file_system: str) -> bool:

@@ -301,7 +301,11 @@ class DnsAlias(Agent):
         port = self.params.number("service_port")
         if port and sentinel_client.ask(self.host, f"port {port}", RUN_DIR) == "withdrawn":
             return set()
-        return {each for each in self._local(alias) if not port or accepts(self.host, (each, port), self._timeout())}
+        return {
+            address
+            for address in self._local(alias)
+            if not port or accepts(self.host, (address, port), self._timeout())
+        }
 
     def _publish(self, answering: set[str]) -> None:
         if answering:

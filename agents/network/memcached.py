@@ -52,7 +52,7 @@ class Memcached(Daemon):
         # Each distribution keeps the option --listen in another file and syntax, so the kernel is asked instead.
         port, pid = self.params.number("port"), self.processes.pid()
         owners = user_ids(self.host, pid) if pid else ()
-        bound = (each.address for each in self.host.listeners(port) if each.uid in owners)
+        bound = (listener.address for listener in self.host.listeners(port) if listener.uid in owners)
         return connectable(min(bound, default=ANY_IPV4)), port
 
     def check_health(self, deadline: Deadline) -> None:

@@ -47,9 +47,9 @@ def parse_key(content: bytes) -> Key:
     """Parse the output of ``tsig-keygen``. Raises ValueError, which never quotes *content*, unlike BIND's tools."""
     text = re.sub(r"(?m)(?:^|(?<=\s))(?:#|//).*", "", content.decode("ascii", "replace"))
     fields = [re.findall(pattern, text) for pattern in _KEY_FIELDS]
-    if any(len(found) != 1 for found in fields) or len(fields[2][0]) % 4:
+    if any(len(field) != 1 for field in fields) or len(fields[2][0]) % 4:
         raise ValueError("must contain one key statement, as written by tsig-keygen")
-    return Key(*(found[0] for found in fields))
+    return Key(*(field[0] for field in fields))
 
 
 def read_key(host: Host, path: str) -> Key:

@@ -26,8 +26,8 @@ def commands(
         if server.service in services:
             backends.setdefault(server.backend, []).append(server)
     for backend, members in backends.items():
-        avoided = [each for each in members if (each.service, each.name) in withdrawn]
-        if not any(each.is_up and each not in avoided for each in members):
+        avoided = [member for member in members if (member.service, member.name) in withdrawn]
+        if not any(member.is_up and member not in avoided for member in members):
             avoided = []
         # Restore first, so that the backend has a server after every command.
         for server in sorted(members, key=avoided.__contains__):

@@ -74,8 +74,8 @@ class ClientRequest:
 
         headers = self.headers.replace("{unique}", os.urandom(8).hex())
         response = self._send(host, address, endpoint, headers, deadline)
-        if found := next((text for text in self.error_texts if text.encode() in response.data), ""):
-            raise OcfError(DEGRADED, f"{self.name} fails: {self.advice}; {found}")
+        if error_text := next((text for text in self.error_texts if text.encode() in response.data), ""):
+            raise OcfError(DEGRADED, f"{self.name} fails: {self.advice}; {error_text}")
         if response.status >= 500:
             raise OcfError(DEGRADED, f"{self.name} fails: {self.advice}; HTTP status {response.status}")
         if response.status not in PROCESSED or not any(

@@ -80,8 +80,8 @@ def parse_url(section: str, url: str) -> Connection | None:
 def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
     """Return the MySQL connections in *sections* of *text*, the content of an oslo.config file."""
     options = oslo_config.parse(text)
-    found = [parse_url(section, options.get((section, "connection"), "")) for section in sections]
-    return [connection for connection in found if connection]
+    parsed = [parse_url(section, options.get((section, "connection"), "")) for section in sections]
+    return [connection for connection in parsed if connection]
 
 
 def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout: float, deep: bool) -> str:
@@ -139,8 +139,10 @@ def _resolve(host: Host, name: str, timeout: float) -> str:
     if address := numeric(name):
         return address
     # socket.getaddrinfo() has no timeout.
-    found = [line.split()[0] for line in host.run(["getent", "ahosts", name], timeout=timeout).out.splitlines() if line]
-    return next((address for address in found if ":" not in address), found[0] if found else "")
+    addresses = [
+        line.split()[0] for line in host.run(["getent", "ahosts", name], timeout=timeout).out.splitlines() if line
+    ]
+    return next((address for address in addresses if ":" not in address), addresses[0] if addresses else "")
 
 
 def _handshake_problem(host: Host, address: tuple[str, int], timeout: float) -> str:

@@ -72,17 +72,17 @@ class HealthCheck:
 
     def _malformed(self) -> dict[str, str]:
         """Return a message for each parameter that cannot be part of a request, by its name."""
-        given, found = self._params.given, {}
+        given, problems = self._params.given, {}
         for name in given.keys() & {"bind", "host_header"}:
             address, port = split_port(given[name]) if name == "host_header" else (given[name], "")
             try:
                 parse_host(address if port.isdecimal() else given[name])
             except ValueError as error:
-                found[name] = f"Parameter {name}: {error}"
+                problems[name] = f"Parameter {name}: {error}"
         path = self._params.text("probe_path")
         if not (path.startswith("/") and path.isascii() and path.isprintable()) or " " in path:
-            found["probe_path"] = "Parameter probe_path must begin with '/' and be URL-encoded"
-        return found
+            problems["probe_path"] = "Parameter probe_path must begin with '/' and be URL-encoded"
+        return problems
 
     def validate(self, *, starting: bool) -> None:
         """Raise OcfError(ERR_ARGS) for an invalid parameter. If *starting*, only for one that the server needs."""
@@ -120,7 +120,7 @@ class HealthCheck:
         port = int(given.get("port", configured.port))
         bound = bound_addresses(self._host, self._processes.pid(), port)
         # A virtual host may be tied to one address of a wildcard socket.
-        reachable = configured.bind and any(covers(each, configured.bind) for each in bound)
+        reachable = configured.bind and any(covers(address, configured.bind) for address in bound)
         bind = given.get("bind", configured.bind if reachable or not bound else bound[0])
         tls = self.requires_tls() or (configured.tls and given.get("tls") != "false")
         authority = given.get("host_header", configured.authority)
@@ -251,7 +251,7 @@ def bound_addresses(host: Host, pid: int, port: int) -> list[str]:
     from quorate.lib.system.ownership import open_files
 
     descriptors = open_files(host, pid) if pid else []
-    own = [each.address for each in host.listeners(port) if f"socket:[{each.inode}]" in descriptors]
+    own = [listener.address for listener in host.listeners(port) if f"socket:[{listener.inode}]" in descriptors]
     return sorted(own, key=is_ipv6)
 
 

@@ -19,7 +19,7 @@ def assignments(files: Files, setting: str) -> Iterator[tuple[str, ast.expr]]:
         snippets = sorted(name for name in files.listdir(f"{DIRECTORY}/local_settings.d") if name.endswith(".py"))
     except OSError:
         snippets = []
-    for name in ("local_settings", "local_settings.py", *(f"local_settings.d/{each}" for each in snippets)):
+    for name in ("local_settings", "local_settings.py", *(f"local_settings.d/{snippet}" for snippet in snippets)):
         try:
             statements = ast.parse(files.read(f"{DIRECTORY}/{name}")).body
         except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
@@ -47,6 +47,8 @@ def choose_host(allowed: list[str], server_names: list[str]) -> str:
     """Return a name that matches the patterns in *allowed*, preferring those of the virtual host, then localhost."""
     candidates = [*map(str.lower, server_names), "localhost", *(pattern.lstrip(".") for pattern in allowed)]
     for name in candidates:
-        if any(each in ("*", name) or (each.startswith(".") and f".{name}".endswith(each)) for each in allowed):
+        if any(
+            pattern in ("*", name) or (pattern.startswith(".") and f".{name}".endswith(pattern)) for pattern in allowed
+        ):
             return name
     return candidates[0]

@@ -176,14 +176,14 @@ class HttpService(Daemon):
 
     def _log_files(self) -> list[str]:
         """Return the logs in the directories of the service's log and the server's, except Apache's access logs."""
-        files, found = self.host.files, []
+        files, paths = self.host.files, []
         for directory in sorted({path.rpartition("/")[0] for path in (self.params.text("log"), self.command().log)}):
             try:
                 names = sorted(files.listdir(directory))
             except OSError:
                 continue
-            found += [f"{directory}/{name}" for name in names if name.endswith("log") and "access" not in name]
-        return found
+            paths += [f"{directory}/{name}" for name in names if name.endswith("log") and "access" not in name]
+        return paths
 
     def boot_log(self, lines: int) -> list[str]:
         """Include the other logs that the service has open: oslo.log names its file after the WSGI script."""

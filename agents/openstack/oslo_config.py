@@ -16,7 +16,7 @@ def read(files: Files, path: str) -> str:
     """Return the text of *path* followed by that of ``PATH.d/*.conf``, in oslo.config's order. Raises OSError."""
     names = sorted(files.listdir(f"{path}.d")) if files.exists(f"{path}.d") else []
     paths = [path, *(f"{path}.d/{name}" for name in names if name.endswith(".conf") and not name.startswith("."))]
-    return "\n".join(files.read(each).decode("utf-8", "replace") for each in paths)
+    return "\n".join(files.read(file_path).decode("utf-8", "replace") for file_path in paths)
 
 
 def parse(text: str) -> Options:

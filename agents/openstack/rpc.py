@@ -241,11 +241,13 @@ class RpcService(Daemon):
         from quorate.agents.openstack import transport
 
         main, processes = self.processes.main(), self.processes.members()
-        if suspended := [each for each in processes if each.stopped]:
+        if suspended := [process for process in processes if process.stopped]:
             return f"Worker {suspended[0].pid} is suspended"
         if not self.topic and not self.uses_broker_when_idle:
             # The daemon also runs other programs while it starts.
-            workers = [each for each in processes if main and (each.parent, each.comm) == (main.pid, main.comm)]
+            workers = [
+                process for process in processes if main and (process.parent, process.comm) == (main.pid, main.comm)
+            ]
             return "" if workers else "No worker process"
         try:
             options = self.options()
@@ -256,6 +258,6 @@ class RpcService(Daemon):
         reply = transport.ping(self.host, brokers, self.queues(options), self.service_user(), timeouts, self.deadline)
         if not reply.broker_works:
             raise BackendDown(reply.problem)
-        if not self.topic and not transport.is_connected(self.host, brokers, [each.pid for each in processes]):
+        if not self.topic and not transport.is_connected(self.host, brokers, [process.pid for process in processes]):
             return "No connection to a broker"
         return reply.problem

@@ -96,7 +96,7 @@ class Server:
         if service.processes.record():
             # If that process has exited, the listener is an orphaned worker.
             return
-        sockets = {f"socket:[{each.inode}]" for each in host.listeners(service.health.endpoint().port)}
+        sockets = {f"socket:[{listener.inode}]" for listener in host.listeners(service.health.endpoint().port)}
         accounts = (0, host.user_id(service.processes.user))
         for process in sorted(ownership.all_processes(host) if sockets else (), key=lambda p: (p.start, p.pid)):
             pid = process.pid

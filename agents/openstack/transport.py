@@ -66,7 +66,7 @@ def read_transport(options: Options) -> Transport:
         tls = {name: rabbit.get(f"ssl_{name}", "") for name in ("ca_file", "cert_file", "key_file")}
         if rabbit.get("ssl_enforce_hostname_verification", "").lower() in _TRUE:
             tls["verify_name"] = "true"
-    return Transport([_broker(each) for each in hosts.split(",")], unquote(vhost) or "/", tls)
+    return Transport([_broker(host) for host in hosts.split(",")], unquote(vhost) or "/", tls)
 
 
 def _broker(text: str) -> Broker:

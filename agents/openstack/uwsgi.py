@@ -36,8 +36,8 @@ class Uwsgi(Server):
 
     def endpoint(self) -> Endpoint:
         default = Endpoint("", self.params.number("port"), False, "", self.service.health_path)
-        found = self._sockets(self._argv) if self._command_is_known else []
-        return min(found, key=lambda each: each.port != default.port, default=default)
+        endpoints = self._sockets(self._argv) if self._command_is_known else []
+        return min(endpoints, key=lambda endpoint: endpoint.port != default.port, default=default)
 
     def is_own_command(self, argv: list[str]) -> bool:
         return self.params.text("ini") in argv
@@ -123,7 +123,7 @@ class Uwsgi(Server):
             if port.isdecimal():
                 argv[at] = with_port(given.get("bind", address), int(port)) + comma + certificate
                 without = argv[: at - 1] + argv[at + 1 :]
-                if any(each.port == int(port) for each in self._sockets(["--ini", _value(argv, "--ini")])):
+                if any(endpoint.port == int(port) for endpoint in self._sockets(["--ini", _value(argv, "--ini")])):
                     # The ini file opens this port itself, possibly with TLS.
                     return without
         return argv
@@ -159,15 +159,17 @@ class Uwsgi(Server):
             settings += self.host.files.read(_value(argv, "--ini")).decode("utf-8", "replace").splitlines()
         except OSError:
             pass
-        options = [(name.strip(), value.strip()) for name, _, value in (each.partition("=") for each in settings)]
+        options = [(name.strip(), value.strip()) for name, _, value in (setting.partition("=") for setting in settings)]
         shared = {f"={at}": value for at, value in enumerate(v for name, v in options if name == "shared-socket")}
-        found = []
+        endpoints = []
         for name, value in options:
             socket = value.partition(",")[0]
             address, port = split_port(shared.get(socket, socket))
             if name in HTTP_OPTIONS and port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536:
-                found.append(Endpoint(address or ANY_IPV4, int(port), "https" in name, "", self.service.health_path))
-        return found
+                endpoints.append(
+                    Endpoint(address or ANY_IPV4, int(port), "https" in name, "", self.service.health_path)
+                )
+        return endpoints
 
 
 def _value(argv: list[str], option: str) -> str:

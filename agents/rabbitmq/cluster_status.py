@@ -254,4 +254,4 @@ def _log_index(row: Row) -> int:
 
 
 def string_list(value: object) -> list[str]:
-    return [str(each) for each in value] if isinstance(value, (list, tuple)) else []
+    return [str(item) for item in value] if isinstance(value, (list, tuple)) else []

@@ -192,7 +192,8 @@ class DeepMonitor:
 
         The first monitor runs just when a node starts all its services, and Pacemaker keeps showing what it reports.
         """
-        marker, late = self._broker.state.unfinished, [each for each in problems if isinstance(each, OutOfTime)]
+        marker = self._broker.state.unfinished
+        late = [problem for problem in problems if isinstance(problem, OutOfTime)]
         if not self._broker.context.recurring:
             return problems
         if not late:
@@ -207,7 +208,7 @@ class DeepMonitor:
         if not is_first:
             return problems
         self._broker.log.warning(f"monitor: left to the next monitor: {'; '.join(late)}")
-        return [each for each in problems if each not in late]
+        return [problem for problem in problems if problem not in late]
 
     def _retry_unfinished(self, status: Status) -> None:
         """Make the repairs for which depth 20 had no time, because its next run is minutes away.
@@ -224,7 +225,7 @@ class DeepMonitor:
             marker.remove()
             return
         self._broker.log.warning(f"monitor: {'; '.join(problems)}")
-        if not any(isinstance(each, OutOfTime) for each in problems):
+        if not any(isinstance(problem, OutOfTime) for problem in problems):
             with suppress(OSError):
                 marker.write(NO_RETRY)
 

@@ -26,7 +26,7 @@ def local_endpoint(context: Context, params: Params, port_parameter: str = "port
     if not listeners:
         return LOOPBACK[0], port
     uids = _broker_uids(context)
-    own = sorted(connectable(each.address) for each in listeners if each.uid in uids)
+    own = sorted(connectable(listener.address) for listener in listeners if listener.uid in uids)
     expected = _address_in_peers(context, params)
     return next((address for address in (*LOOPBACK, expected, *own) if address in own), expected), port
 

@@ -66,7 +66,7 @@ def _distribution_problems(env: dict[str, str], address: str) -> Iterator[str]:
             yield f"rabbitmqctl cannot reach a broker that uses IPv6: {fix} CTL_ERL_ARGS in {ENV_FILE}"
     epmd = env["ERL_EPMD_ADDRESS"].replace(",", " ").split()
     # epmd always adds the loopback addresses.
-    if epmd and all(excludes(each, address, 0) for each in (*epmd, "127.0.0.1", "::1")):
+    if epmd and all(excludes(bind, address, 0) for bind in (*epmd, "127.0.0.1", "::1")):
         yield f"epmd would not listen on {address} (parameter peers): add it to ERL_EPMD_ADDRESS in {ENV_FILE}"
 
 
@@ -80,7 +80,7 @@ def _listener_problems(env: dict[str, str], settings: dict[str, str], params: Pa
     listeners = [f"[{bound.strip('[]')}]:{number}" for bound, _, number in (v.rpartition(":") for v in configured)]
     if settings.get("listeners.tcp") == "none":
         yield f"A broker with only TLS listeners is not supported: replace 'listeners.tcp = none' with port {port}"
-    elif all(excludes(each, address, port) for each in listeners or [env["NODE_IP_ADDRESS"]]):
+    elif all(excludes(listener, address, port) for listener in listeners or [env["NODE_IP_ADDRESS"]]):
         where = with_port(address, port) if address else f"port {port}"
         yield f"No AMQP listener on {where}: add it to listeners.tcp in rabbitmq.conf, or correct peers and port"
     if excludes(settings.get("distribution.listener.interface", ""), address, 0):

@@ -46,8 +46,8 @@ class Membership:
 
     def name_of(self, peer: str) -> str:
         """The Erlang name of *peer*: as it published it, or else inferred from RabbitMQ's list of members."""
-        names = {each: self._names.get(each, self._default_name(each)) for each in (*self._peers, peer)}
-        unmatched = [each for each, name in names.items() if name not in self._members]
+        names = {node: self._names.get(node, self._default_name(node)) for node in (*self._peers, peer)}
+        unmatched = [node for node, name in names.items() if name not in self._members]
         spare = self._members - set(names.values())
         return min(spare) if peer not in self._names and unmatched == [peer] and len(spare) == 1 else names[peer]
 

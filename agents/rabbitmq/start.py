@@ -165,7 +165,7 @@ class Coordinator:
     def _given_up(self, silent: set[str]) -> frozenset[str]:
         """Return the *silent* peers that are offline, and without which the operator has approved a start."""
         approvals = read_approvals(self._host, self._broker.context.instance) if silent else []
-        approved = frozenset(node for each in approvals for node in each.nodes) & silent
+        approved = frozenset(node for approval in approvals for node in approval.nodes) & silent
         return approved - self._host.attributes.members() if approved else approved
 
     def decide(self, states: States, own_state: str | None = None) -> Decision:

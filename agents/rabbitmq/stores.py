@@ -25,8 +25,8 @@ def down_vhosts(broker: Broker) -> list[str]:
     """Return the virtual hosts that the broker reports as down. It refuses their clients. Empty without an answer."""
     result = broker.control().run("rabbitmq-diagnostics", "check_virtual_hosts", "--formatter", "json")
     # The tool prints its JSON on either stream, possibly after a line "Error:".
-    _, found, rest = (result.out + result.err).partition('"down_vhosts":')
-    if result.rc != EX_UNAVAILABLE or not found:
+    _, separator, rest = (result.out + result.err).partition('"down_vhosts":')
+    if result.rc != EX_UNAVAILABLE or not separator:
         return []
     try:
         return string_list(json.JSONDecoder().raw_decode(rest.lstrip())[0])

@@ -40,7 +40,7 @@ class Certificates:
     def expiry_times(self, records: Iterable[WatchRecord]) -> dict[str, float]:
         """Return the last known ``{path: Unix time}``. If that is old or lacks one of *records*, begin to renew it."""
         times, now = self._times, self._host.clock.monotonic()
-        ours = {each.instance: each for each in records if each.agent}
+        ours = {record.instance: record for record in records if record.agent}
         if (now >= self._expires or ours.keys() - self._instances) and not (self._reader and self._reader.is_alive()):
             self._instances, self._expires = set(ours), now + LIFETIME
             self._reader = threading.Thread(target=self._read, args=(ours.values(),), name="certificates", daemon=True)

@@ -199,7 +199,9 @@ class Sentinel:
         scan_at = clock.monotonic() + SCAN_INTERVAL
         while not self._stopping:
             timeout = max(0.0, tick_at - clock.monotonic())
-            busy_servers = [each for each in (self._control, self._metrics) if each is not None and each.busy]
+            busy_servers = [
+                candidate for candidate in (self._control, self._metrics) if candidate is not None and candidate.busy
+            ]
             # Wake up more often while clients are connected, to enforce their timeout.
             events = self._poll.poll(min(timeout, POLL_INTERVAL if busy_servers else TICK_INTERVAL) * 1000)
             now = clock.monotonic()
@@ -213,8 +215,8 @@ class Sentinel:
                 self._flush_decisions()
                 for fd in fds:
                     self._on_ready(fd, now)
-                for each in busy_servers:
-                    each.expire(now)
+                for busy_server in busy_servers:
+                    busy_server.expire(now)
                 if now >= tick_at:
                     self._tick(now)
                     if now >= scan_at:
@@ -273,9 +275,9 @@ class Sentinel:
             self._poll.register(fd, select.POLLIN)
         for key, reason in self._readiness.tick():
             self._machine.on_fault(key, reason, now)
-        for each in (self._control, self._metrics):
-            if each is not None:
-                each.expire(now)
+        for listener in (self._control, self._metrics):
+            if listener is not None:
+                listener.expire(now)
 
     def _scan(self, now: float) -> None:
         """Poll the socket path, the records and the pid files for changes, and renew the sentinel's own lease."""
@@ -370,7 +372,7 @@ class Sentinel:
 
     def _on_outcome(self, outcome: Outcome, now: float) -> None:
         incident, instance = outcome.incident, outcome.incident.key[0]
-        entry = next((each for each in self._entries if each.incident is incident), None)
+        entry = next((other for other in self._entries if other.incident is incident), None)
         summary = outcome.kind if not outcome.reason else f"{outcome.kind}: {outcome.reason}"
         repeated = entry is not None and entry.outcome == summary
         if entry is not None:
@@ -470,17 +472,21 @@ class Sentinel:
         self._record_dir_id = _identity_and_time(self._record_dir)
         self._reload_at = now + RELOAD_INTERVAL
         try:
-            found, rejected = watch_records.read_all(self._record_dir)
+            records, rejected = watch_records.read_all(self._record_dir)
         except InvalidRecordError as error:
-            found, rejected = {}, {self._record_dir: error.reason}
+            records, rejected = {}, {self._record_dir: error.reason}
         except OSError as error:
-            found, rejected = {}, {self._record_dir: f"cannot be read: {error.strerror}"}
+            records, rejected = {}, {self._record_dir: f"cannot be read: {error.strerror}"}
         for name, reason in rejected.items():
             self._log_rejected(name, reason)
         self._rejected = rejected
-        for instance in [each for each in self._watched if each not in found and not self._uses_pid_file(each)]:
+        for instance in [
+            watched_name
+            for watched_name in self._watched
+            if watched_name not in records and not self._uses_pid_file(watched_name)
+        ]:
             self._forget(instance)
-        for record in found.values():
+        for record in records.values():
             self._watch(record, now)
 
     def _log_rejected(self, name: str, reason: str) -> None:

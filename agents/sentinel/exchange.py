@@ -108,7 +108,7 @@ class Exchange:
         if peers.get(self._node) != self._address:
             raise ValueError(f"the address of {self._node} is no longer {self._address}")
         self._peers = {name: (address, self._port) for name, address in peers.items() if name != self._node}
-        self._received = {name: each for name, each in self._received.items() if name in peers}
+        self._received = {name: received for name, received in self._received.items() if name in peers}
 
     def send(self, reports: Mapping[str, Report]) -> None:
         """Send *reports* to every peer. A peer that misses them treats them as unknown, so errors are ignored."""

@@ -121,7 +121,7 @@ class LostNodeHandler:
             if self._isolation.blocked_addresses():
                 names = node_names(ElementTree.fromstring(self._cluster.query()), members)
                 self._isolation.unblock(
-                    [each for name in names if name in self._peers for each in self._addresses(name)]
+                    [address for name in names if name in self._peers for address in self._addresses(name)]
                 )
             self._unblocked = members
             self._last_unblock_error = ""

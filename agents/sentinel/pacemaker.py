@@ -85,8 +85,10 @@ def report_veto(cib: Element, resource: str, node: str) -> Veto:
     lineage = primitive_and_parents(configuration, resource) if configuration is not None else []
     if configuration is None or not lineage:
         return Veto(f"{resource} is not in the cluster's configuration")
-    state = next((each for each in cib.iterfind("status/node_state") if each.get("uname") == node), None)
-    nodes = [each for each in configuration.iterfind("nodes/node") if each.get("uname") == node]
+    state = next(
+        (node_state for node_state in cib.iterfind("status/node_state") if node_state.get("uname") == node), None
+    )
+    nodes = [entry for entry in configuration.iterfind("nodes/node") if entry.get("uname") == node]
     if not nodes or state is None:
         return Veto(f"node {node} is not in the cluster")
     if reason := unmanaged_reason(cib, resource, node):
@@ -113,7 +115,7 @@ def unclean_nodes(cib: Element, nodes: Collection[int]) -> list[str]:
 def node_names(cib: Element, nodes: Collection[int]) -> set[str]:
     """Return the names of the nodes with these Corosync ids."""
     known = cib.iterfind("configuration/nodes/node")
-    return {each.get("uname") or "" for each in known if _number(each, "id") in nodes}
+    return {node.get("uname") or "" for node in known if _number(node, "id") in nodes}
 
 
 def _shut_down_cleanly(state: Element) -> bool:
@@ -124,12 +126,12 @@ def _shut_down_cleanly(state: Element) -> bool:
 def _history_veto(state: Element, resource: str, node: str) -> Veto:
     """Veto a report unless the operation history shows the resource as active, idle and not already failed."""
     active = False
-    for each in state.iterfind("lrm/lrm_resources/lrm_resource"):
-        name, colon, number = (each.get("id") or "").partition(":")
+    for history in state.iterfind("lrm/lrm_resources/lrm_resource"):
+        name, colon, number = (history.get("id") or "").partition(":")
         if name != resource or (colon and not number.isdecimal()):
             continue
         completed = []
-        for operation in each.iterfind("lrm_rsc_op"):
+        for operation in history.iterfind("lrm_rsc_op"):
             action = operation.get("operation")
             if operation.get("op-status") == PENDING_STATUS or operation.get("rc-code") in PENDING_RC:
                 # A recurring monitor is pending until its first result, which is no reason to delay a report.

@@ -112,10 +112,10 @@ class Tracker:
     def is_outdone(self, peers: Collection[Report]) -> bool:
         """Return whether one of *peers* is ready, by a check that began after this instance had started to fail."""
         since = self._failing_since
-        return since is not None and any(each.verdict.state == READY and each.ready_at > since for each in peers)
+        return since is not None and any(peer.verdict.state == READY and peer.ready_at > since for peer in peers)
 
 
 def _is_rare(peers: Collection[Report]) -> bool:
     """Return whether the *peers* without a fault are at least as many as the instances with one, including ours."""
-    known = [bool(each.verdict.fault) for each in peers if each.verdict.state != UNKNOWN]
+    known = [bool(peer.verdict.fault) for peer in peers if peer.verdict.state != UNKNOWN]
     return known.count(False) >= 1 + known.count(True)

@@ -93,13 +93,14 @@ class Configuration:
     def aliases(self) -> dict[str, dict[str, str]]:
         """Return the parameters of each dns-alias resource by its id."""
         with self._lock:
-            found = self._cib.iterfind("configuration/resources//primitive") if self._cib is not None else ()
+            primitives = self._cib.iterfind("configuration/resources//primitive") if self._cib is not None else ()
             return {
-                each.get("id", ""): {
-                    pair.get("name", ""): pair.get("value", "") for pair in each.iterfind("instance_attributes/nvpair")
+                primitive.get("id", ""): {
+                    pair.get("name", ""): pair.get("value", "")
+                    for pair in primitive.iterfind("instance_attributes/nvpair")
                 }
-                for each in found
-                if (each.get("provider"), each.get("type")) == ("quorate", "dns-alias")
+                for primitive in primitives
+                if (primitive.get("provider"), primitive.get("type")) == ("quorate", "dns-alias")
             }
 
     def _refresh(self) -> None:
@@ -240,9 +241,9 @@ class Readiness:
             reports = self._peer_reports()
             failing = {
                 (node, name)
-                for node, each in reports.items()
-                for name in each
-                if each[name].verdict.state == NOT_READY and not each[name].withdrawn
+                for node, node_reports in reports.items()
+                for name in node_reports
+                if node_reports[name].verdict.state == NOT_READY and not node_reports[name].withdrawn
             }
             # A peer that has begun to fail waits for our evidence, and we may have got the evidence we waited for.
             asked, self._failing_peers = {name for _, name in failing - self._failing_peers}, failing
@@ -276,7 +277,9 @@ class Readiness:
         """Return whether the local instance that listens on *port* is withdrawn."""
         now = self._host.clock.monotonic()
         with self._lock:
-            return any(each.port == port and each.report(now).withdrawn for each in self._instances.values())
+            return any(
+                instance.port == port and instance.report(now).withdrawn for instance in self._instances.values()
+            )
 
     def fault(self, name: str) -> str:
         """Return the kind of fault for which the resource *name* needs a restart on this node, or ""."""

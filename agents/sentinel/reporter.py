@@ -105,7 +105,7 @@ class Reporter:
                     ready.append(incident)
             now = self._clock.monotonic()
             ready += [incident for due, incident in delayed if due <= now]
-            delayed = [each for each in delayed if each[0] > now]
+            delayed = [item for item in delayed if item[0] > now]
             if ready:
                 self.handle(ready)
             elif not self._cluster.known_node:

@@ -91,34 +91,34 @@ def table(status: dict[str, Any]) -> str:
         f"{format_time(status['since'])}, {status['reported']} failures reported, {status['stalls']} stalls"
     ]
     rows = [("INSTANCE", "AGENT", "PID", "STATE", "FAILED CHECKS", "LAST CHECK", "REPORTS", "DETAIL")]
-    for each in status["watched"]:
-        ago = "-" if each["last_check"] is None else f"{each['last_check']:.1f} s ago"
-        agent, failed_checks = each["agent"] or "-", str(each["failed_checks"])
+    for watched in status["watched"]:
+        ago = "-" if watched["last_check"] is None else f"{watched['last_check']:.1f} s ago"
+        agent, failed_checks = watched["agent"] or "-", str(watched["failed_checks"])
         row = (
-            each["instance"],
+            watched["instance"],
             agent,
-            str(each["pid"]),
-            each["state"],
+            str(watched["pid"]),
+            watched["state"],
             failed_checks,
             ago,
-            str(each["reports"]),
-            each["detail"],
+            str(watched["reports"]),
+            watched["detail"],
         )
         rows.append(row)
     lines += _aligned(rows) if len(rows) > 1 else ["no resources are being watched"]
     # A sentinel that has not been restarted since an upgrade sends no readiness.
     verdicts = sorted(
-        (name, node, each["state"], "withdrawn" if each["withdrawn"] else "in service", each["reason"])
+        (name, node, report["state"], "withdrawn" if report["withdrawn"] else "in service", report["reason"])
         for node, reports in status.get("readiness", {}).items()
-        for name, each in reports.items()
+        for name, report in reports.items()
     )
     if verdicts:
         lines += ["", *_aligned([("INSTANCE", "NODE", "READINESS", "TRAFFIC", "REASON"), *verdicts])]
     if status["reports"]:
         lines.append("reports:")
         lines += [
-            f"  {format_time(each['at'])}  {each['instance']}: {each['reason']} ({each['outcome']})"
-            for each in status["reports"]
+            f"  {format_time(failure['at'])}  {failure['instance']}: {failure['reason']} ({failure['outcome']})"
+            for failure in status["reports"]
         ]
     # The reasons come from other nodes, and quote what a service has answered.
     return "\n".join(map(printable, lines)) + "\n"
@@ -136,24 +136,23 @@ def metrics(status: dict[str, Any], counts: dict[str, int], certificates: dict[s
     expires.
     """
     lines = ["# TYPE quorate_sentinel_watched gauge"]
-    for each in status["watched"]:
-        lines.append(
-            f"quorate_sentinel_watched{{{_label('instance', each['instance'])},{_label('state', each['state'])}}} 1"
-        )
+    for watched in status["watched"]:
+        watched_labels = f"{_label('instance', watched['instance'])},{_label('state', watched['state'])}"
+        lines.append(f"quorate_sentinel_watched{{{watched_labels}}} 1")
     lines.append("# TYPE quorate_sentinel_reports_total counter")
-    for instance in sorted({*counts, *(each["instance"] for each in status["watched"])}):
+    for instance in sorted({*counts, *(watched["instance"] for watched in status["watched"])}):
         lines.append(f"quorate_sentinel_reports_total{{{_label('instance', instance)}}} {counts.get(instance, 0)}")
     lines += ["# TYPE quorate_sentinel_stalls_total counter", f"quorate_sentinel_stalls_total {status['stalls']}"]
     lines.append("# TYPE quorate_sentinel_last_check_seconds gauge")
-    for each in status["watched"]:
-        if each["last_check"] is not None:
-            label = _label("instance", each["instance"])
-            lines.append(f"quorate_sentinel_last_check_seconds{{{label}}} {each['last_check']}")
+    for watched in status["watched"]:
+        if watched["last_check"] is not None:
+            label = _label("instance", watched["instance"])
+            lines.append(f"quorate_sentinel_last_check_seconds{{{label}}} {watched['last_check']}")
     gauges: dict[str, list[str]] = {"sentinel_readiness": [], "sentinel_withdrawn": []}
-    for instance, each in sorted(status["readiness"].get(status["node"], {}).items()):
+    for instance, report in sorted(status["readiness"].get(status["node"], {}).items()):
         label = _label("instance", instance)
-        gauges["sentinel_readiness"].append(f"{{{label},{_label('state', each['state'])}}} 1")
-        for name, value in {"sentinel_withdrawn": int(each["withdrawn"]), **each["gauges"]}.items():
+        gauges["sentinel_readiness"].append(f"{{{label},{_label('state', report['state'])}}} 1")
+        for name, value in {"sentinel_withdrawn": int(report["withdrawn"]), **report["gauges"]}.items():
             gauges.setdefault(name, []).append(f"{{{label}}} {value}")
     gauges["certificate_expiry_timestamp_seconds"] = [
         f"{{{_label('path', path)}}} {expiry:.0f}" for path, expiry in sorted(certificates.items())

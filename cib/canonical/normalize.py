@@ -140,7 +140,7 @@ class _Reader:
 
     def _tags(self, section: etree._Element) -> None:
         for tag in section.iterfind("tag"):
-            members = sorted(each.get("id", "") for each in tag.iterfind("obj_ref"))
+            members = sorted(reference.get("id", "") for reference in tag.iterfind("obj_ref"))
             self.settings[("tag", tag.get("id", ""))] = " ".join(members)
 
     def _alerts(self, section: etree._Element) -> None:
@@ -164,8 +164,8 @@ class _Reader:
         for child in text.children(section):
             # Keep the order, because the first matching permission applies. A role reference is identified by its id.
             inner = [
-                text.generic(each, self.resolver.follow, include_ids=each.tag == "role")
-                for each in text.children(child)
+                text.generic(entry, self.resolver.follow, include_ids=entry.tag == "role")
+                for entry in text.children(child)
             ]
             key = self._unique_key(("acl", str(child.tag).removeprefix("acl_"), child.get("name", child.get("id", ""))))
             self.settings[key] = "; ".join(inner)
@@ -215,14 +215,14 @@ class _Reader:
     def _operations(self, key: Key, owners: tuple[etree._Element, ...], promotable: bool) -> None:
         seen: set[str] = set()
         for owner in owners:
-            found: list[str] = []
+            identities: list[str] = []
             for container in owner.iterfind("operations"):
                 for operation in self.resolver.follow(container).iterfind("op"):
                     identity = _operation_key(operation, promotable)
                     if identity not in seen:  # The primitive's operation overrides the template's.
-                        found.append(identity)
+                        identities.append(identity)
                         self._operation((*key, "operation", identity), operation)
-            seen.update(found)
+            seen.update(identities)
 
     def _operation(self, key: Key, operation: etree._Element) -> None:
         # The op element's XML attributes take precedence over its meta attributes.
@@ -252,9 +252,9 @@ class _Reader:
         effective: dict[tuple[str, str], str] = {}
         sets = [self.resolver.follow(child) for owner in owners for child in owner.iterfind(tag)]
         conditional = any(child.find("rule") is not None for child in sets)
-        for each in self.resolver.by_precedence(sets):
-            condition = _condition(each, conditional, self)
-            for pair in self.resolver.pairs([each]):
+        for attribute_set in self.resolver.by_precedence(sets):
+            condition = _condition(attribute_set, conditional, self)
+            for pair in self.resolver.pairs([attribute_set]):
                 effective.setdefault((condition, pair.name), pair.value)
         # "#default" overrides other sets and restores the default, so it is equivalent to no value.
         yield from ((condition, name, value) for (condition, name), value in effective.items() if value != "#default")

@@ -25,12 +25,12 @@ def children(element: etree._Element) -> list[etree._Element]:
 def attributes(element: etree._Element, exclude: tuple[str, ...] = ()) -> dict[str, str]:
     """Return the XML attributes with canonical values, omitting id, description, defaults and *exclude*."""
     defaults = CONSTRAINT_DEFAULTS.get(str(element.tag), {})
-    found = {}
+    values = {}
     for key, value in element.items():
         name, text = str(key), canonical_value(str(key), str(value))
         if name not in ("id", "description", *exclude) and defaults.get(name) != text:
-            found[name] = text
-    return found
+            values[name] = text
+    return values
 
 
 def generic(element: etree._Element, resolve: Resolve, include_ids: bool = False) -> str:
@@ -113,8 +113,8 @@ def _location(element: etree._Element, resolve: Resolve) -> str:
         options["score"] = canonical_value("score", score or "0")
         tail = f"on {node}"
     else:
-        tail = "where " + " or ".join(sorted(rule(each, resolve) for each in rules))
-    extra = "".join(sorted(" " + generic(each, resolve) for each in other))
+        tail = "where " + " or ".join(sorted(rule(child, resolve) for child in rules))
+    extra = "".join(sorted(" " + generic(child, resolve) for child in other))
     return f"location {subject} {tail}{_format_options(options)}{extra}"
 
 

@@ -87,8 +87,8 @@ def _xml_command(element: etree._Element) -> str:
     parent = element.getparent()
     stripped = copy.deepcopy(element)
     etree.strip_tags(stripped, etree.Comment)
-    for each in stripped.iter():
-        each.text = each.tail = None
+    for descendant in stripped.iter():
+        descendant.text = descendant.tail = None
     # Escape non-ASCII characters, because crmsh also splits tokens at Unicode whitespace.
     text = etree.tostring(stripped).decode("ascii")
     if parent is not None and parent.tag in _WRAPPED:

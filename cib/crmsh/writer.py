@@ -66,7 +66,7 @@ def _operation(operation: etree._Element, owner: str) -> Iterator[str]:
         yield f"id={identifier}"
     yield from (_pair(key, value) for key, value in operation.items() if key not in ("id", "name"))
     sets = list(operation.iterchildren(*_OPERATION_SETS))
-    if [each.tag for each in sets] == ["instance_attributes"] and _can_inline(sets[0], identifier):
+    if [attribute_set.tag for attribute_set in sets] == ["instance_attributes"] and _can_inline(sets[0], identifier):
         yield from _pairs(sets[0])
     else:
         yield from _sets(operation, _OPERATION_SETS, identifier)
@@ -125,14 +125,22 @@ def _constraint_resources(constraint: etree._Element, kind: str, names: tuple[st
         # Without the marker, crmsh would parse this number of resources as a constraint without sets.
         return ["_rsc_set_", *sets] if len(sets) == len(names) else sets
     qualifiers = (constraint.get(f"{name}-{kind}") for name in names)
-    return [_qualified(constraint.get(name), each) for name, each in zip(names, qualifiers, strict=True)]
+    return [_qualified(constraint.get(name), qualifier) for name, qualifier in zip(names, qualifiers, strict=True)]
 
 
 def _resource_sets(constraint: etree._Element, kind: str) -> list[str]:
     tokens = []
-    for each in constraint.iterchildren("resource_set"):
-        members = [_qualified(member.get("id"), each.get(kind)) for member in each.iterchildren("resource_ref")]
-        brackets = "[]" if each.get("require-all") == "false" else "()" if each.get("sequential") == "false" else ""
+    for resource_set in constraint.iterchildren("resource_set"):
+        members = [
+            _qualified(member.get("id"), resource_set.get(kind)) for member in resource_set.iterchildren("resource_ref")
+        ]
+        brackets = (
+            "[]"
+            if resource_set.get("require-all") == "false"
+            else "()"
+            if resource_set.get("sequential") == "false"
+            else ""
+        )
         tokens += [brackets[0], *members, brackets[1]] if brackets else members
     return tokens
 
@@ -142,7 +150,7 @@ def _qualified(resource: str | None, qualifier: str | None) -> str:
 
 
 def _tag(tag: etree._Element) -> Iterator[str]:
-    yield " ".join([f"tag {tag.get('id')}", *(each.get("id", "") for each in tag.iterchildren("obj_ref"))])
+    yield " ".join([f"tag {tag.get('id')}", *(reference.get("id", "") for reference in tag.iterchildren("obj_ref"))])
 
 
 def _levels(topology: etree._Element) -> Iterator[str]:
@@ -163,7 +171,7 @@ def _alert(alert: etree._Element) -> Iterator[str]:
     for select in alert.iterchildren("select"):
         selectors = []
         for kind in select.iterchildren(etree.Element):
-            names = " ".join(each.get("name", "") for each in kind.iterchildren("attribute"))
+            names = " ".join(attribute.get("name", "") for attribute in kind.iterchildren("attribute"))
             selectors.append(str(kind.tag).removeprefix("select_") + (f" {{ {names} }}" if names else ""))
         yield f"select {' '.join(selectors)}"
     for number, recipient in enumerate(alert.iterchildren("recipient"), start=1):
@@ -183,9 +191,9 @@ def _properties(properties: etree._Element) -> Iterator[str]:
 
 def _sets(owner: etree._Element, keywords: Mapping[str, str], identifier: str) -> Iterator[str]:
     """Yield a clause for each attribute set of *owner*. *keywords* maps XML tags to crmsh keywords."""
-    for each in owner.iterchildren(*keywords):
-        if len(each):
-            yield _set(keywords[str(each.tag)], each, identifier)
+    for attribute_set in owner.iterchildren(*keywords):
+        if len(attribute_set):
+            yield _set(keywords[str(attribute_set.tag)], attribute_set, identifier)
 
 
 def _set(keyword: str, attributes: etree._Element, owner: str) -> str:
@@ -216,7 +224,7 @@ def _rules(owner: etree._Element, identifier: str) -> Iterator[str]:
             tokens.append(f"$role={rule.get('role')}")
         tokens.append(f"{rule.get('score')}:")
         joined = f" {rule.get('boolean-op', 'and')} ".join(
-            _condition(each) for each in rule.iterchildren(etree.Element)
+            _condition(condition) for condition in rule.iterchildren(etree.Element)
         )
         yield " ".join([*tokens, joined])
 

@@ -159,7 +159,9 @@ class _PcsRenderer:
 
     def levels(self, levels: tuple[Level, ...]) -> list[str]:
         # pcs does not know the device "watchdog", which has no resource.
-        return [_pcs("stonith level add", str(each.index), _target(each), *each.devices, "--force") for each in levels]
+        return [
+            _pcs("stonith level add", str(level.index), _target(level), *level.devices, "--force") for level in levels
+        ]
 
     def alert(self, alert: Alert) -> list[str]:
         if alert.select:

@@ -55,9 +55,9 @@ def cycles(edges: Mapping[T, Iterable[T]]) -> list[list[T]]:
 
 def reachable(edges: Mapping[T, Iterable[T]], start: T) -> set[T]:
     """Return *start* and every node to which a path leads from it."""
-    found, work = {start}, [start]
+    reached, work = {start}, [start]
     while work:
-        new = set(edges.get(work.pop(), ())) - found
-        found |= new
+        new = set(edges.get(work.pop(), ())) - reached
+        reached |= new
         work.extend(new)
-    return found
+    return reached

@@ -68,7 +68,7 @@ class Relations:
             if edge.element is colocation.element
             for member in cib.primitive_ids(edge.first)
         }
-        return [member for member in takewhile(lambda each: each not in waiting, members) if member in placed]
+        return [member for member in takewhile(lambda member: member not in waiting, members) if member in placed]
 
     def companions(self, resource: str) -> set[tuple[str, bool]]:
         """Return (id, whether in the promoted role) for everything that shares a node with the uncloned *resource*."""

@@ -45,7 +45,7 @@ def _position(document: Document, finding: Finding) -> str:
 
 def summary(findings: Sequence[Finding]) -> str:
     """Return the counts by severity, such as ``2 errors, 1 warning, 0 notes``."""
-    counts = [(sum(finding.rule.severity is each for finding in findings), each.value) for each in Severity]
+    counts = [(sum(finding.rule.severity is severity for finding in findings), severity.value) for severity in Severity]
     return ", ".join(f"{count} {name}{'' if count == 1 else 's'}" for count, name in counts)
 
 

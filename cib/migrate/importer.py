@@ -113,7 +113,7 @@ class _Importer:
         parse_topology(_dump(self.topology), "imported topology")
         self._cluster()
         imported = self._services() | self._fencing()
-        self.notes += (f"not imported, stays in the cluster: {each}" for each in self._others(imported))
+        self.notes += (f"not imported, stays in the cluster: {other}" for other in self._others(imported))
 
     def _set(self, parent: dict[str, Any], key: str, item: object) -> str:
         """Set *key* in a part of the topology. If that is invalid, undo it and return the reason."""
@@ -148,9 +148,9 @@ class _Importer:
 
     def _services(self) -> set[str]:
         """Import at most one resource per service, and return their ids."""
-        found = [(each, result) for each in self.cib.services if (result := translate(each))]
+        translated = [(service, result) for service in self.cib.services if (result := translate(service))]
         imported: dict[str, str] = {}
-        for resource, result in sorted(found, key=lambda pair: pair[1].assumed):
+        for resource, result in sorted(translated, key=lambda pair: pair[1].assumed):
             other = imported.get(result.service)
             reason = f"{other} is already imported as that service" if other else self._service(resource, result)
             if reason:
@@ -207,7 +207,7 @@ class _Importer:
         if not instances:
             yield "its permanent location constraints and clone-max allow no instance on a cluster node"
         names = cib.constraint_names(resource.id)
-        orders = [each for each in start_orders(cib) if each.then in names and each.score]
+        orders = [order for order in start_orders(cib) if order.then in names and order.score]
         for other in self._companions(resource):
             if _STORAGE_AGENTS.fullmatch(other.type) and (not cib.clone_of(other.id) or cib.is_promotable(other.id)):
                 yield f"its storage {other.id} moves between nodes"
@@ -223,14 +223,16 @@ class _Importer:
         """Return what must run on the node of *resource*, through any chain of groups and mandatory colocations."""
         cib = self.cib
         beside: dict[str, set[str]] = defaultdict(set)
-        for each in (each for each in all_colocations(cib) if each.score >= INFINITY):
-            for dependent, primary in product(cib.primitive_ids(each.dependent), cib.primitive_ids(each.primary)):
+        for colocation in (candidate for candidate in all_colocations(cib) if candidate.score >= INFINITY):
+            for dependent, primary in product(
+                cib.primitive_ids(colocation.dependent), cib.primitive_ids(colocation.primary)
+            ):
                 beside[dependent].add(primary)
                 # What follows a single instance is always beside it. A clone also runs without its dependents.
                 if not cib.clone_of(primary):
                     beside[primary].add(dependent)
-        found = reachable(beside, resource.id)
-        return [each for each in cib.primitives if each.id in found]
+        colocated = reachable(beside, resource.id)
+        return [primitive for primitive in cib.primitives if primitive.id in colocated]
 
     def _member_obstacles(
         self, resource: Primitive, result: Translation, nodes: list[str], instances: int
@@ -264,7 +266,12 @@ class _Importer:
             self._set_values(service, key, values, f"{resource.id}: {label}")
         for action, old_actions in (("start", ("start", "promote")), ("stop", ("stop", "demote"))):
             # The old timeouts may have been raised for a long SST. The heartbeat agent starts the server in promote.
-            longest = max((each.timeout for each in resource.operations if each.name in old_actions), default=0) // 1000
+            longest = (
+                max(
+                    (operation.timeout for operation in resource.operations if operation.name in old_actions), default=0
+                )
+                // 1000
+            )
             if longest > registry.load(result.service).action_timeout(action, 0):
                 self._set(service, "operations", {**service.get("operations", {}), action: {"timeout": f"{longest}s"}})
 
@@ -273,7 +280,7 @@ class _Importer:
         cib = self.cib
         if not cib.fencing_enabled:
             return set()
-        devices = [_device(each) for each in cib.devices]
+        devices = [_device(device) for device in cib.devices]
         if cib.watchdog:
             timeout = value(cib.properties, "stonith-watchdog-timeout")
             devices.append({"name": "watchdog", "template": "watchdog", "timeout": timeout})
@@ -284,11 +291,15 @@ class _Importer:
             for name, pair in device.primitive.parameters.items():
                 if secret.objection(name, pair.value):
                     self.notes.append(f"{device.id}: parameter {name} is a secret, and stays only in the cluster")
-        return {each.id for each in cib.devices}
+        return {device.id for device in cib.devices}
 
     def _others(self, imported: set[str]) -> Iterator[str]:
         cib = self.cib
-        yield from (f"resource {each.id} ({each.agent})" for each in cib.primitives if each.id not in imported)
+        yield from (
+            f"resource {primitive.id} ({primitive.agent})"
+            for primitive in cib.primitives
+            if primitive.id not in imported
+        )
         for label, path in (
             ("bundles", "resources/bundle/@id"),
             ("constraints", "constraints/*/@id"),
@@ -309,7 +320,9 @@ def _settings(pairs: Pairs, *skipped: str) -> dict[str, str]:
 def _is_simple(device: Device) -> bool:
     """Whether *device* has a static host list, and no rule or operation that its topology entry would lose."""
     resource = device.primitive
-    special = any(each.on_fail or each.parameters or not each.enabled for each in resource.operations)
+    special = any(
+        operation.on_fail or operation.parameters or not operation.enabled for operation in resource.operations
+    )
     return bool(device.hosts) and not special and resource.element.find("instance_attributes/rule") is None
 
 
@@ -317,12 +330,12 @@ def _device(device: Device) -> dict[str, Any]:
     resource = device.primitive
     parameters = _settings(resource.parameters, "pcmk_host_list")
     operations = {
-        each.name: {
-            "timeout": f"{each.timeout // 1000}s",
-            **({"interval": f"{each.interval // 1000}s"} if each.interval else {}),
+        operation.name: {
+            "timeout": f"{operation.timeout // 1000}s",
+            **({"interval": f"{operation.interval // 1000}s"} if operation.interval else {}),
         }
-        for each in resource.operations
-        if each.recurring or each.name == "start"
+        for operation in resource.operations
+        if operation.recurring or operation.name == "start"
     }
     entry = {
         "name": device.id,

@@ -75,8 +75,8 @@ def migrate(
     for warning in check_change(before.root, switched(before.root, wanted, switches), allowed):
         report(f"warning: {warning}")
     migration = _Migration(cluster, switches, timeout, _running_instances(before, switches))
-    for each in switches:
-        report(f"{each.resource}: {each.old} → {each.new}")
+    for switch in switches:
+        report(f"{switch.resource}: {switch.old} → {switch.new}")
     if dry_run:
         return
     report(f"CIB backup: {backups.save(text, backups.default_directory())}")
@@ -130,23 +130,30 @@ def _never_completes(cib: CibView, step: Step) -> bool:
 def _running_instances(cib: CibView, switches: Sequence[Switch]) -> set[tuple[str, str]]:
     """Return (resource, node) for each instance to switch. Raises Problem unless the cluster is ready for that."""
     state = simulate(_managed(cib.root), run=False, now=current_time())
-    ids = {each.resource for each in switches}
-    instances = [each for each in state.active if each.resource in ids]
+    ids = {switch.resource for switch in switches}
+    instances = [instance for instance in state.active if instance.resource in ids]
     obstacles = [f"node {name} is offline" for name in cib.members if name not in state.online]
-    obstacles += [f"{name} is not running" for name in sorted(ids - {each.resource for each in instances})]
+    obstacles += [f"{name} is not running" for name in sorted(ids - {instance.resource for instance in instances})]
     obstacles += sorted(
-        f"{each.resource} on {each.node} is {'failed' if each.failed else each.role if each.managed else 'unmanaged'}"
-        for each in instances
-        if each.failed or not each.managed or each.role not in ("Started", "Promoted")
+        f"{instance.resource} on {instance.node} is "
+        f"{'failed' if instance.failed else instance.role if instance.managed else 'unmanaged'}"
+        for instance in instances
+        if instance.failed or not instance.managed or instance.role not in ("Started", "Promoted")
     )
     obstacles += [f"Pacemaker is about to {action}" for action in state.actions if not action.blocked]
     if any(cib.by_id[name].provider == QUORATE_PROVIDER for name in ids):
         # It would keep checking the services with our agents, and report the other agents' planned stops as failures.
-        sentinels = {each.id for each in cib.primitives if (each.provider, each.type) == (QUORATE_PROVIDER, SENTINEL)}
-        obstacles += {f"{each.owner} must be stopped first" for each in state.active if each.resource in sentinels}
+        sentinels = {
+            primitive.id
+            for primitive in cib.primitives
+            if (primitive.provider, primitive.type) == (QUORATE_PROVIDER, SENTINEL)
+        }
+        obstacles += {
+            f"{instance.owner} must be stopped first" for instance in state.active if instance.resource in sentinels
+        }
     if obstacles:
         raise Problem(f"{'; '.join(obstacles)}; nothing was changed")
-    return {(each.resource, each.node) for each in instances}
+    return {(instance.resource, instance.node) for instance in instances}
 
 
 class _Migration:
@@ -193,8 +200,8 @@ class _Migration:
     def _probe(self) -> None:
         """Delete the resources' history, and wait for the probes that Pacemaker then runs."""
         self._wait_while(_has_runnable_actions)
-        for each in self.switches:
-            self.run("crm_resource", "--refresh", "--force", "--resource", each.clone)
+        for switch in self.switches:
+            self.run("crm_resource", "--refresh", "--force", "--resource", switch.clone)
         # The refresh returns before the CIB is updated, so the cluster can look idle.
         self._wait_while(lambda cib: self._has_old_history(cib) or _has_runnable_actions(cib))
 
@@ -217,14 +224,17 @@ class _Migration:
         """Describe the instances that are not running, or else what Pacemaker would do outside maintenance mode."""
         cib = read_cib(parse(query(self.cluster)))
         state = simulate(_managed(cib.root), run=False, now=current_time())
-        found = []
+        problems = []
         for resource, node in sorted(self.running - {(e.resource, e.node) for e in state.active if not e.failed}):
-            reasons = [each.exit_reason or f"exit code {each.rc}" for each in failed_operations(cib, resource, node)]
-            found.append(
+            reasons = [
+                operation.exit_reason or f"exit code {operation.rc}"
+                for operation in failed_operations(cib, resource, node)
+            ]
+            problems.append(
                 f"{cib.by_id[resource].agent} reports for {resource} on {node}: {['not running', *reasons][-1]}"
             )
-        found = found or [f"Pacemaker would {action}" for action in state.actions if not action.blocked]
-        return Redactor([cib.root]).redact("; ".join(found))
+        problems = problems or [f"Pacemaker would {action}" for action in state.actions if not action.blocked]
+        return Redactor([cib.root]).redact("; ".join(problems))
 
     def settle(self) -> None:
         """Wait until no actions are pending. Raises Failed."""

@@ -65,7 +65,7 @@ def switched(current: etree._Element, source: CibView, switches: Sequence[Switch
     """
     result = copy.deepcopy(current)
     cib = read_cib(result)
-    stated = {each.get("id"): each for each in source.configuration.iterfind("constraints/*")}
+    stated = {element.get("id"): element for element in source.configuration.iterfind("constraints/*")}
     for switch in switches:
         old, new = cib.container_by_id[switch.clone], source.container_by_id[switch.clone]
         put(next(old.element.iterancestors()), new.element)
@@ -84,7 +84,9 @@ def _remove_promotion(constraint: etree._Element, names: set[str]) -> None:
     if "first-action" in constraint.attrib:
         # then-action defaults to first-action, which may change below.
         constraint.set("then-action", constraint.get("then-action") or constraint.attrib["first-action"])
-    places = [(constraint, each) for key in _QUALIFIERS if constraint.get(key) in names for each in _QUALIFIERS[key]]
+    places = [
+        (constraint, qualifier) for key in _QUALIFIERS if constraint.get(key) in names for qualifier in _QUALIFIERS[key]
+    ]
     places += [(rule, "role") for rule in constraint.iterfind("rule")]
     for resource_set in constraint.iterfind("resource_set"):
         members = set(resource_set.xpath("resource_ref/@id"))

@@ -92,7 +92,7 @@ class Authority:
         if not self._has(_CA_KEY):
             raise self._problem(file, f"is missing; supply it with its key, or supply {_CA_KEY} to have it issued")
         signer = self._key(_CA_KEY)
-        issuer = next((each for each in self._trusted if each.public_key() == signer.public_key()), None)
+        issuer = next((authority for authority in self._trusted if authority.public_key() == signer.public_key()), None)
         if issuer is None:
             raise self._problem(_CA_KEY, f"belongs to no certificate in {_CA}")
         now = datetime.now(UTC)
@@ -121,10 +121,10 @@ class Authority:
                 return f"{subject}is not valid before {current.not_valid_before_utc:%Y-%m-%d %H:%M} UTC"
             if current in self._trusted and _has_signed(current, current):
                 return ""
-            issuers = [each for each in candidates if _has_signed(each, current)]
+            issuers = [candidate for candidate in candidates if _has_signed(candidate, current)]
             if not issuers:
                 break
-            current = max(issuers, key=lambda each: each.not_valid_after_utc)
+            current = max(issuers, key=lambda candidate: candidate.not_valid_after_utc)
         return f"does not lead to a root certificate in {_CA}"
 
     def _purpose_fault(self, certificate: x509.Certificate, names: Sequence[str]) -> str:
@@ -143,8 +143,8 @@ class Authority:
         try:
             certificates = x509.load_pem_x509_certificates(self._secrets.file(f"{self._directory}/{file}", bytes))
             # These are parsed only on first use.
-            for each in certificates:
-                _ = each.extensions, each.public_key()
+            for certificate in certificates:
+                _ = certificate.extensions, certificate.public_key()
         except (ValueError, UnsupportedAlgorithm, x509.DuplicateExtension, x509.InvalidVersion):
             raise self._problem(file, "is not a certificate in PEM format") from None
         return certificates
@@ -175,7 +175,7 @@ def _encode_key(key: _Key) -> bytes:
 
 def _encode(certificates: Sequence[x509.Certificate]) -> bytes:
     """Return only the certificates. A supplied file may also contain a key, which must not be installed with them."""
-    return b"".join(each.public_bytes(serialization.Encoding.PEM) for each in certificates)
+    return b"".join(certificate.public_bytes(serialization.Encoding.PEM) for certificate in certificates)
 
 
 def _self_signed(title: str, key: _Key) -> bytes:

@@ -24,7 +24,7 @@ def files(site: Site) -> dict[str, list[ConfigFile]]:
     """Return the files of each hypervisor and of the hosts of nova-api, by host name."""
     compute = site.topology.compute
     api = site.services.get("nova-api")
-    offered = [each.passthrough for each in compute.settings if each.passthrough]
+    offered = [setting.passthrough for setting in compute.settings if setting.passthrough]
     controllers = set() if not offered else set(api.hosts) if api else {node.name for node in site.topology.nodes}
     selected: dict[str, list[int]] = {host: [] for host in controllers}
     for index, setting in enumerate(compute.settings):
@@ -45,7 +45,7 @@ def files(site: Site) -> dict[str, list[ConfigFile]]:
 
 
 def _timer(compute: Compute, settings: Sequence[ComputeSetting]) -> Iterator[ConfigFile]:
-    timeout = sum(each.agent.action_timeout(action, 0) for each in settings for action in ("monitor", "start"))
+    timeout = sum(setting.agent.action_timeout(action, 0) for setting in settings for action in ("monitor", "start"))
     # In milliseconds. The repair takes time too, and must be complete within the interval.
     period = compute.interval - min(compute.interval // 4, 1000)
     monitor_timeout = min(max(period, _MIN_MONITOR_TIMEOUT), _MAX_MONITOR_TIMEOUT)
@@ -56,10 +56,12 @@ def _timer(compute: Compute, settings: Sequence[ComputeSetting]) -> Iterator[Con
 
 
 def _options(settings: Sequence[ComputeSetting]) -> Iterator[ConfigFile]:
-    routers = [f"dhcp-option=tag:{tag},option:router,{address}" for each in settings for tag, address in each.routers]
+    routers = [
+        f"dhcp-option=tag:{tag},option:router,{address}" for setting in settings for tag, address in setting.routers
+    ]
     if routers:
         yield _lines("/etc/dnsmasq.d/60-quorate.conf", routers)
-    if card := next((each for each in settings if each.mlx4_ports), None):
+    if card := next((setting for setting in settings if setting.mlx4_ports), None):
         count = int(dict(card.parameters)["count"])
         types = ",".join(_MLX4_PORT_TYPES[port] for port in card.mlx4_ports)
         # probe_vf=0 leaves all VFs to the instances.
@@ -72,20 +74,20 @@ def _nova(
 ) -> Iterator[ConfigFile]:
     """See https://docs.openstack.org/nova/latest/admin/pci-passthrough.html. Aliases must be equal on all hosts."""
     devices = [
-        {"address": dict(each.parameters)["device"], **_ids(each.passthrough)}
-        | ({"physical_network": each.passthrough.physical_network} if each.passthrough.physical_network else {})
-        for each in settings
-        if each.passthrough
+        {"address": dict(setting.parameters)["device"], **_ids(setting.passthrough)}
+        | ({"physical_network": setting.passthrough.physical_network} if setting.passthrough.physical_network else {})
+        for setting in settings
+        if setting.passthrough
     ]
     if devices or is_controller:
-        aliases = [{"name": each.alias, **_ids(each), "device_type": "type-VF"} for each in offered]
-        lines = [f"device_spec = {json.dumps(each)}" for each in devices]
-        options = _lines(NOVA_OPTIONS, ["[pci]", *lines, *(f"alias = {json.dumps(each)}" for each in aliases)])
+        aliases = [{"name": device.alias, **_ids(device), "device_type": "type-VF"} for device in offered]
+        lines = [f"device_spec = {json.dumps(device)}" for device in devices]
+        options = _lines(NOVA_OPTIONS, ["[pci]", *lines, *(f"alias = {json.dumps(alias)}" for alias in aliases)])
         yield from read_by(["nova-api"] if is_controller else [], [options])
     requests = defaultdict(list)
-    for each in offered:
-        for flavor, count in each.flavors:
-            requests[flavor].append(f"{each.alias}:{count}")
+    for device in offered:
+        for flavor, count in device.flavors:
+            requests[flavor].append(f"{device.alias}:{count}")
     if requests and is_controller:
         yield ConfigFile(FLAVOR_SCRIPT, render_template("flavors.sh", requests=requests), mode=0o755)
 

@@ -93,7 +93,7 @@ def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
         provider_options["socket.dynamic"] = "true"
     # A second wsrep_provider_options line would replace the first.
     given = (settings.pop(f"{prefix}wsrep_provider_options", "").strip("\"'") for prefix in ("", "loose_"))
-    pairs = (each.partition("=") for each in ";".join(given).split(";"))
+    pairs = (option.partition("=") for option in ";".join(given).split(";"))
     provider_options |= {name.strip(): value.strip() for name, _, value in pairs if name.strip()}
     return render_template(
         "galera.cnf",

@@ -34,19 +34,23 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         if service.uses_tls and site.frontend.addresses and not site.certificate:
             raise Problem(f"frontend: {service.name} uses TLS, but HAProxy would serve plain HTTP; set 'certificate'")
     # The database stays off the front end addresses, unless a client has no proxy on its own node.
-    remote_clients = any(each.databases and each.hosts.keys() - site.proxy_hosts for each in site.services.values())
+    remote_clients = any(
+        service.databases and service.hosts.keys() - site.proxy_hosts for service in site.services.values()
+    )
     if remote_clients and site.database and ("public", site.internal_address) in site.frontend.addresses:
         site.warnings.add("frontend: the database is offered on the public address; add one named 'internal'")
     settings = {"maxconn": "8000", "user": "haproxy", "group": "haproxy"} | site.config.options("haproxy")
     database_address = site.internal_address if remote_clients else None
     # Only Neutron's agents use the metadata API.
     addresses = {
-        each.name: [ip for label, ip in site.frontend.addresses if (label, each.name) != ("public", "nova-metadata")]
-        for each in http
+        service.name: [
+            ip for label, ip in site.frontend.addresses if (label, service.name) != ("public", "nova-metadata")
+        ]
+        for service in http
     }
     listeners = {
         "database": 0 if site.database is None else 2 if database_address else 1,
-        "loopback": sum(bool(each.project) for each in http),
+        "loopback": sum(bool(service.project) for service in http),
         "front_end": sum(map(len, addresses.values())),
     }
     galera_members = len(site.services["galera"].hosts) if "galera" in site.services else 0

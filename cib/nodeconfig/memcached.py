@@ -63,4 +63,4 @@ def authtoken_options(site: Site, secrets: Secrets) -> dict[str, str]:
 
 def _servers(site: Site) -> str:
     addresses = (host.address for host in site.cache_hosts.values())
-    return ",".join(f"inet6:[{each}]:{PORT}" if ":" in each else f"{each}:{PORT}" for each in addresses)
+    return ",".join(f"inet6:[{address}]:{PORT}" if ":" in address else f"{address}:{PORT}" for address in addresses)

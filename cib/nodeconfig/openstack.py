@@ -60,8 +60,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
             yield from read_by([service.name], [_default_file(site, host, service, service.agent, secrets)])
     for project, services in projects.items():
         sections = _sections(site, host, services, secrets)
-        content, names = render_template("oslo.conf", sections=sections), tuple(each.name for each in services)
-        for config, user in {each.parameters["config"]: each.parameters["user"] for each in services}.items():
+        content, names = render_template("oslo.conf", sections=sections), tuple(service.name for service in services)
+        for config, user in {service.parameters["config"]: service.parameters["user"] for service in services}.items():
             path = f"{config}.d/{FRAGMENT}"
             check = render_template("heat-key.sh", config=config, path=path, user=user) if project == "heat" else b""
             yield ConfigFile(

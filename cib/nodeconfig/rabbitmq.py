@@ -31,7 +31,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         return
     if len({"." in name for name in broker.hosts}) > 1:
         raise Problem("nodes: RabbitMQ cannot mix short and fully qualified node names; use one form for all brokers")
-    if named := [name for name, each in broker.hosts.items() if not numeric(each.address)]:
+    if named := [name for name, member in broker.hosts.items() if not numeric(member.address)]:
         raise Problem(f"remotes: RabbitMQ listens on the address of {named[0]}, so that must be an IP address")
     parameters = broker.parameters
     user, vhost = parameters["user"], services_vhost(broker)
@@ -61,7 +61,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     if site.tls_everywhere:
         yield from tls.server_files(site, host, secrets, _TLS, user)
         yield from _distribution_files(host, secrets, user)
-    addresses = {name: _erlang_address(each.address) for name, each in broker.hosts.items()}
+    addresses = {name: _erlang_address(member.address) for name, member in broker.hosts.items()}
     yield ConfigFile(_INETRC, render_template("erl_inetrc", addresses=addresses, ipv6=site.ipv6))
     # The CLI tools and the broker register with epmd on the loopback address.
     listen = dict.fromkeys((host.address, LOOPBACK, *(("::1",) if site.ipv6 else ())))

@@ -76,8 +76,8 @@ def require_deployable(site: Site) -> None:
         if path.rstrip("/").rpartition("/")[2] != name:
             raise Problem(f"config.openstack.keystone.{section}.key_repository: the directory must be named {name}")
     if "keystone" in site.services and site.proxy_hosts and not site.frontend.addresses:
-        apis = (each for each in site.services.values() if each.project)
-        if lacking := sorted({node for each in apis for node in each.hosts} - site.proxy_hosts.keys()):
+        apis = (service for service in site.services.values() if service.project)
+        if lacking := sorted({node for api in apis for node in api.hosts} - site.proxy_hosts.keys()):
             raise Problem(f"frontend: {lacking[0]} has no HAProxy, so it needs a front end address to reach the others")
     if "keystone" in site.services and len(nodes) > 1 and not site.proxy_hosts:
         raise Problem(

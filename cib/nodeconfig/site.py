@@ -63,8 +63,14 @@ class Deployed:
     @property
     def address_is_rendered(self) -> bool:
         """Whether our files choose the listen address, which they do only for Debian's default HTTP servers."""
-        layout = (each for each in self.agent.parameters if each.name in ("bind", "binary", "unit", "apache_config"))
-        return self.is_http and all(self.parameters[each.name] == (each.default or "") for each in layout)
+        layout = (
+            parameter
+            for parameter in self.agent.parameters
+            if parameter.name in ("bind", "binary", "unit", "apache_config")
+        )
+        return self.is_http and all(
+            self.parameters[parameter.name] == (parameter.default or "") for parameter in layout
+        )
 
     @property
     def uses_tls(self) -> bool:
@@ -178,7 +184,7 @@ class Site:
 
     def _cache_hosts(self) -> dict[str, Host]:
         for resource in self.topology.resources:
-            types = (each.type.removesuffix(".service") for each in resource.primitives)
+            types = (primitive.type.removesuffix(".service") for primitive in resource.primitives)
             if resource.clone is not None and "memcached" in types:
                 return self._place(f"resources.{resource.name}", resource.placement)
         return {}
@@ -189,7 +195,7 @@ class Site:
         for agent in SERVICE_AGENTS:
             service = managed.get(agent.name)
             if service or agent.name in self.config.other_services:
-                parameters = {each.name: each.default or "" for each in agent.parameters}
+                parameters = {parameter.name: parameter.default or "" for parameter in agent.parameters}
                 unmanaged = parameters_with_tls(agent, {}) if self.tls_everywhere else {}
                 parameters.update(service.parameters if service else unmanaged)
                 hosts = self._place(f"services.{agent.name}", service.placement if service else Placement())

@@ -97,8 +97,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield the files of *host* that belong to no service's own configuration."""
     if not site.tls_everywhere:
         return
-    if host.name in site.proxy_hosts or any(host.name in each.hosts for each in site.services.values()):
-        clients = [each.name for each in site.services.values() if each.is_http or each.project]
+    if host.name in site.proxy_hosts or any(host.name in other.hosts for other in site.services.values()):
+        clients = [other.name for other in site.services.values() if other.is_http or other.project]
         yield from read_by(["haproxy", *clients], [ca_file(secrets)])
     deployed = [service for name in _NDB_NODES if (service := site.on(host, name))]
     if not deployed:

@@ -181,7 +181,7 @@ def _verify(cib: str, expected: _ExpectedState) -> tuple[str, ...]:
     changes = differences(expected.config, normalize(cib))
     state = read_state(cib)
     active = Counter(map(expected.describe, active_instances(state)))
-    failed = {f"{each.resource} on {each.node}" for each in state.active if each.failed}
+    failed = {f"{instance.resource} on {instance.node}" for instance in state.active if instance.failed}
     return (
         *(f"the configuration differs: {change.label} is {change.action}" for change in changes),
         *(f"{instance} is expected but not running" for instance in sorted((expected.instances - active).elements())),

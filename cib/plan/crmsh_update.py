@@ -34,8 +34,8 @@ def render_update(current: etree._Element, target: etree._Element) -> str:
     refuse_replacements(current, target)
     old, changed = configuration(current), copy.deepcopy(configuration(target))
     for section in changed.iterchildren(etree.Element):
-        before = {_content(each) for each in old.iterfind(f"{section.tag!s}/*")}
-        different = [each for each in section.iterchildren(etree.Element) if _content(each) not in before]
+        before = {_content(element) for element in old.iterfind(f"{section.tag!s}/*")}
+        different = [element for element in section.iterchildren(etree.Element) if _content(element) not in before]
         if section.tag != "fencing-topology" or not different:
             section[:] = different
         if section.tag in OPTION_SETS:
@@ -90,4 +90,6 @@ def _refuse_second_resource(old: CibView, new: CibView) -> None:
 
 
 def _parents(section: etree._Element) -> dict[str, str | None]:
-    return {each.get("id", ""): next(each.iterancestors()).get("id") for each in section.iter(*RESOURCE_TAGS)}
+    return {
+        resource.get("id", ""): next(resource.iterancestors()).get("id") for resource in section.iter(*RESOURCE_TAGS)
+    }

@@ -63,9 +63,9 @@ class Editor:
 
     def unused_id(self, wanted: str) -> str:
         """Reserve and return *wanted*, with a numeric suffix if that id is in use."""
-        wanted = "".join(each if each.isalnum() or each in "_-" else "." for each in wanted)
+        wanted = "".join(character if character.isalnum() or character in "_-" else "." for character in wanted)
         candidates = itertools.chain([wanted], (f"{wanted}-{number}" for number in itertools.count()))
-        identifier = next(each for each in candidates if each not in self._ids)
+        identifier = next(candidate for candidate in candidates if candidate not in self._ids)
         self._ids.add(identifier)
         return identifier
 

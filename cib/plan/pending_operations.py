@@ -51,5 +51,5 @@ def _is_stale(operation: etree._Element, now: float) -> bool:
 
 def _last_failure(operation: etree._Element) -> etree._Element:
     """Return the last-failure entry of the operation's resource, or *operation* itself if there is none."""
-    found = operation.xpath("../lrm_rsc_op[contains(@id, '_last_failure_')]")
-    return found[0] if found else operation
+    failures = operation.xpath("../lrm_rsc_op[contains(@id, '_last_failure_')]")
+    return failures[0] if failures else operation

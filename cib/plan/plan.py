@@ -103,8 +103,8 @@ def outages(current: etree._Element, updated: etree._Element, now: str = "") -> 
     if before == after or current.find("status//lrm_rsc_op") is None:
         return {}
     devices = set(current.xpath("configuration/resources//primitive[@class='stonith']/@id"))
-    found = outage_risks(predict(current, target, now), after)
-    return {resource: risk for resource, risk in found.items() if resource not in devices}
+    by_resource = outage_risks(predict(current, target, now), after)
+    return {resource: risk for resource, risk in by_resource.items() if resource not in devices}
 
 
 def save(plan: Plan, file: str) -> None:
@@ -141,17 +141,17 @@ def _decode_plan(data: Mapping[str, Any]) -> Plan:
         base=Version(**{**base, "nodes": tuple(base["nodes"])}),
         configuration=data["configuration"],
         schema=data["schema"],
-        changes=tuple(_decode_change(each) for each in data["changes"]),
+        changes=tuple(_decode_change(change) for change in data["changes"]),
         prediction=Prediction(
-            effects=tuple(Effect(**each) for each in predicted["effects"]),
-            before=tuple(Instance(**each) for each in predicted["before"]),
-            after=tuple(Instance(**each) for each in predicted["after"]),
+            effects=tuple(Effect(**effect) for effect in predicted["effects"]),
+            before=tuple(Instance(**instance) for instance in predicted["before"]),
+            after=tuple(Instance(**instance) for instance in predicted["after"]),
             fenced=tuple(predicted["fenced"]),
             recurring_changes=tuple(predicted["recurring_changes"]),
             assumed_promotions=tuple(predicted["assumed_promotions"]),
             stalls=tuple(predicted["stalls"]),
         ),
-        risks=tuple(Risk(**each) for each in data["risks"]),
+        risks=tuple(Risk(**risk) for risk in data["risks"]),
     )
 
 

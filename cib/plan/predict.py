@@ -98,7 +98,7 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
     """
     when = now or current_time()
     initial = read_state(current, when)
-    unscored = {(each.resource, each.node) for each in initial.active} - _with_promotion_score(current)
+    unscored = {(instance.resource, instance.node) for instance in initial.active} - _with_promotion_score(current)
     runs = _settle(new, unscored, when)
     baseline = runs if digest(new) == digest(current) else _settle(current, unscored, when)
     # crm_simulate repeats the actions whose effect it does not model. Only a loop that the change adds is an error.
@@ -106,7 +106,7 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
         raise Failed(
             f"the simulated cluster does not settle within {MAX_TRANSITIONS} transitions with this configuration"
         )
-    pending = {_key(each) for run in baseline for each in run.actions}
+    pending = {_key(action) for run in baseline for action in run.actions}
     effects = tuple(
         _effect(action, number, _key(action) in pending)
         for number, run in enumerate(runs, start=1)
@@ -135,7 +135,13 @@ def read_state(cib: str | etree._Element, now: str = "") -> Simulation:
 
 def active_instances(state: Simulation) -> tuple[Instance, ...]:
     """Return the active instances in *state*, sorted and without orphans."""
-    return tuple(sorted(Instance(each.resource, each.node, each.role) for each in state.active if not each.orphaned))
+    return tuple(
+        sorted(
+            Instance(instance.resource, instance.node, instance.role)
+            for instance in state.active
+            if not instance.orphaned
+        )
+    )
 
 
 def current_time() -> str:
@@ -179,12 +185,12 @@ def _with_promotion_score(cib: etree._Element) -> set[tuple[str, str]]:
 def _assumed_promotions(cib: etree._Element, before: Iterable[Instance], after: Iterable[Instance]) -> tuple[str, ...]:
     """Return the promotable resources with an instance that is new or has no promotion score yet."""
     scored = _with_promotion_score(cib)
-    promotable = {each.resource for each in after if each.role in ("Promoted", "Unpromoted")}
-    active = {(each.resource, each.node) for each in before}
+    promotable = {instance.resource for instance in after if instance.role in ("Promoted", "Unpromoted")}
+    active = {(instance.resource, instance.node) for instance in before}
     uncertain = {
-        each.resource
-        for each in after
-        if (each.resource, each.node) not in scored or (each.resource, each.node) not in active
+        instance.resource
+        for instance in after
+        if (instance.resource, instance.node) not in scored or (instance.resource, instance.node) not in active
     }
     return tuple(sorted(promotable & uncertain))
 

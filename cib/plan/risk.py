@@ -35,7 +35,7 @@ def risks(
     *probed* names the resources with probe records, and *records_recur* is true if Pacemaker recreates those records;
     see :mod:`quorate.cib.plan.history_workarounds`.
     """
-    found = [
+    all_risks = [
         *_fencing(prediction),
         *outage_risks(prediction, new).values(),
         *_blocked(prediction),
@@ -47,11 +47,11 @@ def risks(
             else _reload_requires_apply(prediction, probed)
         ),
     ]
-    return tuple(dict.fromkeys(found))
+    return tuple(dict.fromkeys(all_risks))
 
 
 def _fencing(prediction: Prediction) -> Iterator[Risk]:
-    for node in sorted({each.node for each in prediction.caused if each.kind == "fence"}):
+    for node in sorted({effect.node for effect in prediction.caused if effect.kind == "fence"}):
         yield Risk("fencing", f"node {node} will be fenced, which interrupts every resource on it")
 
 
@@ -61,8 +61,8 @@ def outage_risks(prediction: Prediction, new: CanonicalConfig) -> dict[str, Risk
 
 
 def _last_instance_stops(prediction: Prediction, new: CanonicalConfig) -> Iterator[tuple[str, Risk]]:
-    stopped = {each.resource for each in prediction.caused if each.kind == "stop"}
-    after = {each.resource for each in prediction.after}
+    stopped = {effect.resource for effect in prediction.caused if effect.kind == "stop"}
+    after = {instance.resource for instance in prediction.after}
     for resource in sorted(stopped - after):
         reason = "will not run on any node" if ("resource", resource) in new.settings else "is removed while running"
         yield resource, Risk("last-instance", f"{resource} {reason}: its last active instance stops")
@@ -73,7 +73,7 @@ def _outages(prediction: Prediction, new: CanonicalConfig) -> Iterator[tuple[str
     for effect in prediction.caused:
         if effect.kind in ("restart", "recover", "move", "stop") and not effect.blocked:
             interrupted.setdefault((effect.resource, effect.transition), set()).add(effect.node)
-    after = {each.resource for each in prediction.after}
+    after = {instance.resource for instance in prediction.after}
     nodes_by_resource: dict[str, set[str]] = {}
     for instance in prediction.before:
         nodes_by_resource.setdefault(instance.resource, set()).add(instance.node)
@@ -87,9 +87,9 @@ def _outages(prediction: Prediction, new: CanonicalConfig) -> Iterator[tuple[str
             yield resource, Risk("restart-all", message)
         else:
             action = next(
-                _describe_action(each)
-                for each in prediction.caused
-                if each.resource == resource and each.kind in _DISRUPTIVE_ACTIONS
+                _describe_action(effect)
+                for effect in prediction.caused
+                if effect.resource == resource and effect.kind in _DISRUPTIVE_ACTIONS
             )
             yield resource, Risk("restart-only", f"the only instance of {resource} {action}, causing an outage")
 
@@ -140,7 +140,7 @@ def _disabled_safeguards(old: CanonicalConfig, new: CanonicalConfig) -> Iterator
 
 
 def _reload_requires_apply(prediction: Prediction, probed: Collection[str]) -> Iterator[Risk]:
-    reloaded = {each.resource for each in prediction.caused if each.kind == "reload"}
+    reloaded = {effect.resource for effect in prediction.caused if effect.kind == "reload"}
     for resource in sorted(reloaded.intersection(probed)):
         yield Risk(
             "reload-by-apply",
@@ -152,7 +152,7 @@ def _reload_requires_apply(prediction: Prediction, probed: Collection[str]) -> I
 def _restart_despite_reloadable(
     changes: Iterable[Change], prediction: Prediction, probed: Collection[str]
 ) -> Iterator[Risk]:
-    restarted = {each.resource for each in prediction.caused if each.kind == "restart"}
+    restarted = {effect.resource for effect in prediction.caused if effect.kind == "restart"}
     reloadable = {change.subject for change in changes if change.reloadable}
     for resource in sorted(restarted.intersection(probed, reloadable)):
         yield Risk(

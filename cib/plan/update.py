@@ -74,7 +74,7 @@ def update(current: etree._Element, new: etree._Element, implied: Collection[str
     for name, tag in OPTION_SETS.items():
         for section in source.iterfind(name):
             existing = editor.values(_section(target, name), tag)
-            skip = {each for each in implied if in_use or each in existing}
+            skip = {item for item in implied if in_use or item in existing}
             editor.merge(
                 _section(target, name), section, tag, skip | {*PACEMAKER_MANAGED_PROPERTIES} - {"cluster-name"}
             )
@@ -113,8 +113,11 @@ def _update_constraints(result: etree._Element, new: etree._Element, implied: Co
     """Add or replace constraints by id, unless the cluster has the same one. Yield a warning for each omitted order."""
     target, source = configuration(result), configuration(new)
     ours, theirs = Resolver(source), Resolver(target)
-    existing = {each.get("id"): text.constraint(each, theirs.follow) for each in target.iterfind("constraints/*")}
-    stated = {each.get("id"): each for each in source.iterfind("constraints/*")}
+    existing = {
+        constraint.get("id"): text.constraint(constraint, theirs.follow)
+        for constraint in target.iterfind("constraints/*")
+    }
+    stated = {constraint.get("id"): constraint for constraint in source.iterfind("constraints/*")}
     others = {meaning for identifier, meaning in existing.items() if identifier not in stated}
     defaults = {}
     for identifier, constraint in stated.items():
@@ -133,7 +136,7 @@ def _update_constraints(result: etree._Element, new: etree._Element, implied: Co
         later[name, "demote"].add((name, "stop"))
     for first, then in (pair for edge in resource_edges(cib, cib.orders) for pair in _ordered_actions(cib, edge)):
         later[first].add(then)
-    for edge in (each for each in read_cib(new).orders if each.id in defaults):
+    for edge in (order for order in read_cib(new).orders if order.id in defaults):
         pairs = list(_ordered_actions(cib, edge))
         if any(first in reachable(later, then) for first, then in pairs):
             yield f"the default order {edge.id} is omitted: the cluster orders {edge.then} before {edge.first}"
@@ -159,7 +162,7 @@ def level_key(level: etree._Element) -> tuple[str | None, ...]:
 
 def _update_levels(editor: Editor, target: etree._Element, source: etree._Element) -> None:
     """Add or change fencing levels."""
-    existing = {level_key(each): each for each in target.iterfind("fencing-topology/fencing-level")}
+    existing = {level_key(level): level for level in target.iterfind("fencing-topology/fencing-level")}
     for level in source.iterfind("fencing-topology/fencing-level"):
         same = existing.get(level_key(level))
         if same is None:
@@ -175,7 +178,7 @@ def _services(section: etree._Element) -> list[etree._Element]:
 
 def _give_services_recovery_defaults(editor: Editor, target: etree._Element, source: etree._Element) -> None:
     """Set the retry limits that the cluster has no default for on the services' clones, to affect only them."""
-    stated = {each.get("id") for each in _services(source)}
+    stated = {service.get("id") for service in _services(source)}
     wanted = {pair.get("name"): pair.get("value") for pair in source.xpath("rsc_defaults/*[not(rule)]/nvpair")}
     defaults = editor.values(_section(target, "rsc_defaults"), "meta_attributes")
     for service in _services(target):
@@ -188,7 +191,7 @@ def _give_services_recovery_defaults(editor: Editor, target: etree._Element, sou
 
 def _allow_start_retries(editor: Editor, target: etree._Element, source: etree._Element) -> Iterator[str]:
     """Set the one property that the clustered agents depend on, which Pacemaker does not offer per resource."""
-    names = ", ".join(each.get("id", "") for each in _services(source) if each.get("type") in _RETRYING_AGENTS)
+    names = ", ".join(service.get("id", "") for service in _services(source) if service.get("type") in _RETRYING_AGENTS)
     properties = _section(target, "crm_config")
     value = editor.values(properties, "cluster_property_set").get(_FATAL_START)
     if names and value is None:

@@ -57,8 +57,8 @@ def _conflict(cause: str) -> Problem:
 class _Merger:
     def __init__(self, target: etree._Element, source: etree._Element) -> None:
         self.editor = Editor(target)
-        self.existing = {each.get("id"): each for each in target.iter(*_TAGS)}
-        self.stated = {each.get("id") for each in source.iter(*_TAGS)}
+        self.existing = {element.get("id"): element for element in target.iter(*_TAGS)}
+        self.stated = {element.get("id") for element in source.iter(*_TAGS)}
         self.before, self.after = _definitions(target), _definitions(source)
 
     def merge(self, new: etree._Element) -> etree._Element:
@@ -71,8 +71,8 @@ class _Merger:
         else:
             self._update(merged, new)
         wanted = [self.merge(child) for child in members(new)]
-        if [each for each in members(merged) if each in wanted] != wanted:
-            additional = [each for each in members(merged) if each not in wanted]
+        if [member for member in members(merged) if member in wanted] != wanted:
+            additional = [member for member in members(merged) if member not in wanted]
             merged.extend([*wanted, *additional])
         return merged
 
@@ -105,11 +105,11 @@ def _is_secret(name: str, value: str) -> bool:
 
 def _definitions(section: etree._Element) -> dict[str, dict[Key, str]]:
     """Map each resource id to its canonical agent (under the empty key), parameters and operations."""
-    found: dict[str, dict[Key, str]] = defaultdict(dict)
+    definitions: dict[str, dict[Key, str]] = defaultdict(dict)
     for key, value in normalize(section).settings.items():
         if key[0] == "resource" and (len(key) == 2 or key[2] in ("parameter", "operation", "bundle")):
-            found[key[1]][key[2:]] = value
-    return found
+            definitions[key[1]][key[2:]] = value
+    return definitions
 
 
 def _replace_definition(old: etree._Element, new: etree._Element) -> None:

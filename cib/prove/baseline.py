@@ -83,7 +83,7 @@ def coverage_gaps(cib: CibView, invariants: Invariants, state: Simulation) -> It
     for service in services:
         if invariants.min_active(service.id, service.primitives) == 0:
             continue
-        locations = [each for name in (service.id, *service.primitives) for each in locations_of(cib, name)]
+        locations = [location for name in (service.id, *service.primitives) for location in locations_of(cib, name)]
         read = unmodelled & {name for location in locations for name in rule_attributes(cib, location)}
         cause = f"its location rules read {', '.join(sorted(read))}, which cannot be simulated"
         if missing := _missing_role(cib, service, state):

@@ -57,7 +57,7 @@ class InvariantChecker:
         self._baseline_cib = read_cib(parse(baseline.after), NOW)
         self._dependencies = Dependencies(cib)
         self._stalls = baseline.stalls
-        self._fragile = {each.top_level_id: message for each, message in without_spare_member(cib)}
+        self._fragile = {resource.top_level_id: message for resource, message in without_spare_member(cib)}
         self._promoted = {item.owner for item in self._baseline if item.role in PROMOTED_ROLES}
         running = {configured_id(cib, item.resource) for item in self._baseline}
         self._members = {name: running.intersection(members(cib, name)) for name in cib.top_level}
@@ -69,20 +69,22 @@ class InvariantChecker:
 
         If a service has promoted instances in the baseline, only those count.
         """
-        found = Counter(
+        counts = Counter(
             configured_id(self._cib, item.resource)
             for item in active
             if item.role in PROMOTED_ROLES or item.owner not in self._promoted
         )
         return {
-            name: min((found[member] for member in self._members[name]), default=0)
+            name: min((counts[member] for member in self._members[name]), default=0)
             for name, service in self._cib.top_level.items()
             if not service.has_fence_device
         }
 
     def check_baseline(self) -> Iterator[Violation]:
         """Yield the violations that exist without any fault."""
-        for name, stall in {self._cib.top_level_id(each.resource): each for each in reversed(self._stalls)}.items():
+        for name, stall in {
+            self._cib.top_level_id(candidate.resource): candidate for candidate in reversed(self._stalls)
+        }.items():
             if self._invariants.progress:
                 yield Violation(PROGRESS, name, stall.node, str(stall), -1)
         for name, active in self.counts.items():
@@ -94,20 +96,20 @@ class InvariantChecker:
 
     def check(self, phases: tuple[Phase, ...]) -> list[Violation]:
         """Return the violations in *phases*, which are consecutive except for the two sides of a network partition."""
-        found: list[Violation] = []
+        violations: list[Violation] = []
         for index, phase in enumerate(phases):
             if phase.quorate:
-                found += self._check_active(index, phase, phases[:index])
-                found += self._check_ordered(index, phase)
-                found += self._check_undisturbed(index, phase)
+                violations += self._check_active(index, phase, phases[:index])
+                violations += self._check_ordered(index, phase)
+                violations += self._check_undisturbed(index, phase)
             if index == 0 and len(phase.lost) == 1 and not phase.partition:
-                found += self._check_majority(phase)
-            found += self._check_progress(index, phase)
+                violations += self._check_majority(phase)
+            violations += self._check_progress(index, phase)
             if phase.healing:
-                found += self._check_recovery(index, phase)
-            found += self._check_fencing(index, phase, phases)
-            found += self._check_unique(index, phase)
-        return [violation for violation in found if self._invariants.is_enabled(violation.invariant)]
+                violations += self._check_recovery(index, phase)
+            violations += self._check_fencing(index, phase, phases)
+            violations += self._check_unique(index, phase)
+        return [violation for violation in violations if self._invariants.is_enabled(violation.invariant)]
 
     def _minimum(self, name: str) -> int:
         return self._invariants.min_active(name, self._cib.top_level[name].primitives)
@@ -115,7 +117,11 @@ class InvariantChecker:
     def _check_active(self, index: int, phase: Phase, earlier: tuple[Phase, ...]) -> Iterator[Violation]:
         before = self.count_all(healthy(phase.before))
         survivors = self.count_all(item for item in healthy(phase.before) if not phase.affects(item))
-        ends = [self.count_all(healthy(each)) for each in phase.transitions if not each.aborted or each is phase.final]
+        ends = [
+            self.count_all(healthy(transition))
+            for transition in phase.transitions
+            if not transition.aborted or transition is phase.final
+        ]
         for name, service in self._cib.top_level.items():
             minimum = self._minimum(name)
             # A single-instance service may be down while it is recovered, so only its final state counts. A clone
@@ -163,7 +169,7 @@ class InvariantChecker:
 
     def _is_allowed(self, resource: str, node: str) -> bool:
         cib = self._baseline_cib
-        scores = [each.score for each in preferences(cib, resource, node, NOW)]
+        scores = [preference.score for preference in preferences(cib, resource, node, NOW)]
         if scores:
             return -INFINITY not in scores and sum(scores) >= 0
         exclusive = any(location.discovery == "exclusive" for location in locations_of(cib, resource))

@@ -32,15 +32,15 @@ def counterexamples(
         for key, violation in by_key.items():
             first.setdefault(key, (violation, result))
             occurrences[key] = occurrences.get(key, 0) + result.weight
-    found = [Counterexample(violation, None, 0) for violation in baseline_violations]
+    explained = [Counterexample(violation, None, 0) for violation in baseline_violations]
     for number, (key, (violation, result)) in enumerate(first.items()):
         violation, result = _shortest(key, violation, result, run, explainer)
         healing = violation.phase == len(result.phases) - 1
         example = Counterexample(
             violation, result.case, occurrences[key], healing, result.phases[violation.phase].actions
         )
-        found.append(explainer.explain(example) if number < MAX_EXPLAINED else example)
-    return tuple(found)
+        explained.append(explainer.explain(example) if number < MAX_EXPLAINED else example)
+    return tuple(explained)
 
 
 def _key(violation: Violation, explainer: Explainer) -> Key:

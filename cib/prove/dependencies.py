@@ -14,7 +14,11 @@ from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attri
 
 def members(cib: CibView, name: str) -> tuple[str, ...]:
     """Return the primitives in the resource, tag or template *name*. A bundle without one stands for itself."""
-    return cib.primitive_ids(name) or tuple(each.id for each in cib.primitives if each.template == name) or (name,)
+    return (
+        cib.primitive_ids(name)
+        or tuple(primitive.id for primitive in cib.primitives if primitive.template == name)
+        or (name,)
+    )
 
 
 class Dependencies:
@@ -55,10 +59,10 @@ class Dependencies:
 
     def prerequisites(self, names: tuple[str, ...]) -> set[str]:
         """Return *names* and everything that they require, directly or not."""
-        found = set(names)
-        while new := {primary for dependent, primary in self.required if dependent in found} - found:
-            found |= new
-        return found
+        needed = set(names)
+        while new := {primary for dependent, primary in self.required if dependent in needed} - needed:
+            needed |= new
+        return needed
 
 
 def _implicit_colocations(cib: CibView) -> Iterator[tuple[str, str]]:
@@ -68,5 +72,5 @@ def _implicit_colocations(cib: CibView) -> Iterator[tuple[str, str]]:
     providers = [(attribute.name, attribute.resource) for attribute in agent_attributes(cib)]
     providers += [(PROMOTION_PREFIX + name, name) for name in cib.by_id]
     for name in (name for service in cib.top_level for name in members(cib, service)):
-        if read := {each for location in locations_of(cib, name) for each in rule_attributes(cib, location)}:
+        if read := {attribute for location in locations_of(cib, name) for attribute in rule_attributes(cib, location)}:
             yield from ((name, provider) for attribute, provider in providers if attribute in read)

@@ -121,10 +121,10 @@ class Disruptions:
 
     def _preference(self, name: str, node: str, *, promoted: bool = False) -> int:
         # A constraint that `crm resource move` left behind does not show that failback is intended.
-        found = [*preferences(self._final_cib, name, node, NOW)]
+        applicable = [*preferences(self._final_cib, name, node, NOW)]
         if promoted:
-            found += preferences(self._final_cib, name, node, NOW, promoted=True)
-        return sum(each.score for each in found if not each.id.startswith("cli-prefer-"))
+            applicable += preferences(self._final_cib, name, node, NOW, promoted=True)
+        return sum(preference.score for preference in applicable if not preference.id.startswith("cli-prefer-"))
 
     @cached_property
     def _final_cib(self) -> CibView:
@@ -134,12 +134,12 @@ class Disruptions:
         """Return the hosts that gained an instance like *item*."""
         kind = item.instance, item.role
         return self._final_hosts(item) - {
-            self._host(each) for each in self._before if (each.instance, each.role) == kind
+            self._host(placed) for placed in self._before if (placed.instance, placed.role) == kind
         }
 
     def _final_hosts(self, item: ActiveInstance) -> set[str]:
         kind = item.instance, item.role
-        return {self._host(each, final=True) for each in self._after if (each.instance, each.role) == kind}
+        return {self._host(placed, final=True) for placed in self._after if (placed.instance, placed.role) == kind}
 
     def _host(self, item: ActiveInstance, *, final: bool = False) -> str:
         """Return the node to which constraints on *item* refer. For a bundle, that is the container's host."""

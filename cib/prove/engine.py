@@ -160,7 +160,7 @@ class _Prover:
             assumptions=self._assumptions(),
             not_checked=tuple(skipped),
             unknown=(*self._gaps, *unknown),
-            disabled=tuple(each.id for each in self._cib.services if is_disabled(self._cib, each.id)),
+            disabled=tuple(service.id for service in self._cib.services if is_disabled(self._cib, service.id)),
             simulations=self._scheduler.simulations,
         )
 
@@ -304,10 +304,13 @@ class _Prover:
             else "faults occur after all nodes have started together"
         )
         assumptions += [
-            f"{each.name} is {each.active} where {each.resource} runs" for each in agent_attributes(self._cib)
+            f"{attribute.name} is {attribute.active} where {attribute.resource} runs"
+            for attribute in agent_attributes(self._cib)
         ]
         assumptions += [f"the node attribute {name} is never set" for name in sorted(unmodelled_attributes(self._cib))]
-        promotable = [each.id for each in self._cib.containers if each.promotable and each.parent is None]
+        promotable = [
+            container.id for container in self._cib.containers if container.promotable and container.parent is None
+        ]
         if promotable:
             named = ", ".join(promotable)
             assumptions.append(f"every running instance of {named} has a promotion score")
@@ -333,4 +336,4 @@ def _placement(active: Iterable[ActiveInstance]) -> Placement:
 def _actions(phase: Phase) -> tuple[PlannedAction, ...]:
     actions = [action for transition in phase.transitions for action in transition.actions]
     # Every transition repeats the actions that are still blocked.
-    return tuple(each for number, each in enumerate(actions) if not (each.blocked and each in actions[:number]))
+    return tuple(action for number, action in enumerate(actions) if not (action.blocked and action in actions[:number]))

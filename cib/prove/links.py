@@ -48,7 +48,7 @@ def shortest_path(graph: tuple[Link, ...], causes: frozenset[str], effect: str) 
 def describe_locations(cib: CibView, service: str) -> Iterator[str]:
     """Describe each location constraint that applies to *service* or a resource in it."""
     members = (service, *cib.primitive_ids(service))
-    for location in dict.fromkeys(each for member in members for each in locations_of(cib, member)):
+    for location in dict.fromkeys(constraint for member in members for constraint in locations_of(cib, member)):
         if location.node is None:
             yield f"location {location.id} places {service} by a rule"
             continue

@@ -237,9 +237,13 @@ class FaultSimulator:
     def _evicts(self, event: Failure | FailedStart) -> bool:
         """Return whether the operator has asked for the node to be fenced or put in standby after *event*."""
         operations = self._cib.by_id[base_id(event.instance)].operations
-        policies = [each.on_fail for each in operations if each.recurring and each.interval == event.interval]
+        policies = [
+            operation.on_fail
+            for operation in operations
+            if operation.recurring and operation.interval == event.interval
+        ]
         if isinstance(event, FailedStart):
-            starts = [each.on_fail for each in operations if each.name == "start"]
+            starts = [operation.on_fail for operation in operations if operation.name == "start"]
             policies += starts or [value(self._cib.op_defaults, "on-fail") or ""]
         return "fence" in policies or "standby" in policies
 

@@ -58,14 +58,14 @@ class CibView:
     @cached_property
     def remotes(self) -> Mapping[str, Primitive]:
         """The primitives that define remote and guest nodes, by node name."""
-        found: dict[str, Primitive] = {}
+        by_node: dict[str, Primitive] = {}
         for primitive in self.primitives:
             if primitive.agent == "ocf:pacemaker:remote":
-                found[primitive.id] = primitive
+                by_node[primitive.id] = primitive
             guest = value(primitive.meta, "remote-node")
             if guest:
-                found[guest] = primitive
-        return found
+                by_node[guest] = primitive
+        return by_node
 
     @cached_property
     def node_names(self) -> frozenset[str]:
@@ -106,18 +106,18 @@ class CibView:
     @cached_property
     def by_id(self) -> Mapping[str, Primitive]:
         """The primitives by id. If an id is duplicated, the first one wins."""
-        found: dict[str, Primitive] = {}
+        primitives: dict[str, Primitive] = {}
         for primitive in self.primitives:
-            found.setdefault(primitive.id, primitive)
-        return found
+            primitives.setdefault(primitive.id, primitive)
+        return primitives
 
     @cached_property
     def container_by_id(self) -> Mapping[str, Container]:
         """Groups, clones and bundles by id."""
-        found: dict[str, Container] = {}
+        containers: dict[str, Container] = {}
         for container in self.containers:
-            found.setdefault(container.id, container)
-        return found
+            containers.setdefault(container.id, container)
+        return containers
 
     @cached_property
     def resources(self) -> Mapping[str, Primitive | Container]:
@@ -227,11 +227,13 @@ class CibView:
     def clone_of(self, resource: str) -> Container | None:
         """Return the clone or bundle that is or contains *resource*."""
         containers = (self.container_by_id.get(name) for name in self.lineage(resource))
-        return next((each for each in containers if each and each.kind in ("clone", "bundle")), None)
+        return next(
+            (container for container in containers if container and container.kind in ("clone", "bundle")), None
+        )
 
     def primitive_ids(self, name: str) -> tuple[str, ...]:
         """Return the ids of the primitives in the resource or tag *name*."""
-        return tuple(each.id for resource in self.expand(name) for each in self.primitives_of(resource))
+        return tuple(primitive.id for resource in self.expand(name) for primitive in self.primitives_of(resource))
 
     def primitives_of(self, resource: str) -> Iterator[Primitive]:
         """Yield the primitives in *resource*, or *resource* itself if it is a primitive."""

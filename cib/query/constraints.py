@@ -107,7 +107,7 @@ def direct_edges(edges: Iterable[Edge]) -> Iterator[Edge]:
         if edge.then.startswith(JUNCTION):
             before[edge.then].append(edge)
         elif edge.first.startswith(JUNCTION):
-            yield from (replace(edge, first=each.first) for each in before[edge.first])
+            yield from (replace(edge, first=earlier.first) for earlier in before[edge.first])
         else:
             yield edge
 
@@ -122,7 +122,7 @@ def kind_of(order: etree._Element) -> str:
 
 def needs_any_instance(order: etree._Element) -> bool:
     """Return whether an order has ``require-all=false``, so that one instance or set member on any node meets it."""
-    return any(boolean(each.get("require-all")) is False for each in (order, *order.iterfind("resource_set")))
+    return any(boolean(element.get("require-all")) is False for element in (order, *order.iterfind("resource_set")))
 
 
 def referenced_resources(constraint: etree._Element) -> Iterator[tuple[str, etree._Element]]:
@@ -148,7 +148,7 @@ def _ordered_sets(element: etree._Element, strength: int) -> Iterator[Edge]:
     previous: list[str] = []
     details = ("", "")
     for number, resource_set in enumerate(element.iterfind("resource_set")):
-        names = [each.get("id", "") for each in resource_set.iterfind("resource_ref")]
+        names = [reference.get("id", "") for reference in resource_set.iterfind("resource_ref")]
         if not names:
             continue
         detail = resource_set.get("action", "start")
@@ -165,7 +165,7 @@ def _colocated_sets(element: etree._Element, strength: int) -> Iterator[Edge]:
     previous: list[str] = []
     roles = ("", "")
     for number, resource_set in enumerate(element.iterfind("resource_set")):
-        names = [each.get("id", "") for each in resource_set.iterfind("resource_ref")]
+        names = [reference.get("id", "") for reference in resource_set.iterfind("resource_ref")]
         if not names:
             continue
         role = resource_set.get("role", "")

@@ -37,8 +37,8 @@ def shared_targets(devices: Iterable[DeviceSettings]) -> Iterator[tuple[str, str
 def bmc_address(agent: str, parameters: Mapping[str, str]) -> str:
     """Return the address of the BMC in a device's *parameters*, or an empty string for another kind of *agent*."""
     # Without an address parameter, these agents take the plug as the address.
-    found = (parameters[name] for name in ("ip", "ipaddr", "plug", "port") if parameters.get(name))
-    return next(found, "") if _BMC_AGENT.fullmatch(agent) else ""
+    addresses = (parameters[name] for name in ("ip", "ipaddr", "plug", "port") if parameters.get(name))
+    return next(addresses, "") if _BMC_AGENT.fullmatch(agent) else ""
 
 
 def _targets(agent: str, parameters: Mapping[str, str], mapped: str) -> Iterator[tuple[Hashable, str]]:
@@ -58,8 +58,8 @@ def _targets(agent: str, parameters: Mapping[str, str], mapped: str) -> Iterator
             for name, value in parameters.items()
             if not name.startswith("pcmk_") and name not in ("plug", "port", "delay")
         )
-        for each in plug.split(","):
-            yield (agent, switch, each), f"plug {each}"
+        for outlet in plug.split(","):
+            yield (agent, switch, outlet), f"plug {outlet}"
 
 
 def canonical_host(address: str) -> str:

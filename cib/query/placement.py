@@ -92,9 +92,17 @@ def permitted_nodes(cib: CibView, resource: str) -> list[str]:
     symmetric = boolean(value(cib.properties, "symmetric-cluster")) is not False
 
     def permits(node: str) -> bool:
-        found = list(_scores(cib, lasting, node, datetime.now(UTC), promoted=False))
-        enabled = any(each.discovery == "exclusive" for each in found) if exclusive else symmetric or bool(found)
-        return enabled and all(each.score > -INFINITY for each in found) and sum(each.score for each in found) >= 0
+        scores = list(_scores(cib, lasting, node, datetime.now(UTC), promoted=False))
+        enabled = (
+            any(preference.discovery == "exclusive" for preference in scores)
+            if exclusive
+            else symmetric or bool(scores)
+        )
+        return (
+            enabled
+            and all(preference.score > -INFINITY for preference in scores)
+            and sum(preference.score for preference in scores) >= 0
+        )
 
     return list(filter(permits, cib.hosts))
 
@@ -133,7 +141,7 @@ def start_orders(cib: CibView) -> Iterator[Edge]:
     A symmetrical order of stops is given as its inverse, with the score 0: it delays the start but cannot prevent it.
     """
     inverse = {"stop": "start", "demote": "promote"}
-    for edge in resource_edges(cib, (each for each in cib.orders if kind_of(each.element) != "Serialize")):
+    for edge in resource_edges(cib, (order for order in cib.orders if kind_of(order.element) != "Serialize")):
         if edge.first_detail not in inverse:
             yield edge
         elif edge.then_detail in inverse and boolean(edge.element.get("symmetrical")) is not False:

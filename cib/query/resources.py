@@ -167,18 +167,18 @@ class Primitive:
 
     def operations_named(self, name: str) -> Iterator[Operation]:
         """Yield the operations for the action *name*."""
-        return (each for each in self.operations if each.name == name)
+        return (operation for operation in self.operations if operation.name == name)
 
     @property
     def monitored(self) -> bool:
         """Whether the primitive has an enabled recurring monitor."""
-        return any(each.recurring for each in self.operations)
+        return any(operation.recurring for operation in self.operations)
 
     def monitor_interval(self, role: str) -> int | None:
         """Return the shortest monitor interval (ms) of an active instance in *role*, or None if it is unmonitored."""
-        monitors = [each for each in self.operations if each.recurring and each.role != "Stopped"]
-        matching = [each for each in monitors if (each.role in PROMOTED_ROLES) == (role in PROMOTED_ROLES)]
-        return min((each.interval for each in matching if each.interval), default=None)
+        monitors = [operation for operation in self.operations if operation.recurring and operation.role != "Stopped"]
+        matching = [monitor for monitor in monitors if (monitor.role in PROMOTED_ROLES) == (role in PROMOTED_ROLES)]
+        return min((monitor.interval for monitor in matching if monitor.interval), default=None)
 
 
 @dataclass(frozen=True)
@@ -202,8 +202,8 @@ class TopLevelResource:
     @classmethod
     def of(cls, resource: Primitive | Container, primitives: list[Primitive]) -> TopLevelResource:
         """Summarise *resource*, which consists of *primitives*."""
-        ids = tuple(each.id for each in primitives)
-        has_device = any(each.is_fence_device for each in primitives)
+        ids = tuple(primitive.id for primitive in primitives)
+        has_device = any(primitive.is_fence_device for primitive in primitives)
         if isinstance(resource, Primitive):
             return cls(resource.id, "primitive", ids, has_device)
         kind, promoted_max = resource.kind, 0
@@ -274,10 +274,12 @@ class ResourceReader:
         sources = self._resolver.with_template(element)
 
         def attribute(name: str) -> str:
-            return next((each.get(name, "") for each in sources if each.get(name)), "")
+            return next((source.get(name, "") for source in sources if source.get(name)), "")
 
         def sets(tag: str) -> Pairs:
-            return self._resolver.effective(each for source in sources for each in source.iterfind(tag))
+            return self._resolver.effective(
+                attribute_set for source in sources for attribute_set in source.iterfind(tag)
+            )
 
         own = sets("meta_attributes")
         return Primitive(
@@ -298,12 +300,12 @@ class ResourceReader:
     def _operations(self, element: etree._Element, template: etree._Element | None = None) -> Iterator[Operation]:
         """Yield the primitive's operations, then those of the template that it does not override by name and role."""
         overridden = set()
-        for each in self._elements(element):
-            operation = self._operation(each, inherited=False)
+        for op in self._elements(element):
+            operation = self._operation(op, inherited=False)
             overridden.add(_merge_key(operation))
             yield operation
-        for each in self._elements(template) if template is not None else ():
-            operation = self._operation(each, inherited=True)
+        for op in self._elements(template) if template is not None else ():
+            operation = self._operation(op, inherited=True)
             if _merge_key(operation) not in overridden:
                 yield operation
 
@@ -311,9 +313,9 @@ class ResourceReader:
         for holder in element.iterfind("operations"):
             target = self._resolver.follow(holder)
             referenced = () if target is holder else target.iterfind("op")
-            for each in map(self._resolver.follow, (*holder.iterfind("op"), *referenced)):
-                if each.get("id-ref") is None:
-                    yield each
+            for operation in map(self._resolver.follow, (*holder.iterfind("op"), *referenced)):
+                if operation.get("id-ref") is None:
+                    yield operation
 
     def _operation(self, element: etree._Element, inherited: bool) -> Operation:
         meta = self._resolver.effective(element.iterfind("meta_attributes"))

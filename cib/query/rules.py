@@ -25,7 +25,7 @@ def rule_applies(rule: etree._Element, attributes: Mapping[str, str], now: datet
 
     Resource and operation expressions, which occur only in rsc_defaults and op_defaults, evaluate to false.
     """
-    results = [_evaluate(each, attributes, now) for each in rule if isinstance(each.tag, str)]
+    results = [_evaluate(condition, attributes, now) for condition in rule if isinstance(condition.tag, str)]
     return any(results) if rule.get("boolean-op", "and").lower() == "or" else all(results)
 
 

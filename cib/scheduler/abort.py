@@ -65,8 +65,10 @@ def undo(run: Simulation, before: etree._Element, skipped: set[Action]) -> Simul
 
 
 def _histories(root: etree._Element, resource: str, node: str) -> list[etree._Element]:
-    found = (each for state in node_states(root, node) for each in state.iterfind("lrm/lrm_resources/lrm_resource"))
-    return [each for each in found if base_id(each.get("id", "")) == resource]
+    histories = (
+        history for state in node_states(root, node) for history in state.iterfind("lrm/lrm_resources/lrm_resource")
+    )
+    return [history for history in histories if base_id(history.get("id", "")) == resource]
 
 
 def _end_history_with(history: etree._Element, operation: str) -> None:

@@ -18,7 +18,7 @@ class TransitionGraph:
         for synapse in parse_xml(xml).iterfind("synapse"):
             for action in synapse.iterfind("action_set/*"):
                 identifier = action.get("id", "")
-                self._inputs[identifier] = [each.get("id", "") for each in synapse.iterfind("inputs/trigger/*")]
+                self._inputs[identifier] = [trigger.get("id", "") for trigger in synapse.iterfind("inputs/trigger/*")]
                 self._durations[identifier] = int(action.tag != "pseudo_event" and action.get("operation") != "cancel")
                 for primitive in action.iterfind("primitive"):
                     key = base_id(primitive.get("id", "")), action.get("operation", "")
@@ -36,7 +36,7 @@ class TransitionGraph:
         times: dict[str, int] = {}
         try:
             for action in TopologicalSorter(self._inputs).static_order():
-                start = max((times[each] for each in self._inputs.get(action, ())), default=0)
+                start = max((times[predecessor] for predecessor in self._inputs.get(action, ())), default=0)
                 times[action] = start + self._durations.get(action, 0)
         except CycleError:
             return {}
@@ -44,10 +44,10 @@ class TransitionGraph:
 
     def predecessors(self, action: str) -> set[str]:
         """Return the ids of all actions that must complete before *action* begins."""
-        found: set[str] = set()
+        reached: set[str] = set()
         pending = [action]
         while pending:
-            new = set(self._inputs.get(pending.pop(), ())) - found
-            found |= new
+            new = set(self._inputs.get(pending.pop(), ())) - reached
+            reached |= new
             pending += new
-        return found
+        return reached

@@ -318,5 +318,5 @@ def _scores(root: etree._Element) -> Iterator[Score]:
 
 def _has_quorum(cib: str) -> bool:
     start = re.search(r"<cib\b[^>]*>", cib)
-    found = re.search(r"""\bhave-quorum=["'](\w+)["']""", start[0]) if start else None
-    return found is not None and boolean(found[1]) is True
+    match = re.search(r"""\bhave-quorum=["'](\w+)["']""", start[0]) if start else None
+    return match is not None and boolean(match[1]) is True

@@ -170,7 +170,7 @@ def simulate(
     result = replace(parse_simulation(output.out, after), graph=output.graph)
     if output.incomplete:
         result = replace(result, stalls=find_stalls(read_cib(parse(text)), output.graph))
-        result = replace(result, actions=tuple(_mark_stalled(each, result) for each in result.actions))
+        result = replace(result, actions=tuple(_mark_stalled(action, result) for action in result.actions))
     if abort and (skipped := skipped_actions(read_cib(before := parse(text)), result)):
         failed = {(item.resource, "start", item.node) for item in result.active if item.failed}
         failed &= {(step.resource, step.task, step.node) for step in result.steps}
@@ -186,7 +186,7 @@ def simulate(
 def _mark_stalled(action: PlannedAction, run: Simulation) -> PlannedAction:
     """Mark *action* as blocked if no part of it has run. The scheduler's own summary lists it as runnable."""
     place = action.resource, action.node
-    stall = next((each for each in run.stalls if (each.resource, each.node) == place), None)
+    stall = next((candidate for candidate in run.stalls if (candidate.resource, candidate.node) == place), None)
     begun = any((step.resource, step.node) == place and step.task not in ("monitor", "notify") for step in run.steps)
     return action if stall is None or begun else replace(action, blocked=True, reason=stall.reason)
 
@@ -353,7 +353,7 @@ def _downgrade(cib: str) -> str:
     resource, it abandons the transition and still exits with 0. Those classes are scheduled like lsb.
     """
     cib = _UNSIMULATED_CLASS.sub(r"\1lsb", translate_newer_syntax(cib))
-    cib = _MEMBERSHIP_TIMESTAMP.sub(lambda found: f'{found[1]}="{_LEGACY_MEMBERSHIP[found[1]]}"', cib)
+    cib = _MEMBERSHIP_TIMESTAMP.sub(lambda match: f'{match[1]}="{_LEGACY_MEMBERSHIP[match[1]]}"', cib)
     written = _FEATURE_SET_ATTRIBUTE.match(cib)
     if written is None or version_tuple(written[2]) <= version_tuple(FEATURE_SET):
         return cib

@@ -41,26 +41,30 @@ def find_stalls(cib: CibView, graph: str) -> tuple[Stall, ...]:
     actions: dict[str, etree._Element] = {}
     inputs: dict[str, list[str]] = {}
     for synapse in parse_xml(graph).iterfind("synapse"):
-        triggers = {each.get("id", ""): each for each in synapse.iterfind("inputs/trigger/*")}
+        triggers = {trigger.get("id", ""): trigger for trigger in synapse.iterfind("inputs/trigger/*")}
         for identifier, trigger in triggers.items():
             actions.setdefault(identifier, trigger)
         for action in synapse.iterfind("action_set/*"):
             actions[action.get("id", "")], inputs[action.get("id", "")] = action, list(triggers)
     # An input that is not in the graph is unrunnable. Making it wait for itself keeps it from completing.
-    sorter, stuck = TopologicalSorter({each: inputs.get(each, [each]) for each in actions}), set(actions)
+    sorter, stuck = TopologicalSorter({action: inputs.get(action, [action]) for action in actions}), set(actions)
     with suppress(CycleError):
         sorter.prepare()
     while ready := sorter.get_ready():
         stuck.difference_update(ready)
         sorter.done(*ready)
-    waiting = {each: [other for other in inputs[each] if other in stuck] for each in inputs if each in stuck}
+    waiting = {
+        action_id: [other for other in inputs[action_id] if other in stuck]
+        for action_id in inputs
+        if action_id in stuck
+    }
     orders: dict[frozenset[str], list[str]] = {}
     for edge in resource_edges(cib, cib.orders):
         orders.setdefault(frozenset(map(cib.top_level_id, (edge.first, edge.then))), []).append(edge.id)
     stalls = (
-        _explain(cib, [actions[step] for step in _path(waiting, each)], orders)
-        for each in waiting
-        if _is_reported(actions[each])
+        _explain(cib, [actions[step] for step in _path(waiting, action_id)], orders)
+        for action_id in waiting
+        if _is_reported(actions[action_id])
     )
     return tuple(sorted(dict.fromkeys(stalls), key=lambda stall: list(_TASKS.values()).index(stall.task)))
 
@@ -86,7 +90,7 @@ def _explain(cib: CibView, path: list[etree._Element], orders: Mapping[frozenset
     pairs = [frozenset(pair) for pair in pairwise(owners) if pair[0] != pair[1]] or [frozenset(owners[:1])]
     constraints = tuple(dict.fromkeys(name for pair in pairs for name in orders.get(pair, ())))
     if last in path[:-1]:
-        members = dict.fromkeys(cib.top_level_id(_resource(each)) for each in path[path.index(last) :])
+        members = dict.fromkeys(cib.top_level_id(_resource(action)) for action in path[path.index(last) :])
         reason = f"it waits for a cycle of actions of {', '.join(filter(None, members))}"
     else:
         task = _COMPLETIONS.get(last.get("operation", ""), last.get("operation", ""))

@@ -149,7 +149,11 @@ def drop_cancelled(root: etree._Element) -> None:
     """
     for resource in root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         operations = resource.findall("lrm_rsc_op")
-        cancelled = {each.get("interval"): _call_id(each) for each in operations if each.get("operation") == "cancel"}
+        cancelled = {
+            operation.get("interval"): _call_id(operation)
+            for operation in operations
+            if operation.get("operation") == "cancel"
+        }
         for operation in operations:
             kind, interval = operation.get("operation"), operation.get("interval")
             # Keep a monitor that was started again after the cancellation.
@@ -203,7 +207,7 @@ def _history_ids(resource: str) -> set[str]:
 
 def _reset_history(resource: etree._Element, primitive: etree._Element | None) -> None:
     """Drop the history from before the last start and record the new agent, for a resource whose agent changed."""
-    last_start = max((_call_id(each) for each in resource.iterfind("lrm_rsc_op[@operation='start']")), default=0)
+    last_start = max((_call_id(start) for start in resource.iterfind("lrm_rsc_op[@operation='start']")), default=0)
     for operation in list(resource):
         if _call_id(operation) < last_start:
             resource.remove(operation)
@@ -227,5 +231,5 @@ def remove_element(element: etree._Element) -> None:
 
 
 def _ensure_child(parent: etree._Element, tag: str, identifier: str) -> etree._Element:
-    found = parent.find(tag)
-    return found if found is not None else etree.SubElement(parent, tag, {"id": identifier})
+    child = parent.find(tag)
+    return child if child is not None else etree.SubElement(parent, tag, {"id": identifier})

@@ -34,8 +34,12 @@ def check_addresses(topology: Topology, items: Mapping[str, Entry]) -> None:
 def _addresses(topology: Topology, items: Mapping[str, Entry]) -> Iterator[tuple[str, str, str]]:
     """Yield (section, owner, address or host name), with the fencing devices last."""
     for node in topology.nodes:
-        yield from (("nodes", f"node {node.name}", each) for each in (node.address, node.ring1_address) if each)
-    yield from (("remotes", f"node {each.name}", each.address) for each in topology.remotes if each.address)
+        yield from (
+            ("nodes", f"node {node.name}", ring_address)
+            for ring_address in (node.address, node.ring1_address)
+            if ring_address
+        )
+    yield from (("remotes", f"node {remote.name}", remote.address) for remote in topology.remotes if remote.address)
     for resource in topology.resources:
         section = "resources" if "resources" in items and resource.name in items["resources"].items else "frontend"
         for primitive in resource.primitives:

@@ -29,7 +29,7 @@ def build(topology: Topology) -> Cib:
     """Return the CIB model for *topology*. The result is deterministic."""
     nodes: Nodes = (*topology.nodes, *topology.remotes)
     rule_based = {
-        section: tuple(each for target, each in topology.defaults if target == section) for section in _DEFAULTS
+        section: tuple(values for target, values in topology.defaults if target == section) for section in _DEFAULTS
     }
     return Cib(
         nodes=tuple(_nodes(topology)),

@@ -92,11 +92,11 @@ def _read_setting(
     items = keys.SETTINGS[agent.name].read(entry)
     placement = read_placement(items, nodes) if "on" in items else default
     parameters = {}
-    for parameter in (each for each in agent.parameters if each.name in items):
+    for parameter in (declared for declared in agent.parameters if declared.name in items):
         item = items[parameter.name]
         if check := agent.syntax.get(parameter.name):
             elements = _elements(item) if parameter.name in agent.lists else (item,)
-            parameters[parameter.name] = " ".join(sorted({_checked(check, each) for each in elements}))
+            parameters[parameter.name] = " ".join(sorted({_checked(check, element) for element in elements}))
         else:
             parameters[parameter.name] = read_value(parameter, item)
     if "mlx4-ports" in items and int(parameters["count"]) > _MLX4_MAX_VFS:
@@ -149,7 +149,7 @@ def _read_passthrough(alias: str, entry: Entry, count: int) -> Passthrough:
 
 
 def _read_mlx4_ports(entry: Entry) -> tuple[str, ...]:
-    ports = tuple(keys.PORT_TYPE.check(each) for each in _elements(entry))
+    ports = tuple(keys.PORT_TYPE.check(element) for element in _elements(entry))
     if len(ports) > 2:
         raise entry.place.problem("a card has one or two ports")
     return ports

@@ -33,10 +33,12 @@ NOVA = Record(
 
 def _setting(agent: type[HostSetting], others: dict[str, Key]) -> Record:
     parameters = {
-        each.name: Key(
-            Sequence(VALUE, min_items=1) if each.name in agent.lists else VALUE, each.shortdesc, each.required
+        parameter.name: Key(
+            Sequence(VALUE, min_items=1) if parameter.name in agent.lists else VALUE,
+            parameter.shortdesc,
+            parameter.required,
         )
-        for each in agent.parameters
+        for parameter in agent.parameters
     }
     return Record({**parameters, **others, "on": _ON})
 

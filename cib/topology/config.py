@@ -26,7 +26,9 @@ def read_config(entry: Entry) -> Config:
     queues = items.pop("queues", None)
     if queues is not None and queues.string("a queue type") not in keys.QUEUE_TYPES:
         raise queues.place.problem(f"must be {' or '.join(keys.QUEUE_TYPES)}, not {queues.text!r}")
-    settings = [each for key, item in items.items() for each in _settings(item, (key,), 3 if key == "openstack" else 1)]
+    settings = [
+        setting for key, item in items.items() for setting in _settings(item, (key,), 3 if key == "openstack" else 1)
+    ]
     return Config(tuple(settings), tuple(item.text for item in others), "" if queues is None else queues.text)
 
 

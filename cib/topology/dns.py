@@ -44,10 +44,16 @@ def read_dns(
     items = keys.DNS.read(entry)
     common = {key: read_value(_PARAMETERS[key], item) for key, item in items.items() if key in _PARAMETERS}
     common |= {"server": _parse(parse_address, items["server"]), "zone": _parse(parse_name, items["zone"])}
-    targets = {each.name: _Target(each.name, each.placement) for each in resources if each.clone is not None}
-    targets |= {each.name: _Target(each.name, each.placement, _http_port(each)) for each in services}
+    targets = {
+        resource.name: _Target(resource.name, resource.placement)
+        for resource in resources
+        if resource.clone is not None
+    }
+    targets |= {
+        candidate.name: _Target(candidate.name, candidate.placement, _http_port(candidate)) for candidate in services
+    }
     targets.pop(SENTINEL, None)
-    floating = tuple(each for each in resources if each.fails_back)
+    floating = tuple(resource for resource in resources if resource.fails_back)
     aliases: dict[str, Resource] = {}
     for label, item in sorted(items["aliases"].mapping().items()):
         name = _full_name(label, common["zone"], item)
@@ -61,12 +67,12 @@ def read_dns(
         port = read_value(_PARAMETERS["service_port"], own["port"]) if "port" in own else str(server.port)
         addresses = _addresses(item, server, nodes, floating)
         parameters = common | {"name": name, "addresses": addresses, "service_port": port}
-        first = [each.name for each in floating] + ([] if service == server.name else [service])
+        first = [resource.name for resource in floating] + ([] if service == server.name else [service])
         identifier = f"dns-{name.removesuffix('.' + common['zone'])}"
         aliases[name] = _clone(identifier, tuple(sorted(parameters.items())), server, service, tuple(first))
     if not aliases:
         raise items["aliases"].place.problem("must list at least one alias")
-    targets_by_name = tuple((name, each.alias_of) for name, each in aliases.items())
+    targets_by_name = tuple((name, alias.alias_of) for name, alias in aliases.items())
     dns = Dns(common["server"], common["zone"], common.get("key_file", KEY_FILE), targets_by_name)
     names = tuple(dict.fromkeys((*frontend.names, *aliases)))
     return replace(frontend, dns=dns, names=names), tuple(aliases.values())
@@ -92,7 +98,9 @@ def _full_name(label: str, zone: str, entry: Entry) -> str:
 
 
 def _http_port(service: Service) -> int:
-    parameters = {each.name: each.default for each in BY_NAME[service.name].parameters} | dict(service.parameters)
+    parameters = {parameter.name: parameter.default for parameter in BY_NAME[service.name].parameters} | dict(
+        service.parameters
+    )
     return int(parameters["port"] or 0) if "probe_path" in parameters else 0
 
 
@@ -112,7 +120,7 @@ def _server(target: _Target, own: dict[str, Entry], frontend: Frontend, floating
 
 def _addresses(entry: Entry, server: _Target, nodes: Nodes, floating: tuple[Resource, ...]) -> str:
     """Return the parameter ``addresses``: each node's round-robin addresses if there are any, or else its own."""
-    homes = [(each.placement.prefers[0][0], dict(each.primitives[0].parameters)["ip"]) for each in floating]
+    homes = [(resource.placement.prefers[0][0], dict(resource.primitives[0].parameters)["ip"]) for resource in floating]
     pairs = []
     for node in allowed_nodes(server.placement, nodes):
         own = [address for home, address in homes if home == node.name] if floating else [node.address]

@@ -58,7 +58,7 @@ def read_frontend(
     names = items["names"].sequence("a list of DNS names") if "names" in items else ()
     frontend = Frontend(
         proxy=placement if proxy else None,
-        addresses=tuple((name, dict(each.primitives[0].parameters)["ip"]) for name, each in addresses.items()),
+        addresses=tuple((name, dict(resource.primitives[0].parameters)["ip"]) for name, resource in addresses.items()),
         ports=_read_ports(items["ports"]) if "ports" in items else (),
         names=tuple(_matching(name, r"[A-Za-z0-9.-]+", "a DNS name") for name in names),
         certificate=_matching(items["certificate"], r"/[\w./+@-]+", "an absolute path")

@@ -13,8 +13,8 @@ def check_interleaved_orders(
     items: Mapping[str, Entry], nodes: Nodes, services: tuple[Service, ...], resources: tuple[Resource, ...]
 ) -> None:
     """Raise Problem if a clone is placed on a node where a clone that it must start after cannot run."""
-    clones = {each.name: each.placement for each in services}
-    clones |= {each.name: each.placement for each in resources if each.clone is not None}
+    clones = {service.name: service.placement for service in services}
+    clones |= {resource.name: resource.placement for resource in resources if resource.clone is not None}
     for section, name, first in _mandatory_orders(services, resources):
         entry = items[section].items.get(name) if section in items else None
         if entry is None or first not in clones:

@@ -159,7 +159,7 @@ PORTS = Record(
     {
         agent.name: Key(_COUNT)
         for agent in SERVICE_AGENTS
-        if agent.name in ("galera", "ndb-sql") or any(each.name == "probe_path" for each in agent.parameters)
+        if agent.name in ("galera", "ndb-sql") or any(parameter.name == "probe_path" for parameter in agent.parameters)
     },
     "proxied service",
 )
@@ -288,7 +288,10 @@ def _parameter_shape(parameter: Parameter) -> Shape:
 
 def _service_record(agent: type[Agent]) -> Record:
     """Return :data:`SERVICE` with its parameters restricted to those of *agent*."""
-    parameters = {each.name: Key(_parameter_shape(each), " ".join(each.shortdesc.split())) for each in agent.parameters}
+    parameters = {
+        parameter.name: Key(_parameter_shape(parameter), " ".join(parameter.shortdesc.split()))
+        for parameter in agent.parameters
+    }
     return Record({**SERVICE.keys, "parameters": Key(Record(parameters, f"parameter of {agent.name}"))})
 
 

@@ -307,7 +307,7 @@ class Topology:
     def two_node(self) -> bool:
         """Whether Corosync is configured so that either of two nodes keeps quorum alone."""
         watchdog = bool(milliseconds(dict(self.options).get(WATCHDOG_TIMEOUT)))
-        devices = ((each.agent, each.nodes) for each in self.fencing)
+        devices = ((device.agent, device.nodes) for device in self.fencing)
         return two_node([node.name for node in self.nodes], devices, watchdog=watchdog)
 
     def only(self, names: Iterable[str]) -> Topology:
@@ -334,23 +334,27 @@ class Topology:
             if service.name not in selected
             for identifier in (service.id, service.clone_id)
         }
-        orphans = [each for each in self.resources if each.alias_of in present and each.alias_of not in selected]
-        removed_ids.update(identifier for each in orphans for identifier in (each.name, each.top_id))
-        present += [each.name for each in orphans]
+        orphans = [
+            resource
+            for resource in self.resources
+            if resource.alias_of in present and resource.alias_of not in selected
+        ]
+        removed_ids.update(identifier for orphan in orphans for identifier in (orphan.name, orphan.top_id))
+        present += [orphan.name for orphan in orphans]
         resources = tuple(
             replace(
-                each,
-                before=tuple(name for name in each.before if name in selected),
-                after=tuple(pair for pair in each.after if pair[0] in selected or pair[0] not in present),
+                resource,
+                before=tuple(name for name in resource.before if name in selected),
+                after=tuple(pair for pair in resource.after if pair[0] in selected or pair[0] not in present),
                 colocated_with=tuple(
-                    pair for pair in each.colocated_with if pair[0] in selected or pair[0] not in present
+                    pair for pair in resource.colocated_with if pair[0] in selected or pair[0] not in present
                 ),
             )
-            for each in self.resources
-            if each not in orphans
+            for resource in self.resources
+            if resource not in orphans
         )
         tags = tuple(
-            replace(tag, resources=tuple(each for each in tag.resources if each not in removed_ids))
+            replace(tag, resources=tuple(resource for resource in tag.resources if resource not in removed_ids))
             for tag in self.tags
         )
         return replace(

@@ -123,7 +123,7 @@ def _expand_addresses(entry: Entry, count: int) -> list[str]:
     text = entry.scalar("an address")
     span = _SPAN.fullmatch(text)
     if span:
-        first, last = (_parse_ip(entry, each) for each in (span[1], span[2]))
+        first, last = (_parse_ip(entry, bound) for bound in (span[1], span[2]))
         if first.version != last.version or int(last) - int(first) + 1 != count:
             raise entry.place.problem(f"the range {text} must contain exactly {count} address(es), one per node")
         return [str(first + step) for step in range(count)]

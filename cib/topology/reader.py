@@ -126,7 +126,7 @@ def _read_all_resources(
     )
     if "resources" not in items:
         return frontend, resources, warnings
-    taken = (*names, *(each.name for each in resources))
+    taken = (*names, *(resource.name for resource in resources))
     others, other_warnings = read_resources(items["resources"], nodes, taken, ordering)
     return frontend, (*resources, *others), (*warnings, *other_warnings)
 
@@ -155,13 +155,13 @@ def _default_orders(
     items: dict[str, Entry], services: tuple[Service, ...], resources: tuple[Resource, ...]
 ) -> set[str]:
     """Return the ids that order constraints get if no ``after`` key asks for them, with any selection of services."""
-    unordered = [each for each in services if "after" not in items["services"].items[each.name].items]
+    unordered = [service for service in services if "after" not in items["services"].items[service.name].items]
     ids = {f"{first.id}-then-{then.id}" for first in services for then in unordered}
     stated = items["resources"].items if "resources" in items else {}
-    for each in resources:
-        if each.name not in stated:
-            ids.update(f"{name}-then-{each.name}" for name in (*dict(each.after), *each.waits_for))
-            ids.update(f"{each.name}-then-{name}" for name in each.before)
+    for resource in resources:
+        if resource.name not in stated:
+            ids.update(f"{name}-then-{resource.name}" for name in (*dict(resource.after), *resource.waits_for))
+            ids.update(f"{resource.name}-then-{name}" for name in resource.before)
     return ids
 
 
@@ -178,7 +178,8 @@ def _invariants(
 ) -> Invariants:
     instance_counts = {service.name: len(allowed_nodes(service.placement, nodes)) for service in services}
     instance_counts |= {
-        each.name: 1 if each.clone is None else len(allowed_nodes(each.placement, nodes)) for each in resources
+        resource.name: 1 if resource.clone is None else len(allowed_nodes(resource.placement, nodes))
+        for resource in resources
     }
     return read_invariants(entry, instance_counts) if entry is not None else Invariants()
 
@@ -215,9 +216,9 @@ def _resource_ids(
     known = [identifier for service in services for identifier in (service.id, service.clone_id)]
     known += [device.name for device in fencing.devices]
     known += [
-        each
+        resource_id
         for resource in resources
-        for each in (*(primitive.id for primitive in resource.primitives), resource.top_id)
+        for resource_id in (*(primitive.id for primitive in resource.primitives), resource.top_id)
     ]
     known += [resource.name for resource in resources if resource.grouped]
     known += remotes

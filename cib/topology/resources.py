@@ -51,7 +51,7 @@ def read_resources(
         _read_resource(name, items[name], nodes, (*services, *names), ordering, warnings) for name in names
     )
     _check_promoted_references(items, resources)
-    cycle = order.find_cycle({each.name: tuple(other for other, _ in each.after) for each in resources})
+    cycle = order.find_cycle({resource.name: tuple(other for other, _ in resource.after) for resource in resources})
     if cycle:
         place = items[cycle[0]].items["after"].place
         raise place.problem(f"the start order is circular: {' after '.join((*cycle, cycle[0]))}")
@@ -92,7 +92,9 @@ def _read_resource(
 
 
 def _check_promoted_references(items: dict[str, Entry], resources: tuple[Resource, ...]) -> None:
-    promotable = {each.name for each in resources if each.clone and ("promotable", "true") in each.clone}
+    promotable = {
+        resource.name for resource in resources if resource.clone and ("promotable", "true") in resource.clone
+    }
     for resource in resources:
         for key, others in (("after", resource.after), ("with", resource.colocated_with)):
             for other, role in others:

@@ -35,7 +35,7 @@ def read_tls(entry: Entry | None) -> str:
 
 def has_default_http_server(agent: type[Agent], given: Mapping[str, str]) -> bool:
     """Return whether *agent*, with the *given* parameters, runs the HTTP server that Debian's package sets up."""
-    defaults = {each.name: each.default or "" for each in agent.parameters}
+    defaults = {parameter.name: parameter.default or "" for parameter in agent.parameters}
     # The parameter `config` is Apache's file for the dashboard, and oslo.config's for the others.
     names = (*_SERVER_PARAMETERS, *(() if "apache_config" in defaults else ("config",)))
     return "probe_path" in defaults and all(given[name] == defaults.get(name) for name in names if name in given)
@@ -54,6 +54,6 @@ def parameters_with_tls(agent: type[Agent], given: Mapping[str, str]) -> dict[st
 def services_with_tls(services: tuple[Service, ...]) -> tuple[Service, ...]:
     """Apply :func:`parameters_with_tls` to each service."""
     return tuple(
-        replace(each, parameters=tuple(parameters_with_tls(BY_NAME[each.name], dict(each.parameters)).items()))
-        for each in services
+        replace(service, parameters=tuple(parameters_with_tls(BY_NAME[service.name], dict(service.parameters)).items()))
+        for service in services
     )

@@ -259,7 +259,9 @@ def _check_fence_parameters(xml: str, name: str) -> tuple[list[str], tuple[str, 
     from quorate.cib.lint.run import lint, skipped_checks
 
     document, agents = parse_document(xml, name), InstalledCatalogue()
-    return [each.message for each in lint(document, RULES, agents)], tuple(skipped_checks(document, RULES, agents))
+    return [finding.message for finding in lint(document, RULES, agents)], tuple(
+        skipped_checks(document, RULES, agents)
+    )
 
 
 def _warn(warnings: Iterable[str]) -> None:

@@ -50,7 +50,7 @@ def import_command(source: str, output: str | None, addresses: tuple[str, ...], 
     if output and output != "-" and Path(output).is_file():
         raise Problem(f"{output} exists and may have your edits: remove it, or choose another file")
     cluster = access.gateway_for(source)
-    known = dict(each.partition("=")[::2] for each in addresses)
+    known = dict(address.partition("=")[::2] for address in addresses)
     imported = import_cib(load_document(source, cluster).root, known, lambda host: _resolve(host, cluster))
     if output is None or output == "-":
         echo_data(imported.text)
@@ -76,10 +76,10 @@ def _resolve(host: str, cluster: Gateway | None) -> str:
         else:
             lines = cluster.run(["getent", "ahosts", "--", host]).out.splitlines()
             addresses = [line.partition(" ")[0] for line in lines]
-        found = [ipaddress.ip_address(each) for each in addresses]
+        parsed = [ipaddress.ip_address(address) for address in addresses]
     except (OSError, ValueError):
         return ""
-    return next((str(each) for each in found if not (each.is_loopback or each.is_link_local)), "")
+    return next((str(address) for address in parsed if not (address.is_loopback or address.is_link_local)), "")
 
 
 @click.command("migrate")

@@ -138,7 +138,11 @@ def plan_command(
         click.echo(json.dumps(plan.as_json(), indent=2))
         return
     _print_lines(plan_lines(plan))
-    if kept := [each for each in differences(normalize(updated.cib), normalize(stated.root)) if each.action == REMOVED]:
+    if kept := [
+        difference
+        for difference in differences(normalize(updated.cib), normalize(stated.root))
+        if difference.action == REMOVED
+    ]:
         echo(f"Not in {stated.name}, and kept unless you add --prune:")
         for change in kept:
             echo(f"  {change.label}")

@@ -76,9 +76,9 @@ def _placement_changes(before: Iterable[Instance], after: Iterable[Instance]) ->
     """Return a line such as ``api: n1 n2 → n1`` for each resource whose placement changes."""
     placement: dict[str, tuple[list[str], list[str]]] = {}
     for side, instances in enumerate((before, after)):
-        for each in instances:
-            label = each.node if each.role == "Started" else f"{each.node}({each.role})"
-            placement.setdefault(each.resource, ([], []))[side].append(label)
+        for instance in instances:
+            label = instance.node if instance.role == "Started" else f"{instance.node}({instance.role})"
+            placement.setdefault(instance.resource, ([], []))[side].append(label)
     return [
         f"{resource}: {' '.join(old) or 'nowhere'} → {' '.join(new) or 'nowhere'}"
         for resource, (old, new) in sorted(placement.items())

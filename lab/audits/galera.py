@@ -105,12 +105,14 @@ def data(evidence: Evidence) -> Assessment:
 def diverging_tables(states: Mapping[str, State]) -> dict[str, str]:
     """Describe the tables whose checksums differ between nodes, by table name."""
     names = sorted({name for state in states.values() for name in state.tables})
-    found = {}
+    diverging = {}
     for name in names:
         checksums = {node: state.tables.get(name, "missing") for node, state in states.items()}
         if len(set(checksums.values())) > 1:
-            found[name] = f"table {name} differs: " + ", ".join(f"{node} {value}" for node, value in checksums.items())
-    return found
+            diverging[name] = f"table {name} differs: " + ", ".join(
+                f"{node} {value}" for node, value in checksums.items()
+            )
+    return diverging
 
 
 def lagging_nodes(states: Mapping[str, State], earlier: Mapping[str, State]) -> list[str]:
@@ -127,10 +129,10 @@ def _once_identical(evidence: Evidence | None) -> set[str]:
     """Return the tables that had the same checksum on every node, in this round or in any before it."""
     if evidence is None:
         return set()
-    found, states = _once_identical(evidence.earlier), _states(evidence)
+    identical, states = _once_identical(evidence.earlier), _states(evidence)
     if len(states) == len(evidence.nodes):
-        found |= {name for state in states.values() for name in state.tables} - diverging_tables(states).keys()
-    return found
+        identical |= {name for state in states.values() for name in state.tables} - diverging_tables(states).keys()
+    return identical
 
 
 def _states(evidence: Evidence) -> dict[str, State]:

@@ -112,7 +112,9 @@ def strays(service: Service, processes: Sequence[Process], record: tuple[int, in
             if process.session != main.pid and main not in (process, *_ancestors(process, by_pid))
         ]
     pids = {process.pid for process in candidates}
-    roots = [process for process in candidates if not any(each.pid in pids for each in _ancestors(process, by_pid))]
+    roots = [
+        process for process in candidates if not any(ancestor.pid in pids for ancestor in _ancestors(process, by_pid))
+    ]
     if len(roots) > 1:
         return [f"{service.name} runs {len(roots)} times: {', '.join(map(str, roots))}"]
     return []
@@ -143,7 +145,7 @@ def orphans(evidence: Evidence) -> Assessment:
     """Check that no node has stray service processes or a second instance of a service."""
     problems = []
     for node, host in _host_states(evidence):
-        for service in (each for each in SERVICES if each.name in evidence.services):
+        for service in (known for known in SERVICES if known.name in evidence.services):
             problems += [
                 f"{node}: {message}" for message in strays(service, host.processes, host.records.get(service.name))
             ]
@@ -176,7 +178,7 @@ def firewall(evidence: Evidence) -> Assessment:
 
 def rules(saved: str) -> list[str]:
     """Describe the rules, chains and policies in ``iptables-save`` output, except defaults and Docker's DNS rules."""
-    found = []
+    leftovers = []
     table = ""
     for line in saved.splitlines():
         fields = line.split()
@@ -185,13 +187,13 @@ def rules(saved: str) -> list[str]:
         elif not fields or "DOCKER_OUTPUT" in fields or "DOCKER_POSTROUTING" in fields:
             continue
         elif line.startswith("-A"):
-            found.append(f"leftover rule {line}")
+            leftovers.append(f"leftover rule {line}")
         elif line.startswith(":") and fields[0][1:] not in ("DOCKER_OUTPUT", "DOCKER_POSTROUTING"):
             if fields[1] == "-":
-                found.append(f"leftover chain {fields[0][1:]} in table {table}")
+                leftovers.append(f"leftover chain {fields[0][1:]} in table {table}")
             elif fields[1] != "ACCEPT":
-                found.append(f"the policy of {fields[0][1:]} is {fields[1]}")
-    return found
+                leftovers.append(f"the policy of {fields[0][1:]} is {fields[1]}")
+    return leftovers
 
 
 def disks(evidence: Evidence) -> Assessment:

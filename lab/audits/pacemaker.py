@@ -87,8 +87,10 @@ def resources(evidence: Evidence) -> Assessment:
     wanted = clones_of(cib)
     powered_on = [node for node, status in evidence.power.items() if status == RUNNING]
     problems += misplaced(views[best], wanted, evidence.nodes, powered_on)
-    problems += [f"{each.resource} is active but not in the CIB" for each in views[best].instances if each.orphaned]
-    active = sum(1 for each in views[best].instances if each.role in ACTIVE_ROLES)
+    problems += [
+        f"{instance.resource} is active but not in the CIB" for instance in views[best].instances if instance.orphaned
+    ]
+    active = sum(1 for instance in views[best].instances if instance.role in ACTIVE_ROLES)
     return Assessment(
         f"{active} resource instances ({len(wanted)} clones) active on the expected nodes", tuple(problems)
     )
@@ -102,18 +104,18 @@ def misplaced(
     *wanted* maps clone ids to their promoted-max.
     """
     problems = list(health_problems(health, nodes, wanted))
-    active = [each for each in health.instances if each.node and each.role in ACTIVE_ROLES]
+    active = [instance for instance in health.instances if instance.node and instance.role in ACTIVE_ROLES]
     for clone, promoted_max in wanted.items():
-        promoted = [each.node for each in active if each.clone == clone and each.role == PROMOTED]
+        promoted = [instance.node for instance in active if instance.clone == clone and instance.role == PROMOTED]
         if len(promoted) > promoted_max:
             problems.append(f"{clone} is promoted on {', '.join(promoted)}: more than {promoted_max}")
-    for (resource, node), count in Counter((each.resource, each.node) for each in active).items():
+    for (resource, node), count in Counter((instance.resource, instance.node) for instance in active).items():
         if count > 1:
             problems.append(f"{resource} is active {count} times on {node}")
         if node not in powered_on:
             problems.append(f"{resource} is shown active on {node}, which is powered off")
-    for resource in dict.fromkeys(each.resource for each in active if not each.clone):
-        where = [each.node for each in active if each.resource == resource]
+    for resource in dict.fromkeys(instance.resource for instance in active if not instance.clone):
+        where = [instance.node for instance in active if instance.resource == resource]
         if len(where) > 1:
             problems.append(f"{resource} is active on {', '.join(where)} at once")
     return list(dict.fromkeys(problems))
@@ -135,10 +137,11 @@ def failures(evidence: Evidence) -> Assessment:
 def blocking_failures(status: ClusterStatus) -> list[str]:
     """Describe fail counts that have reached migration-threshold, and pending fencing."""
     problems = [
-        f"{each.resource} has failed {'INFINITY' if each.count >= INFINITY else each.count} times on {each.node}: "
+        f"{fail_count.resource} has failed {'INFINITY' if fail_count.count >= INFINITY else fail_count.count} "
+        f"times on {fail_count.node}: "
         "migration-threshold reached"
-        for each in status.fail_counts
-        if each.count >= each.threshold
+        for fail_count in status.fail_counts
+        if fail_count.count >= fail_count.threshold
     ]
     return problems + [f"fencing ({action}) of {node} is pending" for action, node in status.pending_fencing]
 
@@ -163,11 +166,11 @@ def unmanaged(status: ClusterStatus) -> list[str]:
     for node in status.nodes:
         flags = {"maintenance": node.maintenance, "standby": node.standby, "standby onfail": node.standby_on_fail}
         problems += [f"{node.name} is in {flag}" for flag, is_set in flags.items() if is_set]
-    for each in status.instances:
-        if not each.managed:
-            problems.append(f"{each.resource} is not managed")
-        if each.target_role.lower() in ("stopped", "slave", "unpromoted"):
-            problems.append(f"{each.resource} has target-role={each.target_role}")
+    for instance in status.instances:
+        if not instance.managed:
+            problems.append(f"{instance.resource} is not managed")
+        if instance.target_role.lower() in ("stopped", "slave", "unpromoted"):
+            problems.append(f"{instance.resource} has target-role={instance.target_role}")
     return list(dict.fromkeys(problems))
 
 

@@ -88,7 +88,7 @@ def users(evidence: Evidence) -> Assessment:
         data = _parse_json(response)
         if not isinstance(data, list):
             problems.append(f"rabbitmqctl on {response.node}: {response.error_summary}")
-        elif AMQP_USER not in [each.get("user") for each in data]:
+        elif AMQP_USER not in [user.get("user") for user in data]:
             problems.append(f"the AMQP user {AMQP_USER!r} is missing, so the services cannot log in")
     return Assessment(f"the AMQP user {AMQP_USER!r} exists", tuple(problems), evidence.errors_for(USERS))
 

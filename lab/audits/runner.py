@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 AUDITS: tuple[Audit, ...] = (*pacemaker.AUDITS, *rabbitmq.AUDITS, *galera.AUDITS, *machine.AUDITS)
 _GENERAL = ("membership", "failures", "cib copies", "rabbitmq cluster", "power")
-REAL_AUDITS = (*(each for each in AUDITS if each.name in _GENERAL), galera.LIGHT)
+REAL_AUDITS = (*(check for check in AUDITS if check.name in _GENERAL), galera.LIGHT)
 """Those for a real cluster. The others assume a lab's accounts, placement, processes and empty firewall."""
 SETTLE_TIMEOUT = 10.0
 """Seconds for transient states to clear."""
@@ -51,17 +51,18 @@ def audit(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = SETT
     reason = ""
     try:
         clones = cluster.clones()
-        services = frozenset(each.name for each in SERVICES if cluster.clone_of(each.name) in clones)
+        services = frozenset(service.name for service in SERVICES if cluster.clone_of(service.name) in clones)
     except Exception as error:  # whatever the error, the verdict is unknown
-        services, reason = frozenset(each.name for each in SERVICES), f"cannot read the cluster's resources: {error}"
+        services = frozenset(service.name for service in SERVICES)
+        reason = f"cannot read the cluster's resources: {error}"
     applicable = [check for check in audits if check.service in services or not check.service]
     if reason:
         # Run only the service-independent audits, and do not retry: waiting will not help.
         applicable, timeout = [check for check in audits if not check.service], 0.0
-    found = {finding.name: finding for finding in _findings(cluster, applicable, services, timeout)}
+    findings = {finding.name: finding for finding in _findings(cluster, applicable, services, timeout)}
     for check in audits:
-        if check.name in found:
-            yield found[check.name]
+        if check.name in findings:
+            yield findings[check.name]
         elif reason:
             yield Finding(check.name, UNKNOWN, reason[:400])
 
@@ -74,24 +75,24 @@ def _findings(
     The time counts from the end of the first round. On a busy host that round alone can exceed the timeout, and its
     queries reach the nodes seconds apart, so it cannot tell transient problems from lasting ones.
     """
-    found: dict[str, Finding] = {}
+    findings: dict[str, Finding] = {}
     remaining, earlier, deadline = list(audits), None, None
     while True:
         try:
             evidence = gather(cluster, [query for check in remaining for query in check.queries], services, earlier)
         except Problem as failure:
-            found |= {check.name: Finding(check.name, UNKNOWN, str(failure)) for check in remaining}
+            findings |= {check.name: Finding(check.name, UNKNOWN, str(failure)) for check in remaining}
             earlier = None
         else:
-            found |= {check.name: _evaluate(check, evidence) for check in remaining}
+            findings |= {check.name: _evaluate(check, evidence) for check in remaining}
             earlier = evidence
-        remaining = [check for check in remaining if found[check.name].value != VALID]
+        remaining = [check for check in remaining if findings[check.name].value != VALID]
         if deadline is None:
             deadline = time.monotonic() + timeout
         if not remaining or time.monotonic() + _RETRY_INTERVAL > deadline:
             break
         time.sleep(_RETRY_INTERVAL)
-    return [found[check.name] for check in audits]
+    return [findings[check.name] for check in audits]
 
 
 def _evaluate(check: Audit, evidence: Evidence) -> Finding:

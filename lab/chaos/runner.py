@@ -407,8 +407,8 @@ def _record_healing(log: HistoryLog, fault: str, injected: Injected) -> None:
         log.mark(history.SET_ASIDE, workload=ProxiedSqlSet.name, elements=injected.set_aside)
 
 
-def _record_events(log: HistoryLog, found: Iterable[events.Event]) -> None:
-    for event in found:
+def _record_events(log: HistoryLog, observed: Iterable[events.Event]) -> None:
+    for event in observed:
         log.mark(history.EVENT, at=log.at_wall(event.wall), kind=event.kind, node=event.node, text=event.text)
 
 
@@ -423,8 +423,8 @@ def _collect_evidence(
     """Add the cluster's events to the history, and save the final CIB and the logs."""
     with progress.step("collecting logs"):
         try:
-            found = events.cluster_events(cluster, began)
-            _record_events(log, (replace(each, text=cluster.masked(each.text)) for each in found))
+            observed = events.cluster_events(cluster, began)
+            _record_events(log, (replace(event, text=cluster.masked(event.text)) for event in observed))
             _save_cib(cluster, folder / "cib-after.xml", cluster.cib())
         except (Failed, OSError, Unavailable) as failure:
             log.mark(history.HARNESS_ERROR, message=f"cannot read the cluster's events and CIB: {failure}")

@@ -211,7 +211,7 @@ def subsets(service: str) -> tuple[Scenario, ...]:
 
     This covers the leader, the followers and every combination of them. *service* is a key of :data:`LOADS`.
     """
-    chosen = (each for size in _NODE_NUMBERS for each in combinations(_NODE_NUMBERS, size))
+    chosen = (combination for size in _NODE_NUMBERS for combination in combinations(_NODE_NUMBERS, size))
     return tuple(scenario for nodes in chosen for scenario in _scenarios_on(nodes, service))
 
 
@@ -312,16 +312,16 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
     "drill": (
         "about 15 minutes, one node at a time; the default for your own cluster",
-        tuple(each for name in _DRILL for each in SCENARIOS if each.name == name),
+        tuple(scenario for name in _DRILL for scenario in SCENARIOS if scenario.name == name),
     ),
     "comparison": ("six faults for any set of agents, judged by what the clients see", COMPARISON),
     "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
     "services": (
         "kill, terminate and hang each service of the profiles cloud and full",
         tuple(
-            replace(_scenario(f"{verb}-{each.name}", ("servers",), hold), audit=verb == "hang")
-            for each in SERVICES
-            if each not in BASE_SERVICES
+            replace(_scenario(f"{verb}-{service.name}", ("servers",), hold), audit=verb == "hang")
+            for service in SERVICES
+            if service not in BASE_SERVICES
             for verb, hold in (("kill", _NO_HOLD), ("term", _NO_HOLD), ("hang", _HANG_HOLD))
         ),
     ),
@@ -337,7 +337,7 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "regressions": ("the bugs that random faults have found", REGRESSIONS),
     "subset": (
         "one scenario per kind of fault",
-        tuple(each for name in SUBSET for each in SCENARIOS if each.name == name),
+        tuple(scenario for name in SUBSET for scenario in SCENARIOS if scenario.name == name),
     ),
     **{
         f"{name}-subsets": (f"kill, hang, power off and ban {name} on each subset of three nodes", subsets(name))
@@ -358,7 +358,7 @@ def find(name: str) -> Scenario:
 
 def select(names: Sequence[str]) -> list[Scenario]:
     """Expand scenario and group names, dropping duplicates. Raises :class:`Problem` for an unknown name."""
-    return list({each.name: each for name in names for each in _named(name)}.values())
+    return list({scenario.name: scenario for name in names for scenario in _named(name)}.values())
 
 
 def _named(name: str) -> tuple[Scenario, ...]:

@@ -55,7 +55,7 @@ def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[St
     at = 0
     while at < duration:
         pair = [add(at, candidates)]
-        compatible = [each for each in candidates if not _conflict(pair[0].fault, each.fault)]
+        compatible = [candidate for candidate in candidates if not _conflict(pair[0].fault, candidate.fault)]
         if compatible and rng.random() < SECOND_FAULT_SHARE:
             pair.append(add(at + rng.randint(*SECOND_FAULT_DELAY), compatible))
         at = round(max(step.at + step.hold for step in pair)) + rng.randint(*PAUSE)
@@ -65,7 +65,9 @@ def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[St
 def random_scenario(cluster: ClusterUnderTest, seed: int, duration: float, notify: Callable[[str], None]) -> Scenario:
     """Return the scenario for *cluster*, and pass its schedule to *notify*. It depends only on the services."""
     candidates = [
-        each for each in scenarios.SCENARIOS if is_eligible(each.fault) and not each.unavailable_reason(cluster)
+        scenario
+        for scenario in scenarios.SCENARIOS
+        if is_eligible(scenario.fault) and not scenario.unavailable_reason(cluster)
     ]
     steps = plan(candidates, seed, duration)
     notify(f"Schedule (replay it with: quorate chaos run {NAME} --seed {seed} --duration {duration:g}s)")

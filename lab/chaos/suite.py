@@ -94,7 +94,7 @@ def run_all(
         if outcome.interrupted:
             return
         cib_before = (outcome.folder / runner.CIB_BEFORE).read_text(encoding="utf-8")
-        audit_passed = any(each.checker == Audits().name and each.value == VALID for each in outcome.verdicts)
+        audit_passed = any(verdict.checker == Audits().name and verdict.value == VALID for verdict in outcome.verdicts)
         skip_audit = audit_passed or not scenario.audit
         reason_prefix = f"after {scenario.name}: "
     if reason_prefix:
@@ -108,7 +108,9 @@ def without_other_database(
     """Drop NDB's scenarios for a cluster without NDB, and otherwise Galera's. Those that the user has *named* stay."""
     other = "galera" if cluster.on_ndb else "ndb-"
     kept = [
-        each for each in scenarios if each.name in named or not getattr(each.fault, "service", "").startswith(other)
+        scenario
+        for scenario in scenarios
+        if scenario.name in named or not getattr(scenario.fault, "service", "").startswith(other)
     ]
     return kept or list(scenarios)
 

@@ -79,13 +79,13 @@ class NamesCause:
         if fault is None or not samples:
             return Verdict(self.name, UNKNOWN, "the status was not sampled")
         shown = [(mark.t, problem) for mark in samples for problem in mark.detail["problems"]]
-        found = []
+        first_matches = []
         for cause in self.causes:
             matches = [(t, problem) for t, problem in shown if re.search(cause, problem, re.IGNORECASE)]
             if not matches:
                 distinct = tuple(dict.fromkeys(problem for _, problem in shown))
                 return Verdict(self.name, INVALID, f"none of {len(samples)} samples matches {cause!r}", {}, distinct)
-            found.append(matches[0])
-        seconds = max(t for t, _ in found) - fault.t
-        message = f"after {seconds:.0f} s: {'; '.join(problem for _, problem in found)}"
+            first_matches.append(matches[0])
+        seconds = max(t for t, _ in first_matches) - fault.t
+        message = f"after {seconds:.0f} s: {'; '.join(problem for _, problem in first_matches)}"
         return Verdict(self.name, VALID, message, {"fault to cause named (s)": round(seconds, 3)})

@@ -74,7 +74,7 @@ class ServerChecker:
                 in_flight += 1
             else:
                 violations.add(kind, identifier, *filter(None, [request]))
-        for name, count in Counter(each.name for each in servers.seen.values()).items():
+        for name, count in Counter(server.name for server in servers.seen.values()).items():
             if count > 1:
                 violations.add("duplicated", f"{count} servers are named {name}")
         # A planned operation is confirmed only when it has finished, and servers must boot throughout.

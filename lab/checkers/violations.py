@@ -89,11 +89,11 @@ def no_success_reason(history: History, ops: Iterable[Op], label: str) -> str:
 
 def index_by_value(ops: Iterable[Op]) -> dict[Any, Op]:
     """Map each operation's value to the operation. Raises :class:`ValueError` if values are not unique."""
-    found: dict[Any, Op] = {}
+    by_value: dict[Any, Op] = {}
     for op in ops:
-        if found.setdefault(op.value, op) is not op:
-            raise ValueError(f"{op.f} {op.value!r} was tried twice: #{found[op.value].index} and #{op.index}")
-    return found
+        if by_value.setdefault(op.value, op) is not op:
+            raise ValueError(f"{op.f} {op.value!r} was tried twice: #{by_value[op.value].index} and #{op.index}")
+    return by_value
 
 
 def nodes_to_read(history: History, reads: Iterable[Op]) -> tuple[str, ...]:

@@ -35,7 +35,7 @@ def cloud_settings(cluster: ClusterUnderTest, *, admin: bool = False, aliases: b
     Only the lab's containers can resolve its *aliases*. Without them, addresses replace the URLs in the catalog.
     """
     user, project = ("admin", "admin") if admin else (DEMO_USER, DEMO_PROJECT)
-    urls = {each.type: each.public if aliases else each.numeric for each in catalog.entries(cluster.topology)}
+    urls = {entry.type: entry.public if aliases else entry.numeric for entry in catalog.entries(cluster.topology)}
     overrides = {f"{kind.replace('-', '_')}_endpoint_override": url for kind, url in urls.items() if "%" not in url}
     return {
         "auth": {

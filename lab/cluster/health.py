@@ -25,7 +25,9 @@ def health_problems(cluster: ClusterUnderTest) -> tuple[str, ...]:
         clones = cluster.clones()
     except Failed as failure:
         return (str(failure),)
-    unreachable = cluster.connection_problems([each for each in SERVICES if cluster.clone_of(each.name) in clones])
+    unreachable = cluster.connection_problems(
+        [service for service in SERVICES if cluster.clone_of(service.name) in clones]
+    )
     if not unreachable and cluster.clone_of("ndb-sql") in clones:
         return ndb.health_problems(cluster)
     if unreachable or cluster.clone_of("galera") not in clones:

@@ -61,12 +61,12 @@ class Secrets:
             for name in self.files
             if name.startswith((NODE_IDS, GENERATION, BROKER_VERSION)) or name.endswith(("ca.pem", ".crt"))
         )
-        found = []
+        secret_values = []
         for name in sorted(self.files.keys() - set(public)):
             text = base64.b64encode(self.files[name]).decode() if name.endswith("authkey") else self._text(name)
             # A TSIG key is a statement for BIND.
-            found.append(text.partition('secret "')[2].partition('"')[0] or text)
-        return tuple(found)
+            secret_values.append(text.partition('secret "')[2].partition('"')[0] or text)
+        return tuple(secret_values)
 
     def _text(self, name: str) -> str:
         return self.files[name].decode().strip()

@@ -92,10 +92,10 @@ class ClusterUnderTest(Cluster):
     def connection_problems(self, services: Sequence[Service]) -> tuple[str, ...]:
         """Describe the instances of *services* that a client could not connect to."""
         return tuple(
-            f"{each.name} on {node} {problem}"
-            for each in services
+            f"{other.name} on {node} {problem}"
+            for other in services
             for node in self.nodes
-            if (problem := each.connection_problem(self.address(node), ca_file=self.ca_file))
+            if (problem := other.connection_problem(self.address(node), ca_file=self.ca_file))
         )
 
     def endpoints(self, name: str) -> Sequence[Endpoint]:

@@ -130,7 +130,10 @@ def _deployed_topology(lab: Lab) -> Topology:
         return topology
     resources = []
     for resource in topology.resources:
-        primitives = (replace(each, standard=each.standard.replace("systemd", "lsb")) for each in resource.primitives)
+        primitives = (
+            replace(primitive, standard=primitive.standard.replace("systemd", "lsb"))
+            for primitive in resource.primitives
+        )
         resources.append(replace(resource, primitives=tuple(primitives)))
     return replace(topology, resources=tuple(resources))
 
@@ -144,15 +147,15 @@ def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare
     """Return whether the existing lab is complete and matches the current release, image and addresses."""
     if record is None or record.release != release or not (record.provisioned or bare):
         return False
-    found = containers.of_lab(lab.client, lab.name)
-    if sorted(container.id or "" for container in found) != sorted(record.containers):
+    existing = containers.of_lab(lab.client, lab.name)
+    if sorted(container.id or "" for container in existing) != sorted(record.containers):
         return False
-    if any(container.labels.get(containers.IMAGE_TAG_LABEL) != layer for container in found):
+    if any(container.labels.get(containers.IMAGE_TAG_LABEL) != layer for container in existing):
         return False
     if not (bare or _provisioned_for(lab)):
         return False
     addresses = {lab.layout.container(name): address for name, address in lab.layout.hosts.items()}
-    return {str(container.name): _address(lab, container.attrs) for container in found} == addresses
+    return {str(container.name): _address(lab, container.attrs) for container in existing} == addresses
 
 
 def _provisioned_for(lab: Lab) -> bool:

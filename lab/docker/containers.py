@@ -61,8 +61,8 @@ def names(client: docker.DockerClient) -> tuple[str, ...]:
 
 def state_of(client: docker.DockerClient, name: str) -> str:
     """Return the state directory of the checkout that created lab *name*, or an empty string if there is no lab."""
-    found = [(network.attrs.get("Labels") or {}).get(engine.STATE_LABEL) for network in networks_of(client, name)]
-    return next(filter(None, found), "")
+    labels = [(network.attrs.get("Labels") or {}).get(engine.STATE_LABEL) for network in networks_of(client, name)]
+    return next(filter(None, labels), "")
 
 
 def remove(client: docker.DockerClient, name: str) -> int:
@@ -113,7 +113,7 @@ def create_network(client: docker.DockerClient, layout: Layout) -> None:
 
 def _used_subnets(client: docker.DockerClient, name: str) -> list[tuple[str, str]]:
     """Return (owner, CIDR) for the Docker networks and host routes that do not belong to lab *name*."""
-    found, own = [], set()
+    subnets, own = [], set()
     for network in client.networks.list():
         lab = (network.attrs.get("Labels") or {}).get(engine.LAB_LABEL)
         if lab == name:
@@ -121,9 +121,9 @@ def _used_subnets(client: docker.DockerClient, name: str) -> list[tuple[str, str
             continue
         owner = f"the network {network.name!r}" + (f" of the lab {lab!r}" if lab else "")
         for pool in (network.attrs.get("IPAM") or {}).get("Config") or []:
-            found.append((owner, str(pool.get("Subnet", ""))))
+            subnets.append((owner, str(pool.get("Subnet", ""))))
     routes = kernel_routes(_ROUTES.read_text()) if _ROUTES.exists() else []
-    return found + [(owner, cidr) for owner, cidr in routes if owner not in own]
+    return subnets + [(owner, cidr) for owner, cidr in routes if owner not in own]
 
 
 def create_node(

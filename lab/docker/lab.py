@@ -73,8 +73,8 @@ class Lab(ClusterUnderTest):
 
     def _running(self) -> Iterator[str]:
         """Yield the nodes that are powered on and not paused. Asking Docker is faster than running a command."""
-        found = self._docker.containers()
-        return (node for node in self.nodes if node in found and found[node].status == "running")
+        by_node = self._docker.containers()
+        return (node for node in self.nodes if node in by_node and by_node[node].status == "running")
 
     def log_tail(self, node: str, lines: int = 4) -> list[str]:
         """Return the last Pacemaker warnings and errors of *node*, or its console output if it is powered off."""

@@ -48,7 +48,7 @@ def throttle_file(init: int, container_id: str) -> Path | None:
         _container_cgroup(init, container_id, controller) / name
         for controller, name in (("blkio", "blkio.throttle.write_iops_device"), ("", "io.max"))
     )
-    return next((each for each in files if container_id in str(each) and os.access(each, os.W_OK)), None)
+    return next((file for file in files if container_id in str(file) and os.access(file, os.W_OK)), None)
 
 
 @contextmanager

@@ -52,8 +52,11 @@ class DockerMachines:
     def containers(self) -> dict[str, Container]:
         """Return the existing containers by the name of their node or server."""
         with engine.errors("cannot list the lab's containers"):
-            found = containers.of_lab(self._client, self._layout.name)
-        return {each.labels.get(engine.NODE_LABEL) or each.labels.get(engine.ROLE_LABEL, ""): each for each in found}
+            existing = containers.of_lab(self._client, self._layout.name)
+        return {
+            container.labels.get(engine.NODE_LABEL) or container.labels.get(engine.ROLE_LABEL, ""): container
+            for container in existing
+        }
 
     # -- Power --------------------------------------------------------------------------------------------------------
 
@@ -84,12 +87,12 @@ class DockerMachines:
             return str(self._client.version().get("Version", ""))
 
     def other_cpu_ticks(self) -> int:
-        return other_work.cpu_ticks([str(each.id) for each in self.containers().values()])
+        return other_work.cpu_ticks([str(container.id) for container in self.containers().values()])
 
     def problems(self) -> tuple[str, ...]:
-        found, problems = self.containers(), []
+        by_node, problems = self.containers(), []
         for name in (*(node.name for node in self._layout.nodes), GATEWAY):
-            container, expected = found.get(name), self._layout.hosts[name]
+            container, expected = by_node.get(name), self._layout.hosts[name]
             if container is None:
                 problems.append(f"{name} does not exist")
             elif container.status == "running":

@@ -26,7 +26,7 @@ def cpu_ticks(container_ids: Collection[str]) -> int:
                 int(process.name) not in (1, _KTHREADD, os.getpid())
                 and int(fields[1]) != _KTHREADD
                 and not head.partition(" (")[2].startswith(_ENGINE)
-                and not any(each in cgroups for each in container_ids)
+                and not any(container_id in cgroups for container_id in container_ids)
             ):
                 total += sum(map(int, fields[11:15]))
     return total

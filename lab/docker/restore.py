@@ -34,8 +34,8 @@ def findings(lab: ClusterUnderTest, cib_before: str = "", timeout: float = runne
     With *cib_before*, also check that the configuration is unchanged. Unknown verdicts are omitted, because recreating
     the lab would not resolve them.
     """
-    found = runner.audit(lab, cib_before, timeout)
-    return {finding.name: finding.detail for finding in found if finding.value == INVALID}
+    audited = runner.audit(lab, cib_before, timeout)
+    return {finding.name: finding.detail for finding in audited if finding.value == INVALID}
 
 
 def reset_brokers(lab: ClusterUnderTest, *, users: bool = True) -> None:
@@ -83,8 +83,8 @@ class LabRestorer:
             self._rebuild(reason)
 
     def _new_findings(self, cib_before: str) -> str:
-        found = findings(self._lab, cib_before)
-        return "; ".join(f"{name}: {detail}" for name, detail in found.items() if name not in self._baseline_findings)
+        current = findings(self._lab, cib_before)
+        return "; ".join(f"{name}: {detail}" for name, detail in current.items() if name not in self._baseline_findings)
 
     def _rebuild(self, reason: str) -> None:
         if self._recreate is None:

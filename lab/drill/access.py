@@ -90,7 +90,7 @@ class NamedRemote:
 def addresses_of(host: str) -> set[str]:
     """Return the IP addresses to which *host* resolves on the workstation, or else only *host*."""
     with suppress(OSError, UnicodeError):
-        return {str(each[4][0]) for each in socket.getaddrinfo(host, None)}
+        return {str(address_info[4][0]) for address_info in socket.getaddrinfo(host, None)}
     return {host}
 
 

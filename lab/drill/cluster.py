@@ -59,7 +59,7 @@ class RealCluster(ClusterUnderTest):
         topology = discovery.topology_of(self.view, cmap)
         self.has_second_link = bool(re.search(r"\.ring[1-7]_addr ", cmap))
         self.votes = discovery.votes(cmap, len(topology.nodes))
-        self.floating_addresses = {value(each.parameters, "ip") for each in self.view.services}
+        self.floating_addresses = {value(service.parameters, "ip") for service in self.view.services}
         self.switches = FencingPower(remote, [node.name for node in topology.nodes])
         folder = paths.state() / "drills" / re.sub(r"\W", "_", topology.name)
         super().__init__(topology, remote, power=self.switches, load_secrets=lambda: self._secrets, folder=folder)
@@ -87,33 +87,39 @@ class RealCluster(ClusterUnderTest):
     @cached_property
     def _secrets(self) -> Secrets:
         texts = {text for files in self._files.values() for path, text in files.items() if "policy" not in path}
-        found = {
+        secret_values = {
             *self._known_secrets,
             self._amqp_password,
-            *(each for text in texts for each in bundle.secrets_in(text)),
+            *(secret for text in texts for secret in bundle.secrets_in(text)),
         }
-        return Secrets({str(number): each.encode(errors="replace") for number, each in enumerate(found) if each})
+        return Secrets(
+            {str(number): secret.encode(errors="replace") for number, secret in enumerate(secret_values) if secret}
+        )
 
     @cached_property
     def clients(self) -> list[Client]:
         """The OpenStack services' settings for the database and the brokers."""
         return [
-            each for node, files in self._files.items() for each in discovery.clients_on(node, files, self.services)
+            client for node, files in self._files.items() for client in discovery.clients_on(node, files, self.services)
         ]
 
     @cached_property
     def broker_client(self) -> Client:
         """The service that the AMQP workloads imitate: the one that is least able to fail over."""
-        users = [each for each in self.clients if each.brokers]
+        users = [client for client in self.clients if client.brokers]
         if users:
-            return min(users, key=lambda each: (len(each.brokers), each.quorum_queues))
+            return min(users, key=lambda client: (len(client.brokers), client.quorum_queues))
         brokers = tuple((self.address(node), 5672) for node in self.nodes)
         return Client("", "", brokers=brokers, quorum_queues=not self._is_mirrored("/"))
 
     def node_with(self, name: str) -> str:
         """Return a node on which the service *name* works according to Pacemaker, or else any running node."""
-        working = [each for each in self.health().instances if each.clone == self.clone_of(name) and each.healthy]
-        nodes = (each.node for each in working if each.role != "Unpromoted" and each.node in self.nodes)
+        working = [
+            instance
+            for instance in self.health().instances
+            if instance.clone == self.clone_of(name) and instance.healthy
+        ]
+        nodes = (instance.node for instance in working if instance.role != "Unpromoted" and instance.node in self.nodes)
         return min(nodes, default="") or self.any_node()
 
     def ctl(self) -> Ctl:
@@ -165,10 +171,10 @@ class RealCluster(ClusterUnderTest):
         try:
             reply = Http(identity.PORT).request(self.endpoints("keystone")[0], "GET", "/v3/auth/catalog", 30, headers)
             return [(kind, self.cloud.interface, url) for kind, url in self.cloud.urls.items()] + [
-                (service["type"], each["interface"], each["url"])
+                (service["type"], endpoint["interface"], endpoint["url"])
                 for service in decode_json(reply.expect(200).body.decode(), _CATALOG)["catalog"]
-                for each in service["endpoints"]
-                if region in ("", each.get("region"))
+                for endpoint in service["endpoints"]
+                if region in ("", endpoint.get("region"))
             ]
         except (Refused, UnexpectedStatus, OSError, ValueError, KeyError) as error:
             raise Failed(f"cannot read Keystone's catalog: {error}") from None
@@ -184,20 +190,22 @@ class RealCluster(ClusterUnderTest):
     @cached_property
     def weaknesses(self) -> list[Weakness]:
         """The settings that defeat a failover. The cluster must be healthy."""
-        found = [
+        weaknesses = [
             *review.endpoints([(kind, url) for kind, _, url in self._catalog], self._owner),
             *review.clients(self.clients, self._owner),
             *review.fencing(self.view),
             *self._broken_fence_devices(),
         ]
         if "rabbitmq" in self.services:
-            vhosts = {each.vhost for each in self.clients if each.brokers and not each.quorum_queues}
-            found += review.queues(self.clients, {vhost: self._is_mirrored(vhost) for vhost in vhosts})
-        return found
+            vhosts = {client.vhost for client in self.clients if client.brokers and not client.quorum_queues}
+            weaknesses += review.queues(self.clients, {vhost: self._is_mirrored(vhost) for vhost in vhosts})
+        return weaknesses
 
     def _broken_fence_devices(self) -> Iterator[Weakness]:
-        running = {each.resource: each.node for each in self.health().instances if each.node in self.nodes}
-        for device in (each.id for each in self.view.devices if each.id in running):
+        running = {
+            instance.resource: instance.node for instance in self.health().instances if instance.node in self.nodes
+        }
+        for device in (candidate.id for candidate in self.view.devices if candidate.id in running):
             result = self.exec(running[device], ["stonith_admin", f"--query={device}", "--timeout=30"], check=False)
             if result.rc:
                 message = (
@@ -224,44 +232,49 @@ class RealCluster(ClusterUnderTest):
             status = self.health()
         except Failed as failure:
             return (str(failure),)
-        status = replace(status, instances=tuple(each for each in status.instances if not each.disabled))
+        status = replace(status, instances=tuple(instance for instance in status.instances if not instance.disabled))
         return (
             *cluster_health.health_problems(status, self.nodes, self._clones),
-            *dict.fromkeys(f"{each.resource} is not managed" for each in status.instances if not each.managed),
+            *dict.fromkeys(
+                f"{instance.resource} is not managed" for instance in status.instances if not instance.managed
+            ),
             *(f"fencing ({action}) of {node} is pending" for action, node in status.pending_fencing),
         )
 
     def connection_problems(self, services: Sequence[Service]) -> tuple[str, ...]:
         """Compare the listening sockets with those at the first call. The workstation may not reach them."""
-        ports = {str(client_port(each.port, tls)): each.name for each in services for tls in ("", "tls")}
+        ports = {str(client_port(service.port, tls)): service.name for service in services for tls in ("", "tls")}
 
         def problems(node: str) -> list[str]:
             try:
                 now = set(re.findall(r"^(?:\S+\s+){3}(\S+)", self.exec(node, ["ss", "-Hltn"], timeout=10).out, re.M))
             except Failed as failure:
                 return [str(failure)]
-            missing = (each.rpartition(":") for each in sorted(self._listeners.setdefault(node, now) - now))
+            missing = (listener.rpartition(":") for listener in sorted(self._listeners.setdefault(node, now) - now))
             return [
                 f"{ports[port]} on {node} does not listen on {address}:{port}"
                 for address, _, port in missing
                 if port in ports and address.strip("[]") not in self.floating_addresses
             ]
 
-        return tuple(problem for found in call_each(problems, self.nodes).values() for problem in found)
+        return tuple(problem for node_problems in call_each(problems, self.nodes).values() for problem in node_problems)
 
     # -- clients ------------------------------------------------------------------------------------------------------
 
     def endpoints(self, name: str) -> Sequence[Endpoint]:
         if name not in self._endpoints:
             self._endpoints[name] = [
-                each for endpoint, through in self._servers(name) for each in self._named.reach(endpoint, through)
+                reached for endpoint, through in self._servers(name) for reached in self._named.reach(endpoint, through)
             ]
         return self._endpoints[name]
 
     def _servers(self, name: str) -> Iterator[tuple[Endpoint, Sequence[str]]]:
         """Yield each server of the service *name*, and the nodes that can forward to it."""
         if name in _DATABASES:
-            ca_file = next((self._ca(each.node, each.database_ca) for each in self.clients if each.database), "")
+            ca_file = next(
+                (self._ca(candidate.node, candidate.database_ca) for candidate in self.clients if candidate.database),
+                "",
+            )
             for node in self.nodes:
                 answer = self.exec(node, database.CLIENT, stdin="SELECT @@port, @@bind_address;").out
                 port, bound = re.split("[\t,]", answer.strip("\n"))[:2]
@@ -287,7 +300,7 @@ class RealCluster(ClusterUnderTest):
             if client.database and client.node not in path:
                 (host, port), node = client.database, client.node
                 path[node] = self._named.reach(Endpoint(node, host, self._ca(node, client.database_ca), port), [node])
-        return [each for found in path.values() for each in found]
+        return [endpoint for endpoints in path.values() for endpoint in endpoints]
 
     def _ca(self, node: str, path: str) -> str:
         """Return a file on this host with the CA certificates that *path* on *node* stands for."""

@@ -29,11 +29,13 @@ _WITHOUT_BROKER = ("keystone", "placement")
 
 
 def _is_enabled(cib: CibView, resource: str) -> bool:
-    return all((value(each.meta, "target-role") or "").lower() != "stopped" for each in cib.primitives_of(resource))
+    return all(
+        (value(primitive.meta, "target-role") or "").lower() != "stopped" for primitive in cib.primitives_of(resource)
+    )
 
 
 def _service_of(primitive: Primitive) -> str:
-    names = (re.sub(r"^(p_)?(openstack-)?|\.service$", "", each) for each in (primitive.type, primitive.id))
+    names = (re.sub(r"^(p_)?(openstack-)?|\.service$", "", label) for label in (primitive.type, primitive.id))
     return next(filter(None, (_NAMES.get(service_of_type(name) or name) for name in names)), "")
 
 
@@ -41,7 +43,7 @@ def process_owner(cib: CibView, name: str) -> Owner:
     """Return what marks the processes of *name*: a key of :func:`service_clones`, ``corosync`` or ``pacemaker``."""
     if name in ("corosync", "pacemaker"):
         return Owner(units=(f"{name}.service",))
-    primitive = next(each for each in cib.primitives_of(service_clones(cib)[name]) if _service_of(each) == name)
+    primitive = next(member for member in cib.primitives_of(service_clones(cib)[name]) if _service_of(member) == name)
     if primitive.standard != "ocf":
         return Owner(units=(f"{primitive.type.removesuffix('.service')}.service",))
     if primitive.provider == "quorate":
@@ -53,7 +55,7 @@ def process_owner(cib: CibView, name: str) -> Owner:
 
 def without_redundancy(cib: CibView) -> dict[str, str]:
     """Map each known service that would not survive the loss of one of its nodes to the reason."""
-    found = {}
+    by_service = {}
     for primitive in cib.services:
         name, clone = _service_of(primitive), cib.clone_of(primitive.id)
         if not name or not _is_enabled(cib, primitive.id):
@@ -61,10 +63,10 @@ def without_redundancy(cib: CibView) -> dict[str, str]:
         hosts = len(permitted_nodes(cib, clone.id if clone else primitive.id))
         members = min(hosts, number(value(clone.meta, "clone-max")) or hosts) if clone else 1
         if hosts == 1:
-            found[name] = f"{name} can run on only one node"
+            by_service[name] = f"{name} can run on only one node"
         elif name in _NEED_MAJORITY and members == 2:
-            found[name] = f"one of the two members of {name} is not a majority"
-    return found
+            by_service[name] = f"one of the two members of {name} is not a majority"
+    return by_service
 
 
 def votes(cmap: str, nodes: int) -> list[int]:
@@ -75,13 +77,13 @@ def votes(cmap: str, nodes: int) -> list[int]:
 
 def service_clones(cib: CibView) -> dict[str, str]:
     """Map each known service to its clone. The agent decides or, if it is a generic one, the resource's id."""
-    found: dict[str, str] = {}
+    clones: dict[str, str] = {}
     for primitive in cib.services:
         clone = cib.clone_of(primitive.id)
         name = _service_of(primitive)
         if name and clone is not None and clone.kind == "clone" and _is_enabled(cib, primitive.id):
-            found.setdefault(name, clone.id)
-    return found
+            clones.setdefault(name, clone.id)
+    return clones
 
 
 def clones_on_all_nodes(cib: CibView) -> dict[str, int]:
@@ -101,7 +103,11 @@ def topology_of(cib: CibView, cmap: str) -> Topology:
 
     Raises Failed for a name that is not safe in the report's paths, or in the commands for other nodes.
     """
-    for name in (*cib.members, *(each.id for each in cib.primitives), *(each.id for each in cib.containers)):
+    for name in (
+        *cib.members,
+        *(primitive.id for primitive in cib.primitives),
+        *(container.id for container in cib.containers),
+    ):
         if not is_plain_name(name):
             raise Failed(f"the CIB has a node or a resource with the invalid name {name[:80]!r}")
     addresses = dict(re.findall(r"^runtime\.members\.(\d+)\.ip \(str\) = r\(\d+\) ip\(([\w.:]+)\)", cmap, re.MULTILINE))
@@ -157,23 +163,23 @@ def clients_on(node: str, files: Mapping[str, str], services: Collection[str]) -
 
 def _options(text: str) -> dict[str, str]:
     """Parse oslo.config files into ``SECTION.NAME`` and value. The last value wins."""
-    found, section = {}, ""
+    options, section = {}, ""
     for line in text.splitlines():
         if match := re.match(r"\[(.+)\]", line):
             section = match[1]
         elif match := re.match(r"(\w+)\s*[=:](.*)", line):
-            found[f"{section}.{match[1]}"] = match[2].strip().strip("\"'")
-    return found
+            options[f"{section}.{match[1]}"] = match[2].strip().strip("\"'")
+    return options
 
 
 def _servers(url: str, default_port: int) -> tuple[Server, ...]:
     """Return the distinct servers in ``SCHEME://LOGIN@HOST:PORT,LOGIN@HOST:PORT/PATH``."""
-    found = []
+    servers = []
     for part in url.partition("://")[2].split(","):
         try:
             location = urlsplit(f"//{part.rpartition('@')[2]}")
             if location.hostname and ("@" in part or "@" not in url):
-                found.append((location.hostname, location.port or default_port))
+                servers.append((location.hostname, location.port or default_port))
         except ValueError:
             continue
-    return tuple(dict.fromkeys(found))
+    return tuple(dict.fromkeys(servers))

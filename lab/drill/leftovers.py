@@ -30,7 +30,7 @@ def require_healthy(cluster: RealCluster, timeout: float) -> None:
     """
     health.wait_serving(cluster, timeout)
     findings = audit(cluster, timeout=timeout)
-    if problems := [f"{each.name}: {each.detail}" for each in findings if each.value != VALID]:
+    if problems := [f"{finding.name}: {finding.detail}" for finding in findings if finding.value != VALID]:
         raise Failed(cluster.masked(f"{cluster} is not healthy: {'; '.join(problems)}"))
     cluster.wait_for(cluster.replica_problems, timeout)
 
@@ -101,7 +101,7 @@ class Caretaker:
             sql_nodes.append(cluster.node_with("galera"))
         for node in sql_nodes:
             names = ours(sql(cluster, node, "SHOW DATABASES; SELECT user FROM mysql.user;"))
-            if drops := [f"DROP DATABASE IF EXISTS {each}; DROP USER IF EXISTS '{each}'@'%';" for each in set(names)]:
+            if drops := [f"DROP DATABASE IF EXISTS {name}; DROP USER IF EXISTS '{name}'@'%';" for name in set(names)]:
                 change_accounts(cluster, node, "\n".join(drops))
 
     def _clean_broker(self) -> None:

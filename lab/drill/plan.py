@@ -95,7 +95,11 @@ def _missing_redundancy(fault: Fault, cluster: RealCluster) -> str:
 
 
 def _monitors(primitive: Primitive) -> list[Operation]:
-    return [each for each in primitive.operations if each.name == "monitor" and each.enabled and each.interval]
+    return [
+        operation
+        for operation in primitive.operations
+        if operation.name == "monitor" and operation.enabled and operation.interval
+    ]
 
 
 def _hold(scenario: Scenario, cluster: RealCluster) -> float:
@@ -104,15 +108,15 @@ def _hold(scenario: Scenario, cluster: RealCluster) -> float:
     if (
         not isinstance(fault, Signal)
         or fault.signal != "STOP"
-        or any(each.type == SENTINEL for each in cluster.view.services)
+        or any(primitive.type == SENTINEL for primitive in cluster.view.services)
     ):
         return scenario.hold
     monitors = [
-        each
+        monitor
         for primitive in cluster.view.primitives_of(cluster.clone_of(fault.service))
-        for each in _monitors(primitive)
+        for monitor in _monitors(primitive)
     ]
-    needed = min(((each.interval or 0) + (each.timeout or 0) for each in monitors), default=0) / 1000
+    needed = min(((monitor.interval or 0) + (monitor.timeout or 0) for monitor in monitors), default=0) / 1000
     return max(scenario.hold, min(needed + 5, _LONGEST_HANG))
 
 
@@ -121,14 +125,18 @@ def _lasting_effect(fault: Signal, cluster: RealCluster, allowed: Collection[str
     harmless = ["", "ignore", "demote", "restart"]
     if POWER in allowed:
         harmless.append("fence")
-    planned = 1 + sum(isinstance(each.fault, Signal) and each.fault.service == fault.service for each in earlier)
+    planned = 1 + sum(
+        isinstance(scenario.fault, Signal) and scenario.fault.service == fault.service for scenario in earlier
+    )
     for primitive in cluster.view.primitives_of(cluster.clone_of(fault.service)):
-        if reactions := [each.on_fail for each in _monitors(primitive) if each.on_fail not in harmless]:
+        if reactions := [monitor.on_fail for monitor in _monitors(primitive) if monitor.on_fail not in harmless]:
             return f"the monitor of {primitive.id} has on-fail={reactions[0]}"
         threshold = number(value(primitive.meta, "migration-threshold"))
         expiry = (milliseconds(value(primitive.meta, "failure-timeout") or "0") or 0) / 1000
         if threshold and not 0 < expiry < RECOVERY_TIMEOUT:
-            counts = [each.count for each in cluster.health().fail_counts if each.resource == primitive.id]
+            counts = [
+                fail_count.count for fail_count in cluster.health().fail_counts if fail_count.resource == primitive.id
+            ]
             if max(counts, default=0) + planned >= threshold:
                 return f"{primitive.id} could reach its migration-threshold, and would then stay stopped"
     return ""
@@ -169,12 +177,12 @@ def _obstacle(fault: Fault, cluster: RealCluster) -> str:
         processes = Processes.of(service(fault.service), cluster.process_owner(fault.service))
         if not processes.find(cluster, cluster.nodes[0]):
             return f"no process called {' or '.join(processes.commands)} belongs to the resource of {fault.service}"
-    if isinstance(fault, Ban | Move) and any(each.id.startswith("cli-") for each in view.locations):
+    if isinstance(fault, Ban | Move) and any(location.id.startswith("cli-") for location in view.locations):
         return "its undo could remove the cluster's own move and ban constraints"
     if isinstance(fault, Maintenance) and "maintenance-mode" in view.properties:
         return "its undo would remove the cluster's own property maintenance-mode"
     if isinstance(fault, Restart) and any(
-        "target-role" in each.meta for each in view.primitives_of(cluster.clone_of(fault.service))
+        "target-role" in primitive.meta for primitive in view.primitives_of(cluster.clone_of(fault.service))
     ):
         return "its undo would remove the resource's own target-role"
     if isinstance(fault, Partition | Loss) and (
@@ -190,13 +198,13 @@ def _obstacle(fault: Fault, cluster: RealCluster) -> str:
 
 def _fencing_obstacle(fault: Fault, cluster: RealCluster) -> str:
     view = cluster.view
-    if any(each.subject == "fencing" for each in cluster.weaknesses):
+    if any(weakness.subject == "fencing" for weakness in cluster.weaknesses):
         return "it needs fencing that works"
     if isinstance(fault, PowerFault):
-        if view.watchdog or any(each.primitive.type.endswith(_WITHOUT_POWER_ON) for each in view.devices):
+        if view.watchdog or any(device.primitive.type.endswith(_WITHOUT_POWER_ON) for device in view.devices):
             return "the cluster has a kind of fencing that cannot switch a node on again"
         return ""
-    actions = [value(each.primitive.parameters, "pcmk_reboot_action") for each in view.devices]
+    actions = [value(device.primitive.parameters, "pcmk_reboot_action") for device in view.devices]
     if {"off", "poweroff"} & {value(view.properties, "stonith-action", "fencing-action"), *actions}:
         return "the cluster's fencing leaves a node off"
     if isinstance(fault, Partition | Loss) and cluster.has_second_link:

@@ -31,12 +31,14 @@ def endpoints(urls: Sequence[tuple[str, str]], owner: Owner) -> Iterator[Weaknes
             yield Weakness("endpoint-on-one-node", services.get(kind, kind), message)
 
 
-def clients(found: Sequence[Client], owner: Owner) -> Iterator[Weakness]:
+def clients(all_clients: Sequence[Client], owner: Owner) -> Iterator[Weakness]:
     """Check that the services can reach another broker and another database server."""
-    if single := [each for each in found if _uses_one_broker(each, owner)]:
+    if single := [client for client in all_clients if _uses_one_broker(client, owner)]:
         message = f"Only one broker is in the transport_url of {_names(single)}. List every broker there."
         yield Weakness("one-broker", "rabbitmq", message)
-    if pinned := [each for each in found if each.database and owner(each.database[0]) not in ("", each.node)]:
+    if pinned := [
+        client for client in all_clients if client.database and owner(client.database[0]) not in ("", client.node)
+    ]:
         message = f"The database connection of {_names(pinned)} leads to one other node. Use the load balancer."
         yield Weakness("one-database-server", "galera", message)
 
@@ -76,9 +78,11 @@ def _matches(pattern: str, queue: str) -> bool:
         return True
 
 
-def queues(found: Sequence[Client], mirrored: Mapping[str, bool]) -> Iterator[Weakness]:
+def queues(all_clients: Sequence[Client], mirrored: Mapping[str, bool]) -> Iterator[Weakness]:
     """Check that the services' queues have replicas. *mirrored* has :func:`is_mirrored` for each virtual host."""
-    if bare := [each for each in found if each.brokers and not each.quorum_queues and not mirrored[each.vhost]]:
+    if bare := [
+        client for client in all_clients if client.brokers and not client.quorum_queues and not mirrored[client.vhost]
+    ]:
         message = (
             f"The queues of {_names(bare)} are not replicated, so each fails with its broker. Set rabbit_quorum_queue "
             "in the services or, before RabbitMQ 4, add ha-mode to the policy with the highest priority."
@@ -95,6 +99,8 @@ def fencing(cib: CibView) -> Iterator[Weakness]:
         yield Weakness("no-fencing", "fencing", message)
 
 
-def _names(found: Sequence[Client]) -> str:
-    projects = dict.fromkeys(each.project for each in found)
-    return listed([f"{name} on {', '.join(each.node for each in found if each.project == name)}" for name in projects])
+def _names(affected: Sequence[Client]) -> str:
+    projects = dict.fromkeys(client.project for client in affected)
+    return listed(
+        [f"{name} on {', '.join(client.node for client in affected if client.project == name)}" for name in projects]
+    )

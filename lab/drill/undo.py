@@ -114,7 +114,7 @@ class FencingPower:
             timer.cancel()
 
     def _peers(self, node: str) -> list[str]:
-        peers = [each for each in self._nodes if each != node and self.state(each).status == RUNNING]
+        peers = [peer for peer in self._nodes if peer != node and self.state(peer).status == RUNNING]
         if not peers:
             raise Failed(f"no other node answers, so the fence device of {node} cannot be used")
         return peers

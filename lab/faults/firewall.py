@@ -82,11 +82,11 @@ def install_script(rules: Sequence[str]) -> str:
 
 def dropped_packets(saved: str) -> dict[str, int]:
     """Parse the output of ``iptables-save -c`` into the number of dropped packets per source address."""
-    found: dict[str, int] = defaultdict(int)
+    counts: dict[str, int] = defaultdict(int)
     for line in saved.splitlines():
         if match := _COUNTER_LINE.match(line):
-            found[match[2]] += int(match[1])
-    return dict(found)
+            counts[match[2]] += int(match[1])
+    return dict(counts)
 
 
 _CONNECTIVITY_SCRIPT = read_script(__name__, "check_connectivity.py")

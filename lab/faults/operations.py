@@ -47,7 +47,7 @@ def _standby(cluster: ClusterUnderTest, node: str, *action: str) -> list[str]:
 
 def active_nodes(cluster: ClusterUnderTest, clone: str) -> set[str]:
     """Return the nodes that have an instance of *clone*, including one that is stopping."""
-    return {each.node for each in cluster.health().instances if each.clone == clone and each.node}
+    return {instance.node for instance in cluster.health().instances if instance.clone == clone and instance.node}
 
 
 def await_state(description: str, condition: Callable[[], bool], timeout: float = _ACTION_TIMEOUT) -> None:
@@ -118,7 +118,7 @@ class RollingRestart:
     def _is_drained(self, cluster: ClusterUnderTest, node: str, clones: tuple[str, ...]) -> bool:
         health = cluster.health()
         standby = any(state.name == node and state.standby for state in health.nodes)
-        return standby and not any(each.node == node and each.clone in clones for each in health.instances)
+        return standby and not any(instance.node == node and instance.clone in clones for instance in health.instances)
 
 
 def _describe_restarts(durations: dict[str, float]) -> str:
@@ -192,9 +192,9 @@ def _clear(cluster: ClusterUnderTest, clone: str) -> None:
 
 def _constraint(cluster: ClusterUnderTest, prefix: str, clone: str) -> str:
     """Return the id of the first location constraint on *clone* that starts with *prefix*, or an empty string."""
-    found = parse_xml(cluster.cib()).iterfind(".//constraints/rsc_location")
-    ids = (each.get("id") or "" for each in found if each.get("rsc") == clone)
-    return next((each for each in ids if each.startswith(prefix)), "")
+    locations = parse_xml(cluster.cib()).iterfind(".//constraints/rsc_location")
+    ids = (location.get("id") or "" for location in locations if location.get("rsc") == clone)
+    return next((constraint_id for constraint_id in ids if constraint_id.startswith(prefix)), "")
 
 
 @dataclass(frozen=True)
@@ -230,12 +230,12 @@ class Refresh:
 
     def _probes(self, cluster: ClusterUnderTest) -> dict[str, str]:
         """Map each node to the transition key of its recorded probe."""
-        found = {}
+        by_node = {}
         for state in parse_xml(cluster.cib()).iterfind("status/node_state"):
             for probe in state.iterfind(f".//lrm_resource[@id='{self.service}']/lrm_rsc_op[@operation='monitor']"):
                 if probe.get("interval") == "0":
-                    found[state.get("uname") or ""] = probe.get("transition-key") or ""
-        return found
+                    by_node[state.get("uname") or ""] = probe.get("transition-key") or ""
+        return by_node
 
 
 @dataclass(frozen=True)
@@ -258,7 +258,7 @@ class Maintenance:
             )
             await_state(
                 "every resource unmanaged",
-                lambda: not any(each.managed for each in cluster.health().instances if each.node),
+                lambda: not any(instance.managed for instance in cluster.health().instances if instance.node),
             )
             yield Injected(cluster.nodes, "maintenance mode: no resource is managed")
 

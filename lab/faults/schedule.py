@@ -79,6 +79,6 @@ class Schedule:
                 yield schedule
             finally:
                 ended.set()
-        injected_count = sum(each.result() for each in results)
+        injected_count = sum(outcome.result() for outcome in results)
         if not injected_count:
             raise NotInjected("none of the scheduled faults could be injected")

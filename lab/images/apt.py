@@ -85,10 +85,10 @@ def parse_index_targets(text: str) -> tuple[str, str]:
 
 def parse_options(text: str) -> tuple[tuple[str, str], ...]:
     """Extract the proxy, TLS and validity options from the output of ``apt-config dump``."""
-    found = (_OPTION_LINE.fullmatch(line.strip()) for line in text.splitlines())
+    matches = (_OPTION_LINE.fullmatch(line.strip()) for line in text.splitlines())
     return tuple(
         (match["name"], match["value"])
-        for match in found
+        for match in matches
         if match and match["value"] and _KEPT_OPTIONS.fullmatch(match["name"])
     )
 

@@ -32,13 +32,13 @@ def read(
     start = start or {}
     if not _is_down(cluster, node):
         return node_files.read(cluster.remote, node, paths, start, each=_MAX_FILE, total=_MAX_TOTAL)
-    found = {}
+    by_path = {}
     for path, data in _fetch(cluster, node, paths):
         offset = start.get(path, 0)
         tail = data[offset:] if offset <= len(data) else data
         if not path.endswith(node_files.COMPRESSED):
-            found[path] = tail.decode("utf-8", "replace")
-    return found
+            by_path[path] = tail.decode("utf-8", "replace")
+    return by_path
 
 
 def _is_down(cluster: ClusterUnderTest, node: str) -> bool:

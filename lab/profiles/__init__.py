@@ -14,7 +14,9 @@ from quorate.lab.services import PROFILES, SERVICES
 def profile_of(topology: Topology) -> str:
     """Return the smallest profile whose images have all services of *topology*."""
     present = {service.name for service in topology.services}
-    return max((each.profile for each in SERVICES if each.name in present), key=PROFILES.index, default=PROFILES[0])
+    return max(
+        (service.profile for service in SERVICES if service.name in present), key=PROFILES.index, default=PROFILES[0]
+    )
 
 
 def overlays(profile: str) -> list[str]:
@@ -28,7 +30,7 @@ def merged(text: str, additions: list[str]) -> str:
     if not additions:
         return text
     # Nodes keep the spelling of each scalar. Loading the values would turn the key `on` into a boolean.
-    documents = (node for each in (text, *additions) for node in yaml.compose_all(each))
+    documents = (node for source in (text, *additions) for node in yaml.compose_all(source))
     return str(yaml.serialize(reduce(_merge, documents)))
 
 

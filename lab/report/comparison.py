@@ -129,17 +129,17 @@ def _read_rounds(folder: Path) -> list[Report]:
 
 
 def _by_name(reports: Sequence[Report]) -> dict[str, list[Entry]]:
-    found: dict[str, list[Entry]] = {}
+    by_name: dict[str, list[Entry]] = {}
     for report in reports:
         for entry in report.entries:
-            found.setdefault(entry.name, []).append(entry)
-    return found
+            by_name.setdefault(entry.name, []).append(entry)
+    return by_name
 
 
 def _pair(a: Sequence[Entry], b: Sequence[Entry]) -> Pair:
     in_a, in_b = _over_rounds(a), _over_rounds(b)
     metrics = (Metric(name, in_a.get((name, unit)), in_b.get((name, unit)), unit) for name, unit in in_a | in_b)
-    return Pair(a[0].name, worst([each.value for each in a]), worst([each.value for each in b]), tuple(metrics))
+    return Pair(a[0].name, worst([entry.value for entry in a]), worst([entry.value for entry in b]), tuple(metrics))
 
 
 def _over_rounds(entries: Sequence[Entry]) -> dict[tuple[str, str], float | None]:
@@ -147,7 +147,7 @@ def _over_rounds(entries: Sequence[Entry]) -> dict[tuple[str, str], float | None
     for entry in entries:
         for name, unit, value in _measurements(entry):
             series.setdefault((name, unit), []).append(value)
-    return {key: (_total if key[0] in ("lost", "duplicated") else _median)(each) for key, each in series.items()}
+    return {key: (_total if key[0] in ("lost", "duplicated") else _median)(values) for key, values in series.items()}
 
 
 def _total(values: Sequence[float | None]) -> float | None:

@@ -73,7 +73,7 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
     violated = [_service(name) for name in workloads if name in invalid]
     interrupted = [_service(name) for name in workloads if Availability(name).name in invalid]
     subjects = {*violated, *interrupted, *(["fencing"] if Fencing().name in invalid else [])}
-    if known := [each.message for each in weaknesses if each.subject in subjects]:
+    if known := [weakness.message for weakness in weaknesses if weakness.subject in subjects]:
         return " ".join(known)
     if guesses := [_VIOLATIONS[name] for name in dict.fromkeys(violated) if name in _VIOLATIONS]:
         return " ".join(guesses)

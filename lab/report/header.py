@@ -43,7 +43,7 @@ def header(cluster: ClusterUnderTest, outcomes: Sequence[Outcome]) -> Header:
         machine=machine(cluster),
         versions=versions(cluster),
         topology=cluster.topology.name,
-        agents=next((found for cib in cibs if (found := agents(cib))), {}),
+        agents=next((by_resource for cib in cibs if (by_resource := agents(cib))), {}),
         seed=seed(outcomes),
     )
 
@@ -71,8 +71,8 @@ def versions(cluster: ClusterUnderTest) -> dict[str, str]:
         output = cluster.exec(cluster.any_node(), command, timeout=20, check=False).out
     except (Failed, Unavailable):
         return {}
-    found = dict(line.split(" ", 1) for line in output.splitlines() if " " in line)
-    return {name: found[package] for name, package in PACKAGES.items() if found.get(package)}
+    installed = dict(line.split(" ", 1) for line in output.splitlines() if " " in line)
+    return {name: installed[package] for name, package in PACKAGES.items() if installed.get(package)}
 
 
 def agents(cib: Path) -> dict[str, str]:
@@ -81,12 +81,12 @@ def agents(cib: Path) -> dict[str, str]:
         root = parse_xml(cib.read_bytes())
     except (OSError, etree.XMLSyntaxError):
         return {}
-    found: dict[str, str] = {}
+    by_resource: dict[str, str] = {}
     for clone in root.iterfind("configuration/resources//clone"):
         for primitive in clone.iter("primitive"):
             parts = (primitive.get("class"), primitive.get("provider"), primitive.get("type"))
-            found[primitive.get("id") or ""] = ":".join(part for part in parts if part)
-    return found
+            by_resource[primitive.get("id") or ""] = ":".join(part for part in parts if part)
+    return by_resource
 
 
 def commit(folder: Path) -> str:

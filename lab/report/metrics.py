@@ -16,14 +16,16 @@ PHASES = (FAULT, INJECTED, HEALING, HEALED, RECOVERED, FINAL, END)
 
 def marks(history: History) -> dict[str, float]:
     """Return the start time (s) of each phase that the run reached."""
-    found = ((name, history.mark(name)) for name in PHASES)
-    return {name: mark.t for name, mark in found if mark}
+    phase_marks = ((name, history.mark(name)) for name in PHASES)
+    return {name: mark.t for name, mark in phase_marks if mark}
 
 
 def workload_stats(history: History, workload: str, verdicts: Sequence[Verdict] = ()) -> WorkloadStats:
     """Return the :class:`Availability` metrics of *workload*, from *verdicts* if they include them."""
     checker = Availability(workload)
-    verdict = next((each for each in verdicts if each.checker == checker.name), None) or run_checker(checker, history)
+    verdict = next((candidate for candidate in verdicts if candidate.checker == checker.name), None) or run_checker(
+        checker, history
+    )
     metrics = verdict.metrics
     fault = history.mark(FAULT)
     ops = [op for op in history.of(workload) if not op.final]

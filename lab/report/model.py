@@ -177,8 +177,8 @@ class Entry:
 
     def _total(self, metric: str) -> int | None:
         values = [verdict.metrics.get(metric) for verdict in self.verdicts]
-        found = [value for value in values if isinstance(value, int)]
-        return sum(found) if found else None
+        numbers = [value for value in values if isinstance(value, int)]
+        return sum(numbers) if numbers else None
 
 
 @dataclass(frozen=True)

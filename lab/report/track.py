@@ -97,9 +97,11 @@ def offline_periods(events: Sequence[ClusterEvent], end: float) -> Iterator[tupl
 
 def _merge_overlapping(events: Sequence[ClusterEvent], axis: Axis) -> Iterator[tuple[str, list[ClusterEvent]]]:
     """Group events of the same kind whose symbols would overlap."""
-    for kind, found in groupby(sorted(events, key=lambda event: (event.kind, event.t)), key=lambda event: event.kind):
+    for kind, same_kind in groupby(
+        sorted(events, key=lambda event: (event.kind, event.t)), key=lambda event: event.kind
+    ):
         group: list[ClusterEvent] = []
-        for event in found:
+        for event in same_kind:
             if group and axis.x(event.t) - axis.x(group[0].t) > _MERGE_DISTANCE:
                 yield kind, group
                 group = []

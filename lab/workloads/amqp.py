@@ -32,8 +32,8 @@ class _Client:
     def socket(self) -> socket.socket | None:
         """Return pika's private socket. Shutting it down is the only way to wake a thread blocked in pika."""
         transport = getattr(getattr(self.connection, "_impl", None), "_transport", None)
-        found = getattr(transport, "_sock", None)
-        return found if isinstance(found, socket.socket) else None
+        raw_socket = getattr(transport, "_sock", None)
+        return raw_socket if isinstance(raw_socket, socket.socket) else None
 
 
 class ChannelPool:

@@ -58,7 +58,7 @@ class CachingResolver:
                 except HealthCheckError:
                     records = {}
                 self._endpoints = [
-                    Endpoint(self._names.get(each, each), each, self._ca_file) for each in sorted(records)
+                    Endpoint(self._names.get(record, record), record, self._ca_file) for record in sorted(records)
                 ]
                 self._expires = time.monotonic() + min(records.values(), default=0)
             return self._endpoints

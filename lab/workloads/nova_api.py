@@ -62,8 +62,8 @@ class _Catalogue:
         """Return this workload's names from a list response, including duplicates."""
         entries = reply.json()[f"{self.kind}s"]
         # Key pairs are nested one level deeper than flavors.
-        found = [str(entry.get("keypair", entry)["name"]) for entry in entries]
-        return [name for name in found if self.name.fullmatch(name)]
+        listed = [str(entry.get("keypair", entry)["name"]) for entry in entries]
+        return [name for name in listed if self.name.fullmatch(name)]
 
 
 class NovaApi:

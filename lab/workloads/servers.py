@@ -84,20 +84,22 @@ class Servers:
 
     def ended(self, op: Op) -> None:
         if op.f == LIST and op.outcome == OK:
-            servers = [Server(*each) for each in op.result]
-            self._building = sum(each.is_busy and each.id not in self._deleting for each in servers)
-            self._active = [each.id for each in servers if each.status == ACTIVE and each.id not in self._deleting]
+            servers = [Server(*fields) for fields in op.result]
+            self._building = sum(server.is_busy and server.id not in self._deleting for server in servers)
+            self._active = [
+                server.id for server in servers if server.status == ACTIVE and server.id not in self._deleting
+            ]
 
     def final(self) -> Generator[Call, Op, None]:
         deadline = time.monotonic() + SETTLE_TIMEOUT
         while True:
             listed = yield Call(LIST)
-            servers = [Server(*each) for each in listed.result]
+            servers = [Server(*fields) for fields in listed.result]
             is_late = time.monotonic() > deadline
-            if is_late or not any(each.is_busy for each in servers):
+            if is_late or not any(server.is_busy for server in servers):
                 # Nova can release an allocation after its server has disappeared.
                 allocations = yield Call(ALLOCATIONS)
-                if is_late or set(allocations.result) <= {each.id for each in servers}:
+                if is_late or set(allocations.result) <= {server.id for server in servers}:
                     return
             time.sleep(_SETTLE_INTERVAL)
 
@@ -135,7 +137,7 @@ class Servers:
         assert self._cluster is not None, "prepare() has been called"
         with cloud.connection(self._cluster, admin=True) as connection:
             placement = connection.placement
-            paths = [f"/resource_providers/{each.id}/allocations" for each in placement.resource_providers()]
+            paths = [f"/resource_providers/{provider.id}/allocations" for provider in placement.resource_providers()]
             return {consumer for path in paths for consumer in placement.get(path).json()["allocations"]}
 
 
@@ -174,7 +176,7 @@ class ServerSession:
 def _list(connection: Connection) -> list[Server]:
     listed = list(connection.compute.servers())
     # Nova leaves out the name if it cannot read the server from its cell. Such a list must not count as complete.
-    if nameless := [each for each in listed if each.name is None]:
+    if nameless := [server for server in listed if server.name is None]:
         raise Failed(f"Nova listed the server {nameless[0].id} without a name, with the status {nameless[0].status}")
-    found = (each for each in listed if each.name.startswith(PREFIX))
-    return [Server(each.id, each.name, each.status, each.task_state or "") for each in found]
+    ours = (server for server in listed if server.name.startswith(PREFIX))
+    return [Server(server.id, server.name, server.status, server.task_state or "") for server in ours]

@@ -109,7 +109,7 @@ class ClusterStatus:
     @property
     def has_pending_actions(self) -> bool:
         """Whether any resource has a pending operation, including a probe or a first monitor."""
-        return any(each.pending for each in self.instances)
+        return any(instance.pending for instance in self.instances)
 
 
 def parse(text: str) -> ClusterStatus:
@@ -136,7 +136,7 @@ def parse(text: str) -> ClusterStatus:
 
 
 def _failed_fencing(root: Element) -> frozenset[str]:
-    events = sorted(root.iterfind("fence_history/fence_event[@completed]"), key=lambda each: each.attrib["completed"])
+    events = sorted(root.iterfind("fence_history/fence_event[@completed]"), key=lambda entry: entry.attrib["completed"])
     last_status = {event.get("target") or "": event.get("status") for event in events}
     return frozenset(node for node, status in last_status.items() if status == "failed")
 
@@ -160,12 +160,12 @@ def _degraded(root: Element) -> frozenset[tuple[str, str]]:
     Pacemaker records this result as a failure entry. If it was the monitor's first result, the original entry stays
     pending, and crm_mon shows the resource as "Monitoring" for minutes.
     """
-    found = set()
+    degraded = set()
     for failure in root.iterfind("failures/failure"):
         match = _RECURRING.fullmatch(failure.get("op_key") or "")
         if match and int(failure.get("exitcode") or 0) in WARNINGS:
-            found.add((match[1], failure.get("node") or ""))
-    return frozenset(found)
+            degraded.add((match[1], failure.get("node") or ""))
+    return frozenset(degraded)
 
 
 def _instances(root: Element, degraded: Collection[tuple[str, str]]) -> Iterable[Instance]:

@@ -109,7 +109,7 @@ class SshRemote:
             path = f"{sockets}/%C"
         # ssh uses the first value of an option, so those in the command take precedence.
         self._command = [program, *options, *_NO_CREDENTIALS]
-        self._ssh = [*self._command, "-T", *(f"-o{each}" for each in (*_OPTIONS, f"ControlPath={path}"))]
+        self._ssh = [*self._command, "-T", *(f"-o{option}" for option in (*_OPTIONS, f"ControlPath={path}"))]
 
     def run(
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
@@ -160,7 +160,12 @@ class SshRemote:
         self._refuse_remote_forwards(node)
         # Until ssh notices that the node is dead, it accepts connections that lead nowhere.
         options = ("ClearAllForwardings=no", "ControlPath=none", "ServerAliveInterval=1", *_OPTIONS)
-        argv = [*self._command, "-T", *(f"-o{each}" for each in options), f"-L127.0.0.1:{local_port}:[{host}]:{port}"]
+        argv = [
+            *self._command,
+            "-T",
+            *(f"-o{option}" for option in options),
+            f"-L127.0.0.1:{local_port}:[{host}]:{port}",
+        ]
         argv += ["--", self._destination(node), "cat"]
         null = subprocess.DEVNULL
         return subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=null, stderr=null, start_new_session=True)
@@ -197,8 +202,8 @@ class _Stream:
         # A frame can be split between two chunks.
         position = max(0, len(self.data) - 2 * len(self._begin))
         self.data += chunk
-        if not self.begun and (found := self.data.find(self._begin, position)) >= 0:
-            del self.data[: found + len(self._begin)]
+        if not self.begun and (index := self.data.find(self._begin, position)) >= 0:
+            del self.data[: index + len(self._begin)]
             self.begun, position = True, 0
         if self.begun and (end := self._end.search(self.data, position)):
             self.rc = int(end[1])

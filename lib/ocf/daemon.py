@@ -593,8 +593,8 @@ class Daemon(Agent):
         address, port = endpoint
         listeners = self.host.listeners(port)
         # The kernel prefers an exact address to the wildcard.
-        owners = {each.uid for each in listeners if each.address == address}
-        owners = owners or {each.uid for each in listeners if covers(each.address, address)}
+        owners = {listener.uid for listener in listeners if listener.address == address}
+        owners = owners or {listener.uid for listener in listeners if covers(listener.address, address)}
         expected = {0, *processes.user_ids(self.host, record.pid)} if owners else set()
         if owners and not owners & expected and not owners & self.processes.uids():
             raise HealthCheckError(

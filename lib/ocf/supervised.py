@@ -243,21 +243,21 @@ class Processes:
             self.supervisor.stop(graceful)
         except (OcfError, OSError) as error:
             self.log.warning(f"{self.context.action}: sending signals instead: {error}")
-        found: list[Process] = []
+        remaining: list[Process] = []
         original: set[tuple[int, int]] | None = None
 
         def find(*, helpers: bool) -> list[Process]:
             nonlocal original
             # A process stays ours while it exits, even after it has closed its files or lost its parent.
-            found[:] = self.members(found, by_tag=original is None or bool(original))
+            remaining[:] = self.members(remaining, by_tag=original is None or bool(original))
             # The service account can create tagged processes forever. Accept new ones only up to the first search
             # after the original processes have exited, which finds what those have left behind.
-            alive = {(process.pid, process.start) for process in found if process.comm not in self._helpers}
+            alive = {(process.pid, process.start) for process in remaining if process.comm not in self._helpers}
             original = alive if original is None else original & alive
-            return [process for process in found if (process.comm in self._helpers) == helpers]
+            return [process for process in remaining if (process.comm in self._helpers) == helpers]
 
         def terminate_unused_helpers() -> None:
-            for helper in found:
+            for helper in remaining:
                 if helper.stopped:
                     self.host.kill(helper.pid, processes.SIGCONT)
             if not helpers_in_use():
@@ -265,6 +265,6 @@ class Processes:
 
         share = graceful.remaining() / until.at_most(until.length)
         processes.terminate(self.host, lambda: find(helpers=False), record.pid if record else 0, until, share)
-        if found:
+        if remaining:
             best_effort(self.context, self.deadline, "terminating helper processes", terminate_unused_helpers)
         best_effort(self.context, self.deadline, "resetting the unit", lambda: self.supervisor.clean_up(self.deadline))

@@ -140,7 +140,7 @@ def read_all(directory: str) -> tuple[dict[str, WatchRecord], dict[str, str]]:
     status = os.lstat(directory)
     if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o022:
         raise InvalidRecordError("is not a directory that only root can write to")
-    found: dict[str, WatchRecord] = {}
+    records: dict[str, WatchRecord] = {}
     rejected: dict[str, str] = {}
     for name in sorted(os.listdir(directory)):
         if name.endswith(TEMPORARY_SUFFIX) and name.removesuffix(TEMPORARY_SUFFIX).rpartition(".")[2].isdecimal():
@@ -152,5 +152,5 @@ def read_all(directory: str) -> tuple[dict[str, WatchRecord], dict[str, str]]:
             rejected[name.encode("utf-8", "backslashreplace").decode()] = error.reason
             continue
         if record is not None:
-            found[name] = record
-    return found, rejected
+            records[name] = record
+    return records, rejected

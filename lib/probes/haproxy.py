@@ -59,4 +59,4 @@ def read_servers(host: Host, socket: str, deadline: Deadline) -> list[Server]:
         servers = [Server(dict(zip(heading, row, strict=False))) for row in rows]
     except (KeyError, ValueError):
         raise HealthCheckError(f"{socket} sent invalid statistics: {reply[:60]}") from None
-    return [each for each in servers if not each.name.startswith(UNCHECKED)]
+    return [server for server in servers if not server.name.startswith(UNCHECKED)]

@@ -67,7 +67,7 @@ def query(
         if greeting[:1] != b"\x0a":
             raise HealthCheckError(f"{path} sent an invalid MySQL handshake")
         _login(connection, greeting, user, password.encode("utf-8", "surrogateescape"))
-        requests = [_framed(0, COM_QUERY + each.encode("utf-8")) for each in (*before, statement)]
+        requests = [_framed(0, COM_QUERY + sql.encode("utf-8")) for sql in (*before, statement)]
         if pipelined:
             connection.send(b"".join(requests))
         for request in requests:

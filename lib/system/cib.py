@@ -46,8 +46,13 @@ def unmanaged_reason(cib: Element, resource: str, node: str) -> str:
     if _is_true(_cluster_property(configuration, "maintenance-mode")):
         return "the cluster is in maintenance mode"
     entries = (*configuration.iterfind("nodes/node"), *cib.iterfind("status/node_state"))
-    attributes = [each for entry in entries if entry.get("uname") == node for each in entry.iter("instance_attributes")]
-    if any(_is_true(_attribute([each], configuration, "maintenance")) for each in attributes):
+    attributes = [
+        attribute_set
+        for entry in entries
+        if entry.get("uname") == node
+        for attribute_set in entry.iter("instance_attributes")
+    ]
+    if any(_is_true(_attribute([attribute_set], configuration, "maintenance")) for attribute_set in attributes):
         return f"node {node} is in maintenance"
     lineage = primitive_and_parents(configuration, resource)
     if _is_true(_meta_attribute(configuration, lineage, "maintenance")):
@@ -66,8 +71,8 @@ def primitive_and_parents(configuration: Element, resource: str) -> list[Element
             if child.tag == "primitive":
                 if child.get("id") == resource:
                     return [child]
-            elif child.tag in ("group", "clone", "master", "bundle") and (found := search(child)):
-                return [*found, child]
+            elif child.tag in ("group", "clone", "master", "bundle") and (lineage := search(child)):
+                return [*lineage, child]
         return []
 
     return search(resources) if resources is not None else []
@@ -85,9 +90,9 @@ def _meta_attribute(configuration: Element, lineage: list[Element], name: str) -
             return value
         template = element.get("template")
         if template:
-            for each in configuration.iterfind("resources/template"):
-                if each.get("id") == template:
-                    value = _attribute(each.iterfind("meta_attributes"), configuration, name)
+            for candidate in configuration.iterfind("resources/template"):
+                if candidate.get("id") == template:
+                    value = _attribute(candidate.iterfind("meta_attributes"), configuration, name)
                     if value:
                         return value
     return _attribute(configuration.iterfind("rsc_defaults/meta_attributes"), configuration, name)
@@ -99,13 +104,13 @@ def _attribute(sets: Iterator[Element] | list[Element], configuration: Element, 
     Rules are not evaluated. A set with a rule applies only if its value restricts what we may do, so that in case of
     doubt we leave the resource to Pacemaker.
     """
-    resolved = [_resolve_id_ref(configuration, each) for each in sets]
-    for each in sorted(resolved, key=_precedence):
-        for pair in each.iterfind("nvpair"):
+    resolved = [_resolve_id_ref(configuration, attribute_set) for attribute_set in sets]
+    for attribute_set in sorted(resolved, key=_precedence):
+        for pair in attribute_set.iterfind("nvpair"):
             pair = _resolve_id_ref(configuration, pair)
             if pair.get("name") == name and pair.get("value"):
                 value = str(pair.get("value"))
-                if each.find("rule") is None or _is_restrictive(name, value):
+                if attribute_set.find("rule") is None or _is_restrictive(name, value):
                     return value
     return ""
 
@@ -127,7 +132,7 @@ def _resolve_id_ref(configuration: Element, element: Element) -> Element:
     wanted = element.get("id-ref")
     if not wanted:
         return element
-    return next((each for each in configuration.iter(element.tag) if each.get("id") == wanted), element)
+    return next((candidate for candidate in configuration.iter(element.tag) if candidate.get("id") == wanted), element)
 
 
 def _is_true(value: str) -> bool:

@@ -155,13 +155,13 @@ class RealFiles:
             return 0
 
     def free(self, path: str) -> int:
-        with resolve(f"{path}/") as found:
-            usage = os.statvfs(found.fd)
+        with resolve(f"{path}/") as resolved:
+            usage = os.statvfs(resolved.fd)
         return usage.f_bavail * usage.f_frsize
 
     def write_obstacle(self, path: str) -> str:
-        with resolve(f"{path}/") as found:
-            usage = os.statvfs(found.fd)
+        with resolve(f"{path}/") as resolved:
+            usage = os.statvfs(resolved.fd)
         if usage.f_flag & os.ST_RDONLY:
             return "is read-only"
         # A file system without such a limit reports a total of 0.
@@ -183,18 +183,18 @@ class RealFiles:
     def newest(self, directory: str, ignore: tuple[str, ...] = ()) -> float:
         remaining = MAX_ENTRIES
 
-        def scan(found: Resolved, depth: int) -> float:
+        def scan(resolved: Resolved, depth: int) -> float:
             nonlocal remaining
-            if not stat.S_ISDIR(found.status.st_mode):
-                return found.status.st_mtime if depth else 0.0
-            names = [name for name in _list(found) if not name.startswith(ignore)]
+            if not stat.S_ISDIR(resolved.status.st_mode):
+                return resolved.status.st_mtime if depth else 0.0
+            names = [name for name in _list(resolved) if not name.startswith(ignore)]
             remaining -= len(names)
             if remaining < 0 or depth > MAX_DEPTH:
                 raise UnsafePathError(directory, "the directory tree is too large")
             latest = 0.0
             for name in names:
                 try:
-                    with Resolved(directory, os.open(name, PIN, dir_fd=found.fd), found.controllers) as child:
+                    with Resolved(directory, os.open(name, PIN, dir_fd=resolved.fd), resolved.controllers) as child:
                         latest = max(latest, scan(child, depth + 1))
                 except FileNotFoundError:
                     pass
@@ -262,13 +262,13 @@ def _list(directory: Resolved) -> list[str]:
 
 
 def _status(path: str) -> os.stat_result:
-    with resolve(path, trust_root_entries=True) as found:
-        return found.status
+    with resolve(path, trust_root_entries=True) as resolved:
+        return resolved.status
 
 
 def _require_directory(path: str) -> None:
-    with resolve(path and f"{path}/") as found:
-        if not stat.S_ISDIR(found.status.st_mode):
+    with resolve(path and f"{path}/") as resolved:
+        if not stat.S_ISDIR(resolved.status.st_mode):
             raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), path)
 
 
@@ -299,8 +299,8 @@ def _inherited_access(directory: os.stat_result, mode: int, access: int = os.R_O
     return UNSET, shared[1], mode | access << 3 | (access if shared[1] == UNSET else 0)
 
 
-def _sync(found: Resolved) -> None:
-    fd = os.open(found.alias, os.O_RDONLY | os.O_NONBLOCK)
+def _sync(resolved: Resolved) -> None:
+    fd = os.open(resolved.alias, os.O_RDONLY | os.O_NONBLOCK)
     try:
         os.fsync(fd)
     except OSError as error:

@@ -28,7 +28,7 @@ class Listener:
 
 def query(port: int) -> list[Listener]:
     """Return the listeners on *port*, or none if the kernel cannot tell. A dual-stack socket is listed per family."""
-    found = []
+    listeners = []
     for family in (_socket.AF_INET, _socket.AF_INET6):
         try:
             replies = _dump(family, port)
@@ -37,10 +37,10 @@ def query(port: int) -> list[Listener]:
         for reply in replies:
             address = format_address(reply[8:12] if family == _socket.AF_INET else reply[8:24])
             uid, inode = _number(reply[64:68]), _number(reply[68:72])
-            found.append(Listener(address, uid, inode))
+            listeners.append(Listener(address, uid, inode))
             if address == ANY_IPV6 and not _is_ipv6_only(reply[REPLY_SIZE:]):
-                found.append(Listener(ANY_IPV4, uid, inode))
-    return found
+                listeners.append(Listener(ANY_IPV4, uid, inode))
+    return listeners
 
 
 def _dump(family: int, port: int) -> list[bytes]:

@@ -62,7 +62,7 @@ def explain_timeout(
         has_backends: Whether its workers may be idle only because they wait for another service. On a host without
             spare CPU time, that service is probably slow, and all instances would be restarted in vain.
     """
-    if any(each.stopped for each in processes):
+    if any(process.stopped for process in processes):
         return "", False
     started_at = host.clock.monotonic()
     cores, blocked = _sample(host, processes, CPU_SAMPLE_TIME)

@@ -33,8 +33,8 @@ def read_proc(host: Host, pid: int, name: str) -> bytes:
 
 def all_processes(host: Host) -> list[Process]:
     """Return every process that still holds resources."""
-    found = (read_process(host, int(name)) for name in host.files.listdir("/proc") if name.isdigit())
-    return [process for process in found if process and not process.gone]
+    processes = (read_process(host, int(name)) for name in host.files.listdir("/proc") if name.isdigit())
+    return [process for process in processes if process and not process.gone]
 
 
 def runs_as(host: Host, pid: int, accounts: Collection[int | None]) -> bool:

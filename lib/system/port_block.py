@@ -75,9 +75,9 @@ class PortBlock:
         """
         listeners = self._host.listeners(self._port)
         descriptors = open_files(self._host, pid) if pid and listeners else []
-        own = [each for each in listeners if f"socket:[{each.inode}]" in descriptors]
-        foreign = [each.address for each in listeners if each not in own]
-        addresses = {each.address for each in own} or ({self._bind} if self._bind else set())
+        own = [listener for listener in listeners if f"socket:[{listener.inode}]" in descriptors]
+        foreign = [listener.address for listener in listeners if listener not in own]
+        addresses = {listener.address for listener in own} or ({self._bind} if self._bind else set())
         for address in sorted(addresses - self._addresses):
             if not any(covers(address, other) or covers(other, address) for other in foreign):
                 self._block(address, deadline)

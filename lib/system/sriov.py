@@ -77,7 +77,9 @@ class PciDevice:
             return "is in another network namespace"
         for name in interfaces:
             entries = self._files.listdir(f"{self.path}/net/{name}")
-            if int(self.read(f"net/{name}/flags"), 16) & _IFF_UP or any(each.startswith("upper_") for each in entries):
+            if int(self.read(f"net/{name}/flags"), 16) & _IFF_UP or any(
+                entry.startswith("upper_") for entry in entries
+            ):
                 return f"is the active interface {name}"
         return ""
 

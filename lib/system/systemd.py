@@ -80,6 +80,6 @@ class Unit:
         argv = ["journalctl", "--quiet", "--boot", "--output=cat", f"--lines={lines}", "--reverse"]
         for match in (f"_SYSTEMD_UNIT={self.name}", f"--unit={self.name}"):
             result = self._host.run([*argv, f"--since=@{since:.3f}", match], timeout=timeout / 2, env=ENVIRONMENT)
-            if found := [line for line in reversed(result.out.splitlines()) if line.strip()]:
-                return found
+            if entries := [line for line in reversed(result.out.splitlines()) if line.strip()]:
+                return entries
         return []

@@ -80,7 +80,9 @@ class Config:
 
     def uses_tls(self, port: int) -> bool:
         """Return whether ``SSLEngine`` is on for *port*."""
-        return self.main.tls or any(v.tls for v in self.virtual_hosts for _, each in v.addresses if each == port)
+        return self.main.tls or any(
+            v.tls for v in self.virtual_hosts for _, bound_port in v.addresses if bound_port == port
+        )
 
     def process_group(self, mount: Mount) -> str:
         """Return the daemon process group of *mount*, or "" if it is embedded in Apache's workers."""

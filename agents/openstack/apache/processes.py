@@ -26,16 +26,16 @@ def main_processes(host: Host, binary: str, config: str) -> list[Process]:
     """Return the servers that root has started with file *config*, oldest first."""
     everything = ownership.all_processes(host)
     parents = {process.parent for process in everything}
-    found = []
-    for process in sorted(everything, key=lambda each: each.start):
+    mains = []
+    for process in sorted(everything, key=lambda candidate: candidate.start):
         # Commands such as 'apache2 -t' have no children.
         if process.pid not in parents or not ownership.runs_as(host, process.pid, (0,)):
             continue
         argv = ownership.read_proc(host, process.pid, "cmdline").decode(errors="replace").split("\0")
         is_apache = basename(argv[0]) in (basename(binary), *DEFAULTS)
         if is_apache and _config_of(argv) == config and ownership.in_our_pid_namespace(host, process.pid):
-            found.append(process)
-    return found
+            mains.append(process)
+    return mains
 
 
 def _config_of(argv: list[str]) -> str:
@@ -60,8 +60,8 @@ def daemon_processes(host: Host, main: Process, all_groups: list[str], groups: C
     if len(numbers) != len(all_groups):
         return []
     wanted = [
-        {each}
-        for group, each in zip(all_groups, sorted(numbers, key=numbers.__getitem__), strict=False)
+        {socket}
+        for group, socket in zip(all_groups, sorted(numbers, key=numbers.__getitem__), strict=False)
         if group in groups
     ]
     children = [process for process in ownership.all_processes(host) if process.parent == main.pid]

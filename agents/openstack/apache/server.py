@@ -61,7 +61,9 @@ class Apache(Server):
     @cached_property
     def _mounts(self) -> list[Mount]:
         patterns = self.service.wsgi_scripts
-        return [mount for mount in self._config.mounts if any(fnmatchcase(mount.script, each) for each in patterns)]
+        return [
+            mount for mount in self._config.mounts if any(fnmatchcase(mount.script, pattern) for pattern in patterns)
+        ]
 
     def _has_other_applications(self) -> bool:
         return len(self._mounts) < len(self._config.mounts)
@@ -77,17 +79,22 @@ class Apache(Server):
     def endpoint(self) -> Endpoint:
         service, wanted = self.service, self.params.number("port")
         path = service.health_path.removeprefix(service.url_prefix)
-        found = [
+        endpoints = [
             Endpoint(numeric(address), port, tls, service.choose_host(mount.virtual_host.names), mount.prefix + path)
             for mount in self._mounts
             for address, port, tls in self._config.sockets(mount)
             if port == wanted or "port" not in self.params.given
         ]
-        if not found:
+        if not endpoints:
             path = self._mounts[0].prefix + path if self._mounts else service.health_path
             return Endpoint("", wanted, self._config.uses_tls(wanted), service.choose_host([]), path)
         return max(
-            found, key=lambda each: (each.tls and service.health.requires_tls(), each.port == wanted, each.port == 443)
+            endpoints,
+            key=lambda endpoint: (
+                endpoint.tls and service.health.requires_tls(),
+                endpoint.port == wanted,
+                endpoint.port == 443,
+            ),
         )
 
     def validate(self) -> None:

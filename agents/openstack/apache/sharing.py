@@ -56,7 +56,9 @@ class SharedState:
     """The view of resource *instance* on the Apache with configuration file *config*. Changes raise OSError."""
 
     def __init__(self, host: Host, instance: str, config: str) -> None:
-        key = "".join(each if each.isalnum() or each in ".-" else "_" for each in config.lstrip("/"))[-200:]
+        key = "".join(
+            character if character.isalnum() or character in ".-" else "_" for character in config.lstrip("/")
+        )[-200:]
         self._host = host
         self._files = host.files
         self._instance = instance

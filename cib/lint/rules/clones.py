@@ -39,7 +39,7 @@ def clone_order_without_interleave(context: Context) -> Iterator[Violation]:
             continue
         dependent = cib.clone_of(edge.then)
         primaries = (cib.clone_of(name) for name in junction_sources.get(edge.first, (edge.first,)))
-        primary = next((each for each in primaries if each is not None), None)
+        primary = next((candidate for candidate in primaries if candidate is not None), None)
         if dependent is None or primary is None or dependent is primary or dependent.id in reported:
             continue
         if "clone-min" in primary.meta or value(primary.meta, "clone-max") == "1":

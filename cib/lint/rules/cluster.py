@@ -105,7 +105,9 @@ def queues_not_replicated(context: Context) -> Iterator[Violation]:
 )
 def data_service_on_remote_node(context: Context) -> Iterator[Violation]:
     cib, now = context.cib, datetime.now(UTC)
-    for resource in (each for each in cib.services if each.has_data and cib.remotes and each.id not in cib.remotes):
+    for resource in (
+        service for service in cib.services if service.has_data and cib.remotes and service.id not in cib.remotes
+    ):
         names = cib.constraint_names(resource.id)
         if any(edge.score >= INFINITY and edge.first in names for edge in cib.colocations):
             continue  # The other resource decides where it runs.

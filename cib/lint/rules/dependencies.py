@@ -55,7 +55,7 @@ def promoted_colocation_without_order(context: Context) -> Iterator[Violation]:
 )
 def promoted_colocation_missing(context: Context) -> Iterator[Violation]:
     cib = context.cib
-    if not any(each.promotable for each in cib.containers):
+    if not any(container.promotable for container in cib.containers):
         return
     roles = {(edge.first, edge.then): edge.then_detail for edge in context.relations.colocations}
     for edge in context.relations.orders:
@@ -67,9 +67,9 @@ def promoted_colocation_missing(context: Context) -> Iterator[Violation]:
             continue
         if clone.promoted_max >= _instances(cib, clone):
             continue
-        agents = {each.type for each in cib.primitives_of(edge.then)}
+        agents = {primitive.type for primitive in cib.primitives_of(edge.then)}
         on_drbd = agents.intersection(_STORAGE_AGENTS) and any(
-            each.type == "drbd" for each in cib.primitives_of(clone.id)
+            primitive.type == "drbd" for primitive in cib.primitives_of(clone.id)
         )
         # Other resources may be network clients, which can run anywhere.
         local = role is not None or (agents <= {*ADDRESS_AGENTS, *_STORAGE_AGENTS} and not companions)
@@ -149,7 +149,10 @@ def _needs_notifications(context: Context, primitive: Primitive, clone: Containe
 
 def _mandatory_colocations(context: Context) -> list[Edge]:
     # Expanding resource sets takes quadratic time, so avoid it where no rule can apply.
-    if not any(context.cib.clone_of(each.id) for each in context.cib.containers) or not context.cib.colocations:
+    if (
+        not any(context.cib.clone_of(container.id) for container in context.cib.containers)
+        or not context.cib.colocations
+    ):
         return []
     return [edge for edge in context.relations.colocations if edge.score >= INFINITY]
 

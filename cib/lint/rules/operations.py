@@ -51,7 +51,7 @@ def role_of(operation: Operation) -> str:
 def monitor_missing(context: Context) -> Iterator[Violation]:
     for primitive in context.cib.services:
         if not primitive.monitored and primitive.type not in ADDRESS_AGENTS and primitive.type != "remote":
-            disabled = any(not each.enabled for each in primitive.operations_named("monitor"))
+            disabled = any(not monitor.enabled for monitor in primitive.operations_named("monitor"))
             yield Violation(primitive.element, f"{primitive.id} has no recurring monitor", advisory=disabled)
 
 
@@ -135,12 +135,14 @@ def monitor_lost_behind_others(context: Context) -> Iterator[Violation]:
     for primitive in context.cib.services:
         for promoted in (True, False):
             monitors = [
-                each
-                for each in primitive.operations_named("monitor")
-                if each.recurring and role_of(each) != "stopped" and (role_of(each) == "promoted") == promoted
+                operation
+                for operation in primitive.operations_named("monitor")
+                if operation.recurring
+                and role_of(operation) != "stopped"
+                and (role_of(operation) == "promoted") == promoted
             ]
-            total = sum(each.timeout for each in monitors)
-            first = min(monitors, key=lambda each: each.timeout, default=None)
+            total = sum(monitor.timeout for monitor in monitors)
+            first = min(monitors, key=lambda operation: operation.timeout, default=None)
             if first is not None and total - first.timeout > delay:
                 queue_time = canonical(total - first.timeout)
                 text = (
@@ -304,7 +306,9 @@ def failure_timeout_short(context: Context) -> Iterator[Violation]:
         pair = primitive.meta.get("failure-timeout")
         timeout = milliseconds(pair.value) if pair is not None else None
         intervals = [
-            each.interval or 0 for each in primitive.operations if each.recurring and each.level < _DIAGNOSTIC_LEVEL
+            operation.interval or 0
+            for operation in primitive.operations
+            if operation.recurring and operation.level < _DIAGNOSTIC_LEVEL
         ]
         threshold = score(value(primitive.meta, "migration-threshold"))
         if not pair or not timeout or not intervals or not threshold or threshold in (1, INFINITY):
@@ -329,7 +333,7 @@ def failure_timeout_in_start(context: Context) -> Iterator[Violation]:
     for primitive in context.cib.services:
         pair = primitive.meta.get("failure-timeout")
         timeout = milliseconds(pair.value) if pair is not None else None
-        longest = max((each.timeout for each in primitive.operations_named("start")), default=default)
+        longest = max((operation.timeout for operation in primitive.operations_named("start")), default=default)
         if pair and timeout and timeout < longest:
             text = f"failure-timeout={pair.value} is shorter than the start timeout {canonical(longest)}"
             yield Violation(pair.element, f"{primitive.id}: {text}", advisory=primitive.provider != QUORATE_PROVIDER)

@@ -155,7 +155,7 @@ def parameter_missing(context: Context) -> Iterator[Violation]:
 def parameter_bad_value(context: Context) -> Iterator[Violation]:
     for primitive, known in _with_agent_parameters(context):
         agent = BY_NAME.get(primitive.type) if primitive.provider == QUORATE_PROVIDER else None
-        declared = {each.name: each for each in agent.parameters} if agent else {}
+        declared = {candidate.name: candidate for candidate in agent.parameters} if agent else {}
         for name, pair in primitive.parameters.items():
             if name in declared:
                 # OCF metadata cannot express ranges, so use the agent's own check.

@@ -68,7 +68,9 @@ def _is_valid(kind: Kind, text: str) -> bool:
         return milliseconds(text) is not None
     if kind is SCORE:
         return score(text) is not None
-    return any(re.fullmatch(kind.pattern, each) for each in (text, text.strip().lower(), text.strip().capitalize()))
+    return any(
+        re.fullmatch(kind.pattern, spelling) for spelling in (text, text.strip().lower(), text.strip().capitalize())
+    )
 
 
 @rule(

@@ -141,8 +141,8 @@ class SystemdSupervisor(Supervisor):
             unit = self._unit.show(deadline, *properties)
         path = DROP_IN.path(unit=unit["Id"])
         loaded = [unit["FragmentPath"], *unit["DropInPaths"].split()]
-        own_files = (each for each in loaded if each != path and files.size(each))
-        settings = drop_in.service_settings(files.read(each).decode("utf-8", "replace") for each in own_files)
+        own_files = (loaded_path for loaded_path in loaded if loaded_path != path and files.size(loaded_path))
+        settings = drop_in.service_settings(files.read(file).decode("utf-8", "replace") for file in own_files)
         content = drop_in.render(self._override, settings, self._user, self._command_path).encode()
         if path not in loaded or not files.exists(path) or files.read(path) != content:
             files.make_dir(path.rpartition("/")[0], 0o755)
