@@ -1,4 +1,4 @@
-"""Find and signal processes. :mod:`quorate.lab.faults.process` sends this file to a node, which needs only Python 3.9.
+"""Find and signal processes. :mod:`quorate.lab.faults.process` sends this file to a node, which needs only Python.
 
 The only argument is a JSON object with the fields of ``Processes`` and an ``action``: find, send or resume.
 """
