@@ -169,7 +169,6 @@ def test_neither_an_outside_host_nor_a_service_account_can_join(lab: Lab) -> Non
             assert not reaches_cluster(lab, outsider, "mysql")
 
 
-@pytest.mark.core
 def test_the_filter_is_restored_after_a_flush(lab: Lab) -> None:
     rules = loaded_rules(lab, "n2")
     assert lab.address("n1") in rules
