@@ -121,6 +121,7 @@ def test_time_is_linear_for_a_valid_history(tmp_path: Path) -> None:
     assert slowdown(check_valid, tmp_path / "small", tmp_path / "large") < 12
 
 
+@pytest.mark.slow
 def test_time_is_linear_for_a_history_full_of_violations(tmp_path: Path) -> None:
     for operations in (10_000, 50_000):
         path = tmp_path / str(operations)

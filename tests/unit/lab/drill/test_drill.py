@@ -349,8 +349,8 @@ def test_closing_a_timer_acts_at_once_and_cancelling_does_not(here: FakeRemote, 
         ("smoke", 3, "the lab needs the Python package docker"),
         ("--host n1 --ssh false", 1, "cannot log in"),
         ("--host n1 --max-gap nan", 2, "--max-gap must be a number"),
-        ("smoke --allow-power", 2, "--allow-power needs --host"),
-        ("--host n1 --db ndb", 2, "--db applies only to the lab"),
+        pytest.param("smoke --allow-power", 2, "--allow-power needs --host", marks=pytest.mark.slow),
+        pytest.param("--host n1 --db ndb", 2, "--db applies only to the lab", marks=pytest.mark.slow),
     ],
 )
 def test_the_command_works_without_docker(arguments: str, rc: int, message: str, tmp_path: Path) -> None:

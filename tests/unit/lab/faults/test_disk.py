@@ -77,6 +77,7 @@ def test_data_survives_a_remount(disk: disks.Disk) -> None:
     assert (disk.data / "kept").read_text() == "here"
 
 
+@pytest.mark.root
 def test_power_loss_keeps_only_synced_writes(disk: disks.Disk) -> None:
     with (disk.data / "synced").open("wb", buffering=0) as file:
         file.write(b"kept")
@@ -87,6 +88,7 @@ def test_power_loss_keeps_only_synced_writes(disk: disks.Disk) -> None:
     assert (disk.data / "synced").read_bytes() == b"kept"
 
 
+@pytest.mark.root
 def test_guard_refuses_every_other_file_system(disk: disks.Disk) -> None:
     """Only the guard is called: if it were broken, the ioctl would stop this machine's file system."""
 
@@ -144,6 +146,7 @@ def test_frozen_disk_thaws_without_being_healed(disk: disks.Disk, init: subproce
         await_write(disk)
 
 
+@pytest.mark.root
 def test_unmounted_disk_is_never_frozen(disk: disks.Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "_start_guard", lambda *_, **__: pytest.fail("this would freeze the host's disk"))
     disk.unmount()

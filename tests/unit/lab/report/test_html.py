@@ -102,6 +102,7 @@ def test_single_scenario_is_named_in_the_title(tmp_path: Path) -> None:
     assert "kill-galera is valid, as expected." in tree.text_content()
 
 
+@pytest.mark.slow
 def test_thirty_scenarios_stay_small(tmp_path: Path) -> None:
     text = page(tmp_path, *runs.thirty(tmp_path, rate=4.0))
     assert len(parsed(text).findall(".//section")) == 30

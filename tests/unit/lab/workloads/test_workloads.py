@@ -203,7 +203,7 @@ def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
     return load
 
 
-@pytest.mark.parametrize("drip", [False, True], ids=["silent", "dripping"])
+@pytest.mark.parametrize("drip", [pytest.param(False, marks=pytest.mark.slow), True], ids=["silent", "dripping"])
 @pytest.mark.parametrize("name", NAMES)
 def test_operations_end_at_their_deadline_and_leak_no_threads(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, drip: bool

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import getpass
 import os
-import shutil
+import pwd
 import subprocess
 import time
 from pathlib import Path
@@ -20,7 +20,10 @@ from quorate.lib.system.host import Result
 SSHD = "/usr/sbin/sshd"
 ME = getpass.getuser()
 TIMEOUT = 60
-pytestmark = pytest.mark.skipif(not os.path.exists(SSHD), reason="needs the package openssh-server")
+pytestmark = [
+    pytest.mark.skipif(not os.path.exists(SSHD), reason="needs the package openssh-server"),
+    pytest.mark.skipif(pwd.getpwnam(ME).pw_shell.endswith(("nologin", "false")), reason="this account cannot log in"),
+]
 
 
 class Server:
@@ -123,7 +126,7 @@ def test_a_login_other_than_root_uses_sudo(server: Server) -> None:
     assert server.remote.run("node", ["printenv", "VIA"], timeout=TIMEOUT).out == "sudo\n"
 
 
-@pytest.mark.skipif(bool(os.geteuid()) or not shutil.which("runuser"), reason="needs root")
+@pytest.mark.root
 def test_root_can_run_a_command_as_another_user(server: Server) -> None:
     assert server.remote.run("node", ["id", "-un"], timeout=TIMEOUT, user="nobody").out == "nobody\n"
 
