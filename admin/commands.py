@@ -6,11 +6,11 @@ from types import ModuleType
 
 # Command in /usr/sbin -> (module, summary for the manual page).
 COMMANDS = {
-    "quorate-doctor": ("quorate.admin.doctor.command", "check cluster nodes for configuration faults"),
-    "quorate-rabbitmq-forget": ("quorate.admin.rabbitmq.forget_command", "remove a RabbitMQ member safely"),
-    "quorate-recover": ("quorate.admin.recover", "start a database or the brokers without their absent nodes"),
+    "quorate-doctor": ("quorate.admin.node.doctor.command", "check cluster nodes for configuration faults"),
+    "quorate-rabbitmq-forget": ("quorate.admin.node.rabbitmq.forget_command", "remove a RabbitMQ member safely"),
+    "quorate-recover": ("quorate.admin.node.recover", "start a database or the brokers without their absent nodes"),
     "quorate-sentinel": ("quorate.agents.sentinel.main", "detect service failures between Pacemaker's monitors"),
-    "quorate-status": ("quorate.admin.status.command", "show whether each service of the cluster is usable"),
+    "quorate-status": ("quorate.admin.node.status.command", "show whether each service of the cluster is usable"),
 }
 
 

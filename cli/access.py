@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from quorate.admin.access import HOST_HELP, SSH_HELP, connect
+from quorate.admin.node.access import HOST_HELP, SSH_HELP, connect
 from quorate.lib.cluster.gateway import Gateway, first_answering
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Problem, Unavailable
 
 if TYPE_CHECKING:
-    from quorate.cib.document import Document
+    from quorate.cib.sources.document import Document
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,7 @@ class Access:
     @functools.cached_property
     def gateway(self) -> Gateway:
         """The first node on which Pacemaker answers. Raises Problem or Unavailable."""
-        from quorate.cib.live import QUERY
+        from quorate.cib.sources.live import QUERY
 
         return first_answering(self.remote(), QUERY)
 
@@ -51,7 +51,7 @@ class Access:
 
         Raises Problem if a cluster was named that no source uses: the operator would take the result for its state.
         """
-        from quorate.cib.document import LIVE
+        from quorate.cib.sources.document import LIVE
 
         if LIVE in sources:
             return self.gateway
@@ -61,7 +61,7 @@ class Access:
 
     def document(self, source: str) -> Document:
         """Read a command's only *source*: a topology, a CIB, ``-`` or ``live``."""
-        from quorate.cib.document import document_of
+        from quorate.cib.sources.document import document_of
 
         return document_of(source, self.gateway_for(source))
 

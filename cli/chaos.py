@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 import click
 from rich.console import Console
 
-from quorate.admin.progress import ConsoleProgress
-from quorate.cib.duration import milliseconds
+from quorate.admin.workstation.progress import ConsoleProgress
+from quorate.cib.formats.duration import milliseconds
 from quorate.cli import chaos_report, drill
 from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
 from quorate.lab import faults, layout, paths, workloads

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from quorate.admin import bundle
+from quorate.admin.workstation import bundle
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.output import echo
 

@@ -29,10 +29,10 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
       quorate config render topology.yaml -o site
       ssh root@n1 sh -s -- --replace-keys < site/nodes/n1/install.sh
     """
-    from quorate.admin.deploy.identification import is_for_other_nodes
-    from quorate.admin.deploy.site_directory import SiteDirectory
-    from quorate.cib.nodeconfig.output import render_to
-    from quorate.cib.nodeconfig.render import HYPERVISORS
+    from quorate.admin.workstation.deploy.identification import is_for_other_nodes
+    from quorate.admin.workstation.deploy.site_directory import SiteDirectory
+    from quorate.admin.workstation.nodeconfig.output import render_to
+    from quorate.admin.workstation.nodeconfig.render import HYPERVISORS
     from quorate.cib.topology.reader import read_topology
     from quorate.lib.errors import Problem
 

@@ -12,16 +12,16 @@ from typing import Any
 import click
 from rich.console import Console
 
-from quorate.admin.access import SSH_HELP
-from quorate.admin.cluster import Cluster
-from quorate.admin.deploy import rotation
-from quorate.admin.deploy.change import DEFAULT_TIMEOUT, Change, Intent
-from quorate.admin.deploy.deployment import Deployment
-from quorate.admin.deploy.plan import Plan
-from quorate.admin.deploy.restart import Restart
-from quorate.admin.deploy.rotate import Rotation
-from quorate.admin.deploy.site_directory import CLOUDS
-from quorate.admin.progress import ConsoleProgress
+from quorate.admin.node.access import SSH_HELP
+from quorate.admin.workstation.cluster import Cluster
+from quorate.admin.workstation.deploy import rotation
+from quorate.admin.workstation.deploy.change import DEFAULT_TIMEOUT, Change, Intent
+from quorate.admin.workstation.deploy.deployment import Deployment
+from quorate.admin.workstation.deploy.plan import Plan
+from quorate.admin.workstation.deploy.restart import Restart
+from quorate.admin.workstation.deploy.rotate import Rotation
+from quorate.admin.workstation.deploy.site_directory import CLOUDS
+from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cib.topology.reader import read_topology
 from quorate.cli.output import echo
 from quorate.lab.interrupt import terminable

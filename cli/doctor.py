@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import click
 
-from quorate.admin.deploy.preflight import topology_requests
-from quorate.admin.doctor.command import CHECK_NAMES, DEFAULT_TIMEOUT, examine
-from quorate.admin.doctor.model import EXIT_CODES
+from quorate.admin.node.doctor.command import CHECK_NAMES, DEFAULT_TIMEOUT, examine
+from quorate.admin.node.doctor.model import EXIT_CODES
+from quorate.admin.workstation.deploy.preflight import topology_requests
 from quorate.cib.topology.reader import read_topology
 from quorate.cli.access import Access, cluster_options
 from quorate.lib.errors import Problem

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import click
 
-from quorate.admin.access import SSH_HELP
+from quorate.admin.node.access import SSH_HELP
 from quorate.cli.output import echo
 from quorate.lab import workloads
 from quorate.lab.chaos import suite

@@ -7,19 +7,19 @@ import sys
 
 import click
 
-from quorate.admin.ndb_schema import report, rules
-from quorate.admin.ndb_schema.check import check
-from quorate.admin.ndb_schema.convert import convert
-from quorate.admin.ndb_schema.edits import diff
-from quorate.admin.ndb_schema.live import alters
-from quorate.admin.ndb_schema.loading import loadable
-from quorate.admin.ndb_schema.reading import read_schema
-from quorate.admin.ndb_schema.schema import Schema
-from quorate.admin.ndb_schema.sizes import BYTES_PER_CHARACTER
-from quorate.admin.ndb_schema.source import read_source
-from quorate.cib.files import refuse_overwriting, write_atomically
-from quorate.cib.input_formats import decompress, is_compressed, read_bytes
-from quorate.cib.nodeconfig import durable
+from quorate.admin.workstation.ndb_schema import report, rules
+from quorate.admin.workstation.ndb_schema.check import check
+from quorate.admin.workstation.ndb_schema.convert import convert
+from quorate.admin.workstation.ndb_schema.edits import diff
+from quorate.admin.workstation.ndb_schema.live import alters
+from quorate.admin.workstation.ndb_schema.loading import loadable
+from quorate.admin.workstation.ndb_schema.reading import read_schema
+from quorate.admin.workstation.ndb_schema.schema import Schema
+from quorate.admin.workstation.ndb_schema.sizes import BYTES_PER_CHARACTER
+from quorate.admin.workstation.ndb_schema.source import read_source
+from quorate.admin.workstation.nodeconfig import durable
+from quorate.cib.formats.files import refuse_overwriting, write_atomically
+from quorate.cib.formats.input_formats import decompress, is_compressed, read_bytes
 from quorate.lib.errors import Failed, Inconclusive, Problem
 
 _EXIT_CODES = {"valid": 0, "invalid": Failed.exit_code, "unknown": Inconclusive.exit_code}

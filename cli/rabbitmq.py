@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from quorate.admin.rabbitmq.forget_command import forget_member
+from quorate.admin.node.rabbitmq.forget_command import forget_member
 from quorate.cli.access import Access, cluster_options
 
 

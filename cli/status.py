@@ -6,8 +6,8 @@ from functools import cache
 
 import click
 
-from quorate.admin.status.command import DEFAULT_TIMEOUT, LOCAL_HELP, collect, show
-from quorate.admin.status.model import Verdict
+from quorate.admin.node.status.command import DEFAULT_TIMEOUT, LOCAL_HELP, collect, show
+from quorate.admin.node.status.model import Verdict
 from quorate.cli.access import Access, cluster_options
 
 

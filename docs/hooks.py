@@ -18,8 +18,9 @@ from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 
 from quorate.admin.commands import COMMANDS, load_command
-from quorate.admin.ndb_schema import rules as ndb_rules
-from quorate.admin.ndb_schema.behaviour import DIFFERENCES
+from quorate.admin.workstation.ndb_schema import rules as ndb_rules
+from quorate.admin.workstation.ndb_schema.behaviour import DIFFERENCES
+from quorate.admin.workstation.nodeconfig import lint_rules
 from quorate.agents.declared_state import declarations
 from quorate.agents.registry import AGENTS
 from quorate.cib.lint.report import as_markdown
@@ -100,7 +101,7 @@ def _cli() -> Iterator[str]:
 
 
 def _lint_rules() -> Iterator[str]:
-    yield as_markdown(THEMES).replace("<", "&lt;")
+    yield as_markdown((*THEMES, ("Topology files", lint_rules.RULES))).replace("<", "&lt;")
 
 
 def _ndb_rules() -> Iterator[str]:

@@ -36,9 +36,7 @@ def sources() -> Files:
 
 def code() -> Files:
     """Return the part of the ``quorate`` package that runs on nodes."""
-    workstation_only: tuple[str, ...] = ("admin/ndb_schema/", "admin/deploy/", "admin/cluster", "admin/progress.py")
-    workstation_only += ("admin/bundle.py", "admin/node_files.py", "admin/scripts/read_files.py")
-    excluded = (*workstation_only, "agents/launcher", "admin/node-command", "admin/installer/logrotate.conf")
+    excluded = ("admin/workstation/", "agents/launcher", "admin/node-command", "admin/installer/logrotate.conf")
     return {
         path: (content, 0o644)
         for path, (content, _) in sources().items()
@@ -55,7 +53,7 @@ def system_files() -> Files:
     data = {
         LOGROTATE: source["admin/installer/logrotate.conf"],
         # The SQLAlchemy plugin that `?plugin=quorate_ndb` selects (docs/guides/ndb-schemas.md).
-        f"{site}/quorate_ndb.py": source["admin/ndb_schema/plugin.py"],
+        f"{site}/quorate_ndb.py": source["admin/workstation/ndb_schema/plugin.py"],
         f"{site}/quorate_ndb-1.dist-info/METADATA": _PLUGIN_METADATA,
         f"{site}/quorate_ndb-1.dist-info/entry_points.txt": _PLUGIN_ENTRY_POINTS,
     }

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import Clustered, Diverged
 from quorate.agents.common.state import StateStore
-from quorate.agents.rabbitmq.endpoints import local_endpoint
 from quorate.agents.rabbitmq.parameters import PARAMETERS
+from quorate.agents.rabbitmq.server.endpoints import local_endpoint
 from quorate.agents.rabbitmq.state import RUN, NodeState
 from quorate.lib.ocf.declare import Action, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
@@ -15,9 +15,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
-    from quorate.agents.rabbitmq.amqp_check import ReadinessCheck
-    from quorate.agents.rabbitmq.broker import Broker
-    from quorate.agents.rabbitmq.cluster_status import Status
+    from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
+    from quorate.agents.rabbitmq.server.broker import Broker
+    from quorate.agents.rabbitmq.server.cluster_status import Status
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.declare import Command
     from quorate.lib.ocf.params import Params
@@ -82,14 +82,14 @@ class RabbitMQ(Clustered):
     @property
     def broker(self) -> Broker:
         if self._broker is None:
-            from quorate.agents.rabbitmq.broker import Broker
+            from quorate.agents.rabbitmq.server.broker import Broker
 
             self._broker = Broker(self.context, self.params, self.state, self.node, lambda: self.deadline)
         return self._broker
 
     def validate(self) -> None:
-        from quorate.agents.rabbitmq.broker import ENV_TIMEOUT
-        from quorate.agents.rabbitmq.layout import require_supported
+        from quorate.agents.rabbitmq.server.broker import ENV_TIMEOUT
+        from quorate.agents.rabbitmq.server.layout import require_supported
 
         super().validate()
         if not self.host.files.executable(self.params.text("ctl")):
@@ -100,7 +100,7 @@ class RabbitMQ(Clustered):
         require_supported(self.host, self.params, self.address_for_peers(), self.deadline.at_most(ENV_TIMEOUT))
         # A problem with this file must not prevent a broker that has data from starting.
         if self.context.action == "validate-all" and (path := self.params.text("credentials_file")):
-            from quorate.agents.rabbitmq.amqp_check import read_login
+            from quorate.agents.rabbitmq.checks.amqp_check import read_login
 
             read_login(self.host, path)
 
@@ -166,7 +166,7 @@ class RabbitMQ(Clustered):
 
         Errors are only logged, because a failure would restart all brokers at once.
         """
-        from quorate.agents.rabbitmq import policies
+        from quorate.agents.rabbitmq.queues import policies
 
         try:
             problems = policies.apply(self.broker, self.may_change) if with_policies else []
@@ -191,7 +191,7 @@ class RabbitMQ(Clustered):
         self.state.last_database.remove()
 
     def check_readiness(self, deadline: Deadline) -> None:
-        from quorate.agents.rabbitmq.amqp_check import ReadinessCheck
+        from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
 
         self._readiness = self._readiness or ReadinessCheck(self.broker, self.may_change, self.gauges)
         try:
@@ -206,7 +206,7 @@ class RabbitMQ(Clustered):
             self._readiness.close()
 
     def inspect(self) -> str:
-        from quorate.agents.rabbitmq import cluster_status
+        from quorate.agents.rabbitmq.server import cluster_status
         from quorate.lib.ocf.readiness import Unverified
 
         try:
@@ -236,27 +236,27 @@ class RabbitMQ(Clustered):
 
     def membership(self) -> Membership:
         from quorate.agents.common.membership import Membership
-        from quorate.agents.rabbitmq.cluster_status import string_list
+        from quorate.agents.rabbitmq.server.cluster_status import string_list
 
         running = string_list(self._cluster_status().get("running_nodes"))
         return Membership("", [node for node in self.peers() if self.broker.name_of(node) in running])
 
     def require_not_diverged(self) -> None:
-        from quorate.agents.rabbitmq.datadir import DataDirectory
+        from quorate.agents.rabbitmq.server.datadir import DataDirectory
 
         last = self.broker.last_database()
         if last and DataDirectory(self.host, last, self.params.text("user")).is_separate():
             raise Diverged(ERR_GENERIC, "Its broker has formed a second cluster, and may have accepted messages there")
 
     def missing_safeguard(self) -> str:
-        from quorate.agents.rabbitmq import erlang
+        from quorate.agents.rabbitmq.server import erlang
 
         return erlang.injection_problem(self.broker.control()) if self.params.flag("inject_code") else ""
 
     def unreplicated_queues(self) -> str:
         """Describe the queues that have too few replicas. To save CPU time, only the first running broker does."""
-        from quorate.agents.rabbitmq.cluster_status import string_list
-        from quorate.agents.rabbitmq.queue_check import unreplicated_queues
+        from quorate.agents.rabbitmq.queues.queue_check import unreplicated_queues
+        from quorate.agents.rabbitmq.server.cluster_status import string_list
 
         status = self._cluster_status()
         is_first = self.broker.name() == min(string_list(status.get("running_nodes")), default="")
@@ -327,7 +327,7 @@ class RabbitMQ(Clustered):
             rc = super().monitor(depth)
             # The deep monitors always check this, but run less often.
             if rc == SUCCESS and depth < 10 and self._may_be_separate():
-                from quorate.agents.rabbitmq.partitions import fail_if_separate
+                from quorate.agents.rabbitmq.checks.partitions import fail_if_separate
 
                 fail_if_separate(self.broker)
         except OcfError as error:
@@ -339,7 +339,7 @@ class RabbitMQ(Clustered):
             self._clear_failed()
             self.state.clear_election_markers()
             if self._store.is_disconnected():
-                from quorate.agents.rabbitmq.queue_check import repair_mirrors_after_pause
+                from quorate.agents.rabbitmq.queues.queue_check import repair_mirrors_after_pause
 
                 paused_for = self._store.track_disconnection()
                 self.state.closed.remove()
@@ -377,7 +377,7 @@ class RabbitMQ(Clustered):
             self.log.warning(f"monitor: {error.reason}")
 
     def deep_check(self) -> None:
-        from quorate.agents.rabbitmq.deep_monitor import TIME_SHARE, DeepMonitor
+        from quorate.agents.rabbitmq.checks.deep_monitor import TIME_SHARE, DeepMonitor
 
         # The broker serves, even if these checks end as degraded.
         self.state.clear_election_markers()

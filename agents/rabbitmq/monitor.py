@@ -6,10 +6,10 @@ Its ports look the same in all cases. A restart could lose a paused broker's mes
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Joining
-from quorate.agents.rabbitmq import erlang
-from quorate.agents.rabbitmq.cluster_status import drained_brokers
-from quorate.agents.rabbitmq.ctl import EX_USAGE, ControlError
 from quorate.agents.rabbitmq.parameters import BACKGROUND_BOOT_TIMEOUT
+from quorate.agents.rabbitmq.server import erlang
+from quorate.agents.rabbitmq.server.cluster_status import drained_brokers
+from quorate.agents.rabbitmq.server.ctl import EX_USAGE, ControlError
 from quorate.agents.rabbitmq.state import FORM, PAUSED, RUN, statuses_of
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
@@ -17,7 +17,7 @@ from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.state import StateStore
-    from quorate.agents.rabbitmq.broker import Broker
+    from quorate.agents.rabbitmq.server.broker import Broker
 
 DRAINING, STOPPED = "draining", "stopped"
 REASONS = {

@@ -7,16 +7,16 @@ from __future__ import annotations
 
 import re
 
-from quorate.agents.rabbitmq import policies, queue_repair
-from quorate.agents.rabbitmq.broker import Broker
-from quorate.agents.rabbitmq.cluster_status import (
+from quorate.agents.rabbitmq.queues import policies, queue_repair
+from quorate.agents.rabbitmq.server.broker import Broker
+from quorate.agents.rabbitmq.server.cluster_status import (
     abbreviate,
     exists_only_on,
     is_stream_without,
     members_of,
     string_list,
 )
-from quorate.agents.rabbitmq.ctl import ControlError
+from quorate.agents.rabbitmq.server.ctl import ControlError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
 # Seconds.

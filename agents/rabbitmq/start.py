@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING
 
 from quorate.agents.common.clustered import DEAD_PEER_TIMEOUT
 from quorate.agents.common.recovery import read_approvals, recovery_advice
-from quorate.agents.rabbitmq import boot, election, removal, stores
-from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
-from quorate.agents.rabbitmq.cluster_status import members_of
-from quorate.agents.rabbitmq.ctl import ControlError
+from quorate.agents.rabbitmq import election, removal
 from quorate.agents.rabbitmq.election import Decision, StartAction
+from quorate.agents.rabbitmq.server import boot, stores
+from quorate.agents.rabbitmq.server.broker import CONNECT_TIMEOUT, Broker
+from quorate.agents.rabbitmq.server.cluster_status import members_of
+from quorate.agents.rabbitmq.server.ctl import ControlError
 from quorate.agents.rabbitmq.state import (
     DATA,
     DOWN,

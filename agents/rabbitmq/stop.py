@@ -9,9 +9,9 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from quorate.agents.rabbitmq.broker import CONNECT_TIMEOUT, Broker
-from quorate.agents.rabbitmq.cluster_status import abbreviate
-from quorate.agents.rabbitmq.ctl import EX_USAGE, Control
+from quorate.agents.rabbitmq.server.broker import CONNECT_TIMEOUT, Broker
+from quorate.agents.rabbitmq.server.cluster_status import abbreviate
+from quorate.agents.rabbitmq.server.ctl import EX_USAGE, Control
 from quorate.agents.rabbitmq.state import DATA, RUN, statuses_of
 from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts, amqp_start
 from quorate.lib.system.deadline import Deadline

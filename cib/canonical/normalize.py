@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from lxml import etree
 
 from quorate.cib.canonical import text, values
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.nvpairs import Resolver
-from quorate.cib.safe_xml import parse_xml
 from quorate.lib.errors import Problem
 
 Key = tuple[str, ...]

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.cib import duration, options
+from quorate.cib.formats import duration
+from quorate.cib.pacemaker import options
 from quorate.cib.query import values
 
 INFINITY = "INFINITY"

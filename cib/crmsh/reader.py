@@ -11,10 +11,10 @@ from pathlib import Path
 
 from lxml import etree
 
+from quorate.cib.formats.safe_xml import parse_xml
+from quorate.cib.formats.schemas import newest_schema
+from quorate.cib.formats.source_line import set_source_line
 from quorate.cib.generate.xml import new_cib
-from quorate.cib.safe_xml import parse_xml
-from quorate.cib.schemas import newest_schema
-from quorate.cib.source_line import set_source_line
 from quorate.lib.errors import Problem, Unavailable
 
 TIMEOUT = 120

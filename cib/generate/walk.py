@@ -7,6 +7,7 @@ from typing import Protocol, TypeVar
 
 from lxml import etree
 
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.generate.model import (
     Alert,
     Cib,
@@ -24,7 +25,6 @@ from quorate.cib.generate.model import (
     Resource,
     Tag,
 )
-from quorate.cib.safe_xml import parse_xml
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)

@@ -8,9 +8,9 @@ from pathlib import Path
 from urllib.parse import quote
 
 import quorate
-from quorate.cib.document import Document
 from quorate.cib.lint.rule import Rule, Severity
 from quorate.cib.lint.run import Finding
+from quorate.cib.sources.document import Document
 
 _GROUP_SIZE = 5
 _SARIF = "https://json.schemastore.org/sarif-2.1.0.json"

@@ -9,11 +9,11 @@ from functools import cached_property
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import Catalogue
 from quorate.cib.lint.relations import Relations
+from quorate.cib.pacemaker.agent_metadata import Catalogue
 from quorate.cib.query.cluster import CibView
+from quorate.cib.scheduler.verify import Objections, run_crm_verify
 from quorate.cib.topology.model import Topology
-from quorate.cib.verify import Objections, run_crm_verify
 
 
 class Severity(Enum):

@@ -7,14 +7,14 @@ from dataclasses import dataclass, replace
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import BuiltinCatalogue, Catalogue
-from quorate.cib.document import Document
+from quorate.cib.formats.secret import Redactor
+from quorate.cib.formats.yaml_source import suggest
 from quorate.cib.lint.rule import Context, Rule, Severity
-from quorate.cib.lint.rules import BY_ID, RULES
+from quorate.cib.lint.rules import RULES
 from quorate.cib.lint.rules.fence_parameters import fencing_parameter_unknown, unchecked_parameters
+from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, Catalogue
 from quorate.cib.query.cluster import read_cib
-from quorate.cib.secret import Redactor
-from quorate.cib.yaml_source import suggest
+from quorate.cib.sources.document import Document
 from quorate.lib.errors import Problem
 
 
@@ -30,18 +30,22 @@ class Finding:
 
 
 def select_rules(
-    only: Collection[str] = (), ignore: Collection[str] = (), min_severity: Severity = Severity.NOTE
+    only: Collection[str] = (),
+    ignore: Collection[str] = (),
+    min_severity: Severity = Severity.NOTE,
+    among: Collection[Rule] = RULES,
 ) -> list[Rule]:
-    """Return the rules in *only* (all if empty) that are not in *ignore* and have at least *min_severity*.
+    """Return the rules *among* these that are in *only* (if any), not in *ignore*, and of at least *min_severity*.
 
     Raises Problem for an unknown rule id.
     """
+    known = [rule.id for rule in among]
     for name in (*only, *ignore):
-        if name not in BY_ID:
-            raise Problem(f"unknown rule {name!r}{suggest(name, BY_ID)}")
+        if name not in known:
+            raise Problem(f"unknown rule {name!r}{suggest(name, known)}")
     return [
         rule
-        for rule in RULES
+        for rule in among
         if (not only or rule.id in only) and rule.id not in ignore and rule.severity.rank >= min_severity.rank
     ]
 

@@ -14,10 +14,12 @@ import yaml
 from lxml import etree
 
 from quorate.agents import registry
-from quorate.cib import options, secret
-from quorate.cib.agent_equivalents import Translation, translate
 from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
+from quorate.cib.formats import secret
+from quorate.cib.formats.yaml_source import suggest
 from quorate.cib.lint.graph import reachable
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.agent_equivalents import Translation, translate
 from quorate.cib.plan.update_resources import CLONE_STRUCTURE
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.fencing import Device
@@ -28,7 +30,6 @@ from quorate.cib.query.values import INFINITY, number
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import cold_start
 from quorate.cib.topology.reader import parse_topology
-from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import numeric
 

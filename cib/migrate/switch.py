@@ -15,11 +15,11 @@ from contextlib import suppress
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.canonical.normalize import configuration
-from quorate.cib.check import check_change
-from quorate.cib.live import query
+from quorate.cib.formats.secret import Redactor
+from quorate.cib.lint.check import check_change
 from quorate.cib.migrate.target import Switch, find_switches, switched
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import SettleTimeout, wait_until_settled
 from quorate.cib.plan.errors import RolledBack
@@ -36,7 +36,7 @@ from quorate.cib.query.status import failed_operations
 from quorate.cib.query.values import boolean
 from quorate.cib.scheduler.result import Step
 from quorate.cib.scheduler.runner import parse, simulate
-from quorate.cib.secret import Redactor
+from quorate.cib.sources.live import query
 from quorate.cib.topology.model import SENTINEL
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Problem
@@ -58,7 +58,7 @@ def migrate(
     """Switch the resources of *cluster* to the agents that they have in the CIB *source*, after saving a backup.
 
     A cluster that was in maintenance mode stays in it. *timeout* applies to each step. *report* gets progress lines.
-    *allowed* is passed to :func:`~quorate.cib.check.check_change`.
+    *allowed* is passed to :func:`~quorate.cib.lint.check.check_change`.
 
     Raises:
         Problem: The resources cannot be switched, or the cluster is not healthy. Nothing was changed.

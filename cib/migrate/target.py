@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import QUORATE_PROVIDER
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.plan.nvsets import put
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.constraints import referenced_resources

@@ -12,7 +12,6 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.cib.canonical.normalize import CanonicalConfig, configuration, normalize
-from quorate.cib.live import query
 from quorate.cib.plan import backups
 from quorate.cib.plan.diff import differences
 from quorate.cib.plan.errors import RolledBack
@@ -25,6 +24,7 @@ from quorate.cib.plan.push import load, require_tools, require_unchanged
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.status import count_last_failure_records
 from quorate.cib.scheduler.runner import parse
+from quorate.cib.sources.live import query
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed, Problem

@@ -11,11 +11,11 @@ import copy
 
 from lxml import etree
 
-from quorate.cib.agent_equivalents import translate
-from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.crmsh.render import crm_text
 from quorate.cib.crmsh.writer import RESOURCE_TAGS
+from quorate.cib.pacemaker.agent_equivalents import translate
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.plan.update import OPTION_SETS
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.lib.errors import Problem

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 
-from quorate.cib import secret
 from quorate.cib.canonical.normalize import CanonicalConfig, Key
 from quorate.cib.canonical.values import PROPERTY_DEFAULTS
+from quorate.cib.formats import secret
 from quorate.lib.redact import REDACTED
 
 ADDED, REMOVED, CHANGED = "added", "removed", "changed"

@@ -11,10 +11,10 @@ from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.nvpairs import BOOTSTRAP_OPTIONS, value
 from quorate.cib.query.values import number
-from quorate.cib.safe_xml import parse_xml
 
 _SCHEMA = re.compile(r"pacemaker-(\d+)\.(\d+)")
 

@@ -11,7 +11,8 @@ from typing import Any
 from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration, normalize
-from quorate.cib.files import write_atomically
+from quorate.cib.formats.files import write_atomically
+from quorate.cib.formats.secret import Redactor
 from quorate.cib.plan.diff import Change, annotate_leftovers, differences
 from quorate.cib.plan.history_workarounds import (
     probe_records_recur,
@@ -22,7 +23,6 @@ from quorate.cib.plan.merge import Version, merge_configuration, version
 from quorate.cib.plan.predict import Effect, Instance, Prediction, predict
 from quorate.cib.plan.reloading import Reloadable, annotate_reloadable, builtin_reloadable_parameters
 from quorate.cib.plan.risk import Risk, outage_risks, risks
-from quorate.cib.secret import Redactor
 from quorate.lib.errors import Problem
 
 FORMAT = 2

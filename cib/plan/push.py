@@ -19,11 +19,11 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration, normalize
-from quorate.cib.live import query
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.plan.errors import StalePlan
 from quorate.cib.plan.merge import Version
-from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.runner import PACKAGE, parse
+from quorate.cib.sources.live import query
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed, Problem, Unavailable

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import cache
 
-from quorate.cib.agent_metadata import BuiltinCatalogue, parse_metadata_output, valid_agent_name
 from quorate.cib.canonical.normalize import CanonicalConfig
+from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, parse_metadata_output, valid_agent_name
 from quorate.cib.plan.diff import Change
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.remote import Unreachable

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.canonical import text
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
 from quorate.cib.lint.graph import reachable
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.plan.merge import newer_schema, set_node_id
 from quorate.cib.plan.nvsets import Editor, put
 from quorate.cib.plan.update_resources import update_resources

@@ -7,9 +7,9 @@ from collections import defaultdict
 
 from lxml import etree
 
-from quorate.cib import secret
 from quorate.cib.canonical.normalize import Key, normalize
 from quorate.cib.crmsh.writer import RESOURCE_TAGS
+from quorate.cib.formats import secret
 from quorate.cib.plan.nvsets import Editor, unset
 from quorate.lib.errors import Problem
 

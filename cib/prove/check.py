@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
+from quorate.cib.pacemaker.quorum import without_spare_member
 from quorate.cib.prove.baseline import unmodelled_attributes
 from quorate.cib.prove.dependencies import Dependencies, members
 from quorate.cib.prove.disruption import Disruptions
@@ -18,7 +19,6 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of, preferences
 from quorate.cib.query.resources import PROMOTED_ROLES, base_id
 from quorate.cib.query.values import INFINITY, boolean
-from quorate.cib.quorum import without_spare_member
 from quorate.cib.scheduler.result import ActiveInstance, Simulation
 from quorate.cib.scheduler.runner import parse
 

@@ -13,6 +13,8 @@ from itertools import takewhile
 
 from lxml import etree
 
+from quorate.cib.formats.secret import Redactor
+from quorate.cib.pacemaker.quorum import lacks_third_vote
 from quorate.cib.prove import cases, symmetry
 from quorate.cib.prove.baseline import coverage_gaps, find_baseline, is_disabled, unmodelled_attributes
 from quorate.cib.prove.cases import Case, Event, NodeLoss
@@ -34,10 +36,8 @@ from quorate.cib.prove.proof import (
 from quorate.cib.prove.simulator import NOW, FaultSimulator, Phase, Scheduler, State
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.resources import PROMOTED_ROLES
-from quorate.cib.quorum import lacks_third_vote
 from quorate.cib.scheduler.agent_attributes import agent_attributes
 from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
-from quorate.cib.secret import Redactor
 from quorate.lib.errors import Failed, Inconclusive, Problem
 
 SEQUENCE_LENGTH = 3

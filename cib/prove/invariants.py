@@ -36,7 +36,7 @@ class Invariants:
         services: Overrides of *active*, by the id of a service or of one of its primitives.
         even_split: ``stop`` if half of the nodes has no quorum; ``one`` if either half may keep it (Corosync's two_node
             or auto_tie_breaker, or a quorum device). None means ``one`` for two nodes, otherwise ``stop``. A proof
-            replaces None by ``stop`` if the CIB :func:`~quorate.cib.quorum.lacks_third_vote`.
+            replaces None by ``stop`` if the CIB :func:`~quorate.cib.pacemaker.quorum.lacks_third_vote`.
     """
 
     active: int = 1

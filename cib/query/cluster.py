@@ -9,7 +9,7 @@ from functools import cached_property
 
 from lxml import etree
 
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
 from quorate.cib.query import constraints, fencing
 from quorate.cib.query.constraints import Edge, Location
 from quorate.cib.query.fencing import Device, Level

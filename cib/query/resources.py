@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
 from quorate.cib.query.nvpairs import Pairs, Resolver, value
 from quorate.cib.query.values import boolean, number
 

@@ -1,4 +1,4 @@
-"""Parse booleans, scores and integers as Pacemaker does. For durations see :mod:`quorate.cib.duration`."""
+"""Parse booleans, scores and integers as Pacemaker does. For durations see :mod:`quorate.cib.formats.duration`."""
 
 from __future__ import annotations
 

@@ -10,9 +10,9 @@ from dataclasses import replace
 
 from lxml import etree
 
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.resources import base_id
-from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.agent_attributes import score_changes
 from quorate.cib.scheduler.graph import TransitionGraph
 from quorate.cib.scheduler.result import Simulation

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from graphlib import CycleError, TopologicalSorter
 
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.resources import base_id
-from quorate.cib.safe_xml import parse_xml
 
 
 class TransitionGraph:

@@ -6,10 +6,10 @@ import re
 
 from lxml import etree
 
+from quorate.cib.formats.safe_xml import parse_xml
+from quorate.cib.formats.schemas import newest_schema
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.properties import RENAMED_PROPERTIES, accepts_new_names
-from quorate.cib.safe_xml import parse_xml
-from quorate.cib.schemas import newest_schema
 from quorate.lib.version import version_tuple
 
 _SCHEMA = re.compile(r"""validate-with=["']pacemaker-(\d+\.\d+)""")

@@ -12,9 +12,9 @@ from functools import cached_property
 
 from lxml import etree
 
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.resources import base_id
 from quorate.cib.query.values import as_score, boolean
-from quorate.cib.safe_xml import parse_xml
 from quorate.lib.errors import Failed
 
 _FENCE = re.compile(r"Fence \((\S+)\)")

@@ -17,9 +17,10 @@ from pathlib import Path
 
 from lxml import etree
 
+from quorate.cib.formats.safe_xml import parse_xml
+from quorate.cib.formats.schemas import schema_error
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.constraints import CLI_PREFIXES
-from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.abort import skipped_actions, undo
 from quorate.cib.scheduler.agent_attributes import set_agent_attributes, set_promotion_scores
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
@@ -38,7 +39,6 @@ from quorate.cib.scheduler.synthetic_status import (
     remove_element,
     set_running_status,
 )
-from quorate.cib.schemas import schema_error
 from quorate.lib.errors import Failed, Problem, Unavailable
 from quorate.lib.version import version_tuple
 

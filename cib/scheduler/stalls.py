@@ -14,10 +14,10 @@ from itertools import pairwise
 
 from lxml import etree
 
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.placement import resource_edges
 from quorate.cib.query.resources import base_id
-from quorate.cib.safe_xml import parse_xml
 from quorate.cib.scheduler.result import Stall
 
 _OPERATION_KEY = re.compile(r"(.+?)_(?:(?:confirmed-)?(?:pre|post)_notify_[a-z]+|migrate_(?:to|from)|[a-z-]+)_\d+")

@@ -6,9 +6,9 @@ import ipaddress
 import re
 from collections.abc import Iterator, Mapping
 
+from quorate.cib.formats.yaml_source import Entry
 from quorate.cib.query.fence_targets import bmc_address, canonical_host
 from quorate.cib.topology.model import Topology
-from quorate.cib.yaml_source import Entry
 
 
 def check_addresses(topology: Topology, items: Mapping[str, Entry]) -> None:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from quorate.cib import options
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Alert, Recipient, Tag
+from quorate.cib.pacemaker import options
 from quorate.cib.topology import keys
 from quorate.cib.topology.names import identifier, parameter_name, plain_value
 from quorate.cib.topology.nodes import attribute_pairs
-from quorate.cib.yaml_source import Entry, suggest
 
 _EVENTS = ("nodes", "fencing", "resources", "attributes")
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib import options
-from quorate.cib.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.generate.model import (
     Cib,
     Clone,
@@ -21,6 +19,8 @@ from quorate.cib.generate.model import (
 )
 from quorate.cib.generate.model import Resource as CibResource
 from quorate.cib.generate.walk import OPERATION_DEFAULTS, RESOURCE_DEFAULTS
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.model import FencingDevice, Remote, Resource, Service, Topology
 from quorate.cib.topology.placement import Nodes, locations, node_attributes, restricted_node_count
 

@@ -10,16 +10,17 @@ from quorate.agents.compute.metadata_redirect import MetadataRedirect
 from quorate.agents.compute.ovs_redirect import OvsRedirect
 from quorate.agents.compute.setting import MONITOR_INTERVAL, HostSetting
 from quorate.agents.compute.sriov_vfs import SriovVfs
-from quorate.cib import duration, options
-from quorate.cib.agent_metadata import QUORATE_PROVIDER
+from quorate.cib.formats import duration
+from quorate.cib.formats.yaml_source import Entry
 from quorate.cib.generate.model import Operation, Pairs, Primitive
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology import compute_keys as keys
 from quorate.cib.topology.model import Compute, ComputeSetting, Passthrough, Placement, Remote, Resource
 from quorate.cib.topology.names import node_name, parameter_name, plain_value
 from quorate.cib.topology.nodes import MAX_REMOTES, expand, read_roles
 from quorate.cib.topology.placement import REMOTES, Nodes, allowed_nodes, read_placement
 from quorate.cib.topology.services import read_value
-from quorate.cib.yaml_source import Entry
 
 _MAX_NAME_LENGTH = 64
 _MLX4_MAX_VFS = 126

@@ -6,7 +6,7 @@ from quorate.agents.compute.metadata_redirect import MetadataRedirect
 from quorate.agents.compute.ovs_redirect import OvsRedirect
 from quorate.agents.compute.setting import HostSetting
 from quorate.agents.compute.sriov_vfs import SriovVfs
-from quorate.cib import options
+from quorate.cib.pacemaker import options
 from quorate.cib.topology.shape import TEXT, VALUE, Either, Key, Record, Sequence, Table
 
 MANAGER = options.one_of("systemd", "pacemaker")

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.topology import keys
 from quorate.cib.topology.model import SERVICE_NAMES, Config
 from quorate.cib.topology.names import parameter_name, plain_value
-from quorate.cib.yaml_source import Entry, suggest
 from quorate.lib.redact import is_secret
 
 

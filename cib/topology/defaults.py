@@ -5,12 +5,12 @@ from __future__ import annotations
 import datetime
 import re
 
-from quorate.cib import options
+from quorate.cib.formats.yaml_source import Entry
 from quorate.cib.generate.model import Calendar, Condition, Defaults, ForOperation, ForResource, Pairs, Period, Rule
 from quorate.cib.generate.walk import OPERATION_DEFAULTS, RESOURCE_DEFAULTS
+from quorate.cib.pacemaker import options
 from quorate.cib.topology import keys
 from quorate.cib.topology.names import identifier
-from quorate.cib.yaml_source import Entry
 
 _AGENT = re.compile(r"(ocf):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|(systemd|service|lsb|stonith):([A-Za-z0-9_.@\\-]+)")
 _LIMITS = {

@@ -11,15 +11,15 @@ from dataclasses import dataclass, replace
 
 from quorate.agents.network.dns_alias import KEY_FILE, DnsAlias, parse_address
 from quorate.agents.registry import BY_NAME
-from quorate.cib import options
-from quorate.cib.agent_metadata import QUORATE_PROVIDER
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Pairs, Primitive
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology import keys
 from quorate.cib.topology.frontend import HAPROXY
 from quorate.cib.topology.model import SENTINEL, Dns, Frontend, Placement, Resource, Service
 from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.services import read_operations, read_value
-from quorate.cib.yaml_source import Entry, suggest
 from quorate.lib.probes.dns import parse_name
 
 _PARAMETERS = {parameter.name: parameter for parameter in DnsAlias.parameters}

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
-from quorate.cib import secret
-from quorate.cib.safe_xml import parse_xml
+from quorate.cib.formats import secret
+from quorate.cib.formats.safe_xml import parse_xml
+from quorate.cib.formats.yaml_source import Entry, Place
 from quorate.cib.topology.names import valid_id
-from quorate.cib.yaml_source import Entry, Place
 
 ALLOWED_ELEMENTS = {
     "resources": ("primitive", "group", "clone", "bundle", "template"),

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from quorate.cib import duration, options
+from quorate.cib.formats import duration
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Operation, Pairs
+from quorate.cib.pacemaker import options
 from quorate.cib.query.fencing import nodes_without_device
 from quorate.cib.topology import keys
 from quorate.cib.topology.fencing_templates import TEMPLATES, WATCHDOG, WATCHDOG_DEFAULT, Template
 from quorate.cib.topology.model import FencingDevice
 from quorate.cib.topology.names import fence_agent, identifier, plain_value, valid_id
 from quorate.cib.topology.nodes import attribute_pairs, expand
-from quorate.cib.yaml_source import Entry, suggest
 
 # Default interval and minimum timeout, in seconds. The monitor reveals a broken device before it is needed.
 _OPERATIONS = {"monitor": (60, 20), "start": (0, 20)}

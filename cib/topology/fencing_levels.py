@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Level
 from quorate.cib.topology import keys
 from quorate.cib.topology.fencing import Fencing
 from quorate.cib.topology.fencing_templates import WATCHDOG
 from quorate.cib.topology.nodes import expand
-from quorate.cib.yaml_source import Entry, suggest
 
 _PLAIN = re.compile(r"[A-Za-z0-9_-]+")
 """The attribute names and values that crmsh's ``fencing_topology`` syntax accepts."""

@@ -11,16 +11,16 @@ import re
 from collections.abc import Iterator
 
 from quorate.agents.registry import BY_NAME
-from quorate.cib import options
-from quorate.cib.agent_metadata import query_metadata
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Operation, Pairs, Primitive
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.agent_metadata import query_metadata
 from quorate.cib.topology import keys
 from quorate.cib.topology.model import SENTINEL, Frontend, Node, Placement, Resource
 from quorate.cib.topology.names import plain_value, valid_id
 from quorate.cib.topology.nodes import attribute_pairs
 from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.resources import ADDRESS_AGENT, check_parameter_names, read_primitive, with_address_defaults
-from quorate.cib.yaml_source import Entry, suggest
 
 HAPROXY = "haproxy"
 _AGENT = "ocf:quorate:haproxy"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from quorate.cib.formats.yaml_source import Entry
 from quorate.cib.topology.model import Resource, Service
 from quorate.cib.topology.placement import Nodes, allowed_nodes
-from quorate.cib.yaml_source import Entry
 
 
 def check_interleaved_orders(

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.cib import options
+from quorate.cib.formats.yaml_source import Entry, suggest
+from quorate.cib.pacemaker import options
 from quorate.cib.topology import keys
 from quorate.cib.topology.model import Invariants
-from quorate.cib.yaml_source import Entry, suggest
 
 DEFAULT = "default"
 

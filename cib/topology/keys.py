@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate.agents.registry import SERVICE_AGENTS
-from quorate.cib import options
-from quorate.cib.options import Kind
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.options import Kind
 from quorate.cib.topology.compute_keys import COMPUTE
 from quorate.cib.topology.model import TLS_MODES
 from quorate.cib.topology.shape import TEXT, VALUE, Either, Key, Record, Scalar, Sequence, Shape, Table

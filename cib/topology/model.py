@@ -8,13 +8,13 @@ from dataclasses import dataclass, field, replace
 from quorate.agents.compute.setting import HostSetting
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.agents.sentinel.agent import Sentinel
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
+from quorate.cib.formats.yaml_source import suggest
 from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Primitive, Tag
-from quorate.cib.quorum import two_node
+from quorate.cib.pacemaker.quorum import two_node
 from quorate.cib.topology.extra import Fragment
 from quorate.cib.topology.fencing_templates import WATCHDOG_TIMEOUT
 from quorate.cib.topology.order import nearest_predecessors
-from quorate.cib.yaml_source import suggest
 from quorate.lib.errors import Problem
 
 SERVICE_NAMES = tuple(agent.name for agent in SERVICE_AGENTS)

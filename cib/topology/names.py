@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from quorate.cib.agent_metadata import valid_agent_name
-from quorate.cib.yaml_source import Entry
+from quorate.cib.formats.yaml_source import Entry
+from quorate.cib.pacemaker.agent_metadata import valid_agent_name
 
 _ID = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
 _NODE = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?")

@@ -7,12 +7,13 @@ import re
 from collections.abc import Iterator
 from itertools import product
 
-from quorate.cib import duration, options, secret
+from quorate.cib.formats import duration, secret
+from quorate.cib.formats.yaml_source import Entry
 from quorate.cib.generate.model import Operation, Pairs
+from quorate.cib.pacemaker import options
 from quorate.cib.topology import keys
 from quorate.cib.topology.model import Node, Remote
 from quorate.cib.topology.names import node_name, parameter_name, plain_value, valid_id
-from quorate.cib.yaml_source import Entry
 from quorate.lib.system.addresses import is_ipv6, numeric, parse_host
 
 MAX_REMOTES = 20_000

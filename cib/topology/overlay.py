@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
-from quorate.cib import yaml_source
-from quorate.cib.yaml_source import Entry, suggest
+from quorate.cib.formats import yaml_source
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.lib.errors import Problem
 
 BASE = "base"

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from quorate.cib import options
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Expression, Location, Pairs, Rule
+from quorate.cib.pacemaker import options
 from quorate.cib.topology.model import Node, Placement, Remote
-from quorate.cib.yaml_source import Entry, suggest
 
 MEMBERS = "members"
 REMOTES = "remotes"

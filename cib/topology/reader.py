@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from quorate.cib import options, secret, yaml_source
+from quorate.cib.formats import secret, yaml_source
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Pairs
-from quorate.cib.quorum import VOTING_SERVICES, no_majority_message
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.quorum import VOTING_SERVICES, no_majority_message
 from quorate.cib.topology import keys, overlay
 from quorate.cib.topology.addresses import check_addresses
 from quorate.cib.topology.alerts import read_alerts, read_tags
@@ -30,7 +32,6 @@ from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.resources import read_resources
 from quorate.cib.topology.services import read_ordering, read_services
 from quorate.cib.topology.tls import read_tls, services_with_tls
-from quorate.cib.yaml_source import Entry, suggest
 
 DEFAULT_NAME = "quorate"
 

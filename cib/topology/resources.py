@@ -6,9 +6,11 @@ import re
 from collections.abc import Collection
 
 from quorate.agents import registry
-from quorate.cib import duration, options
-from quorate.cib.agent_metadata import Metadata, query_metadata
+from quorate.cib.formats import duration
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Operation, Pairs, Primitive
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.agent_metadata import Metadata, query_metadata
 from quorate.cib.query.values import boolean
 from quorate.cib.topology import keys, order
 from quorate.cib.topology.model import SENTINEL, Resource
@@ -16,7 +18,6 @@ from quorate.cib.topology.names import identifier
 from quorate.cib.topology.nodes import attribute_pairs, utilization_pairs
 from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.services import read_operations, read_ordering, read_parameters
-from quorate.cib.yaml_source import Entry, suggest
 
 ADDRESS_AGENT = "ocf:heartbeat:IPaddr2"
 

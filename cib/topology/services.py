@@ -6,14 +6,15 @@ import re
 from collections.abc import Collection
 
 from quorate.agents.registry import SERVICE_AGENTS
-from quorate.cib import duration, options, secret
+from quorate.cib.formats import duration, secret
+from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Operation, Pairs
+from quorate.cib.pacemaker import options
 from quorate.cib.topology import keys, order
 from quorate.cib.topology.model import SENTINEL, Service, in_registry_order
 from quorate.cib.topology.names import identifier, plain_value
 from quorate.cib.topology.nodes import utilization_pairs
 from quorate.cib.topology.placement import Nodes, allowed_nodes, read_placement
-from quorate.cib.yaml_source import Entry, suggest
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.params import parse_time

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from quorate.cib.yaml_source import Entry
+from quorate.cib.formats.yaml_source import Entry
 
 Schema = dict[str, Any]
 

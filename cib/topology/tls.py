@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from quorate.agents.registry import BY_NAME
+from quorate.cib.formats.yaml_source import Entry
 from quorate.cib.topology.model import TLS_MODES, Service
-from quorate.cib.yaml_source import Entry
 from quorate.lib.ocf.agent import Agent
 
 CA_FILE = "/etc/quorate/tls/ca.pem"

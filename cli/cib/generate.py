@@ -111,9 +111,9 @@ def generate_command(
       quorate cib generate topology.yaml --format pcs -o cib.sh && sh cib.sh
       quorate cib generate base.yaml --overlay production.yaml --services galera,rabbitmq
     """
-    from quorate.cib.check import check_change
-    from quorate.cib.files import refuse_overwriting, write_atomically
+    from quorate.cib.formats.files import refuse_overwriting, write_atomically
     from quorate.cib.generate.xml import configuration, new_cib
+    from quorate.cib.lint.check import check_change
     from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
 
@@ -145,12 +145,12 @@ def _render_update(
 ) -> str:
     from lxml import etree
 
-    from quorate.cib.check import check_change
-    from quorate.cib.document import load_document
     from quorate.cib.generate.xml import configuration, new_cib
+    from quorate.cib.lint.check import check_change
     from quorate.cib.plan.crmsh_update import refuse_replacements, render_update
     from quorate.cib.plan.plan import outages
     from quorate.cib.plan.update import update
+    from quorate.cib.sources.document import load_document
     from quorate.cib.topology.build import build
 
     current = load_document(against, cluster).root
@@ -218,11 +218,11 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...], access: 
     \b
     Exit codes: 0 valid; 1 invalid; 2 bad input; 3 crm_verify is not installed.
     """
-    from quorate.cib.document import is_topology, parse_document, read_source
     from quorate.cib.generate.xml import render_cib
+    from quorate.cib.scheduler.verify import verify
+    from quorate.cib.sources.document import is_topology, parse_document, read_source
     from quorate.cib.topology.build import build
     from quorate.cib.topology.reader import read_topology
-    from quorate.cib.verify import verify
 
     warnings: tuple[str, ...] = ()
     try:
@@ -253,10 +253,10 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...], access: 
 
 def _check_fence_parameters(xml: str, name: str) -> tuple[list[str], tuple[str, ...]]:
     """Return the mistakes in the parameters of fencing devices, and the checks that had to be skipped."""
-    from quorate.cib.agent_metadata import InstalledCatalogue
-    from quorate.cib.document import parse_document
     from quorate.cib.lint.rules.fence_parameters import RULES
     from quorate.cib.lint.run import lint, skipped_checks
+    from quorate.cib.pacemaker.agent_metadata import InstalledCatalogue
+    from quorate.cib.sources.document import parse_document
 
     document, agents = parse_document(xml, name), InstalledCatalogue()
     return [finding.message for finding in lint(document, RULES, agents)], tuple(

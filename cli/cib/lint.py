@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import click
 
-from quorate.cib.agent_metadata import BuiltinCatalogue, InstalledCatalogue
+from quorate.admin.workstation.nodeconfig import lint_rules
 from quorate.cib.lint import report
 from quorate.cib.lint.rule import Severity
 from quorate.cib.lint.rules import RULES
 from quorate.cib.lint.run import lint, select_rules, skipped_checks
+from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, InstalledCatalogue
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.output import echo
 
+_ALL_RULES = (*RULES, *lint_rules.RULES)
 _SEVERITIES = [severity.value for severity in Severity]
 
 
@@ -71,12 +73,12 @@ def lint_command(
     3 tool or cluster unavailable.
     """
     if list_rules:
-        for rule in RULES:
+        for rule in _ALL_RULES:
             click.echo(f"{rule.id:35} {rule.severity.value:8} {rule.title}")
         return
     if source is None:
         raise click.UsageError("Missing argument 'CIB|TOPOLOGY|live|-'.")
-    rules = select_rules(_split_ids(only), _split_ids(ignore), Severity(severity))
+    rules = select_rules(_split_ids(only), _split_ids(ignore), Severity(severity), _ALL_RULES)
     catalogue = InstalledCatalogue() if agents else BuiltinCatalogue()
     document = access.document(source)
     findings = lint(document, rules, catalogue, Severity(severity))

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import click
 
-from quorate.cib.document import LIVE, document_of, load_document
-from quorate.cib.files import write_atomically
+from quorate.cib.formats.files import write_atomically
 from quorate.cib.migrate.importer import UNKNOWN_ADDRESS, import_cib
 from quorate.cib.migrate.switch import migrate
 from quorate.cib.plan.apply import SettleTimeout
+from quorate.cib.sources.document import LIVE, document_of, load_document
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.generate import ALLOW
 from quorate.cli.cib.plan import TIMEOUT

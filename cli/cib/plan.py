@@ -9,8 +9,8 @@ from collections.abc import Iterable
 import click
 
 from quorate.cib.canonical.normalize import normalize
-from quorate.cib.check import check_change
-from quorate.cib.document import LIVE, document_of, parse_document
+from quorate.cib.formats.yaml_source import read_text
+from quorate.cib.lint.check import check_change
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
 from quorate.cib.plan.diff import REMOVED, Change, annotate_leftovers, differences
@@ -18,7 +18,7 @@ from quorate.cib.plan.merge import merge_configuration
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.reloading import builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.update import Update, update
-from quorate.cib.yaml_source import read_text
+from quorate.cib.sources.document import LIVE, document_of, parse_document
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.generate import ALLOW
 from quorate.cli.cib.plan_text import change_lines, plan_lines

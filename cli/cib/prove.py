@@ -11,7 +11,7 @@ from rich.markup import escape
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 from rich.table import Table
 
-from quorate.cib.files import refuse_overwriting, write_atomically
+from quorate.cib.formats.files import refuse_overwriting, write_atomically
 from quorate.cib.prove import report
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.html import render_html

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 from rich.console import Console
 
-from quorate.admin.progress import ConsoleProgress
+from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
 from quorate.lab import layout, paths
 from quorate.lab.cluster import catalog, cloud

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from lxml import etree
 
-from quorate.admin.cluster_health import clones_of, health_problems, membership_problems
-from quorate.cib.safe_xml import parse_xml
+from quorate.admin.workstation.cluster_health import clones_of, health_problems, membership_problems
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
 from quorate.lab.cluster.power import RUNNING
 from quorate.lib.cluster import crm_mon

@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
+from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
 from quorate.lib.scripts import read_script
 

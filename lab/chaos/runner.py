@@ -15,8 +15,8 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from quorate.admin.progress import Progress
-from quorate.admin.status.command import collect as collect_status
+from quorate.admin.node.status.command import collect as collect_status
+from quorate.admin.workstation.progress import Progress
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
 from quorate.lab.chaos import cpu_load

@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Protocol
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from quorate.admin.deploy import projects
-from quorate.cib.nodeconfig.site import Location, Site
+from quorate.admin.workstation.deploy import projects
+from quorate.admin.workstation.nodeconfig.site import Location, Site
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster.config import with_lab_settings
 

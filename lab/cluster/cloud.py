@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from quorate.admin.deploy.projects import REGION
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.deploy.projects import REGION
+from quorate.admin.workstation.progress import Progress
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lab.cluster import catalog
 from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from quorate.admin.cluster import File
-from quorate.cib import yaml_source
-from quorate.cib.nodeconfig import dns
-from quorate.cib.nodeconfig.render import HYPERVISORS, Rendered
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig import dns
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, Rendered
+from quorate.cib.formats import yaml_source
 from quorate.cib.topology.config import read_config
 from quorate.cib.topology.model import Placement, Topology
 from quorate.lab.layout import HYPERVISOR

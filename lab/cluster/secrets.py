@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.admin.deploy.identity import ADMIN_PASSWORD
-from quorate.cib.nodeconfig import output
-from quorate.cib.nodeconfig.secrets import BROKER_VERSION, GENERATION, NODE_IDS
+from quorate.admin.workstation.deploy.identity import ADMIN_PASSWORD
+from quorate.admin.workstation.nodeconfig import output
+from quorate.admin.workstation.nodeconfig.secrets import BROKER_VERSION, GENERATION, NODE_IDS
 from quorate.lib.errors import Failed
 
 SITE = "site"

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
-from quorate.admin.cluster import Cluster
-from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
+from quorate.admin.workstation.cluster import Cluster
+from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster import lock
 from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, Endpoint, Login

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.lib.errors import Failed
 from quorate.lib.untrusted import is_safe_path
 

@@ -13,18 +13,18 @@ from pathlib import Path
 
 import docker
 
-from quorate.admin.cluster import Cluster, File
-from quorate.admin.cluster_health import clones_of
-from quorate.admin.deploy.change import Change, Intent
-from quorate.admin.deploy.deployment import Deployment
-from quorate.admin.deploy.identity import User
-from quorate.admin.deploy.queues import with_broker_version
-from quorate.admin.deploy.survey import Facts
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.cluster import Cluster, File
+from quorate.admin.workstation.cluster_health import clones_of
+from quorate.admin.workstation.deploy.change import Change, Intent
+from quorate.admin.workstation.deploy.deployment import Deployment
+from quorate.admin.workstation.deploy.identity import User
+from quorate.admin.workstation.deploy.queues import with_broker_version
+from quorate.admin.workstation.deploy.survey import Facts
+from quorate.admin.workstation.nodeconfig.output import read_secrets, render_to, replace_secrets
+from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.admin.workstation.progress import Progress
 from quorate.cib.canonical.exact import difference
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.nodeconfig.output import read_secrets, render_to, replace_secrets
-from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.lab import paths

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab.audits import runner
 from quorate.lab.checkers.base import INVALID
 from quorate.lab.cluster import health

@@ -12,12 +12,12 @@ from dataclasses import replace
 from functools import cached_property
 from urllib.parse import urlsplit
 
-from quorate.admin import bundle, cluster_health, node_files
-from quorate.admin.rabbitmq.ctl import Ctl, Row
-from quorate.agents.rabbitmq import cluster_status
+from quorate.admin.node.rabbitmq.ctl import Ctl, Row
+from quorate.admin.workstation import bundle, cluster_health, node_files
+from quorate.agents.rabbitmq.server import cluster_status
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.nvpairs import value
-from quorate.cib.safe_xml import parse_xml
 from quorate.lab import paths
 from quorate.lab.cluster import database
 from quorate.lab.cluster.clients import Endpoint, Login

@@ -6,10 +6,10 @@ import re
 from contextlib import AbstractContextManager
 from functools import partial
 
-from quorate.admin.deploy.accounts import change_accounts, sql
-from quorate.admin.deploy.lock import Lock
-from quorate.admin.progress import Progress
-from quorate.admin.rabbitmq.ctl import text
+from quorate.admin.node.rabbitmq.ctl import text
+from quorate.admin.workstation.deploy.accounts import change_accounts, sql
+from quorate.admin.workstation.deploy.lock import Lock
+from quorate.admin.workstation.progress import Progress
 from quorate.lab.audits.runner import audit
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health, iptables

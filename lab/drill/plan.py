@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Operation, Primitive
 from quorate.cib.query.values import number

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from quorate.admin.deploy.projects import APIS
+from quorate.admin.workstation.deploy.projects import APIS
 from quorate.cib.query.cluster import CibView
 from quorate.lab.drill.discovery import Client
 from quorate.lab.report.formatting import listed

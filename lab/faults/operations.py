@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
-from quorate.cib.safe_xml import parse_xml
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.lab.cluster import health
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab.faults.base import Fault, Injected, NotInjected, unavailable_reason
 from quorate.lab.logs.events import FAULT, Event
 from quorate.lib.errors import Failed, with_notes

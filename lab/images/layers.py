@@ -19,7 +19,7 @@ import docker.errors
 
 from quorate.admin.installer import deb
 from quorate.admin.installer.tree import Files, digest, read_tree
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab import paths
 from quorate.lab.images import apt, mysql_cluster
 from quorate.lab.images.base import make_base

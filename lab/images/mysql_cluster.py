@@ -14,7 +14,7 @@ import docker
 import docker.errors
 import requests.exceptions
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab import paths
 from quorate.lab.images.buildlog import BuildLog
 from quorate.lib.errors import Failed

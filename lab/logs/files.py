@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from quorate.admin import node_files
+from quorate.admin.workstation import node_files
 from quorate.lab.cluster.power import RUNNING
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from quorate.admin.bundle import COMMANDS, JOURNAL, LOGS, command_output, mask, write_below
+from quorate.admin.workstation.bundle import COMMANDS, JOURNAL, LOGS, command_output, mask, write_below
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.logs import files
 from quorate.lab.logs.events import PACEMAKER

@@ -12,7 +12,7 @@ from pathlib import Path
 from lxml import etree
 
 import quorate
-from quorate.cib.safe_xml import parse_xml
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.lab.chaos.runner import CIB_BEFORE, Outcome
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.report.model import Entry, Header, Machine

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 from pymysql.constants import ER
 
-from quorate.admin.deploy.accounts import change_accounts, sql
-from quorate.cib.nodeconfig import durable
-from quorate.cib.nodeconfig.site import LOOPBACK
+from quorate.admin.workstation.deploy.accounts import change_accounts, sql
+from quorate.admin.workstation.nodeconfig import durable
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.services import tls_context
 from quorate.lab.workloads.base import Refused, Rejected

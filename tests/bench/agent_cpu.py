@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.agents.registry import AGENTS
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lib.errors import Failed

@@ -14,7 +14,7 @@ import click
 import rich.table
 from rich.console import Console
 
-from quorate.admin.progress import ConsoleProgress
+from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cli.lab.options import NAME
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab

@@ -22,8 +22,8 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-from quorate.admin.progress import Progress
-from quorate.cib.safe_xml import parse_xml
+from quorate.admin.workstation.progress import Progress
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.cluster import health
 from quorate.lab.cluster.clients import Endpoint

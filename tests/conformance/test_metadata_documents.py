@@ -9,7 +9,7 @@ from lxml import etree
 
 from quorate import __version__
 from quorate.agents.registry import AGENTS
-from quorate.cib.secret import objection
+from quorate.cib.formats.secret import objection
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.metadata import render
 

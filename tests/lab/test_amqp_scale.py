@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.bench.amqp_scale import brokers, run

@@ -15,10 +15,10 @@ import docker.types
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.admin import bundle
-from quorate.admin.cluster import File
-from quorate.cib.nodeconfig.render import render
-from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.admin.workstation import bundle
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cli.main import quorate_command
 from quorate.lab import layout
 from quorate.lab.cluster import config

@@ -12,10 +12,10 @@ from contextlib import ExitStack
 
 import pytest
 
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.nodeconfig.model import ConfigFile
-from quorate.cib.nodeconfig.render import render
-from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import engine

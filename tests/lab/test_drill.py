@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.lab.audits.pacemaker import changes
 from quorate.lab.cluster import cloud
 from quorate.lab.cluster.iptables import CHAIN

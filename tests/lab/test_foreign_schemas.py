@@ -12,17 +12,17 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.cluster import File
-from quorate.admin.ndb_schema import rules
-from quorate.admin.ndb_schema.convert import Conversion
-from quorate.admin.ndb_schema.edits import Edit, apply_edits
-from quorate.admin.ndb_schema.live import alters
-from quorate.admin.ndb_schema.loading import loadable
-from quorate.admin.ndb_schema.rewriting import remove_elements
-from quorate.admin.ndb_schema.schema import Schema
-from quorate.admin.ndb_schema.sizes import SIZED_TYPES, declared_length
-from quorate.admin.ndb_schema.source import Span
-from quorate.cib.input_formats import decode
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.ndb_schema import rules
+from quorate.admin.workstation.ndb_schema.convert import Conversion
+from quorate.admin.workstation.ndb_schema.edits import Edit, apply_edits
+from quorate.admin.workstation.ndb_schema.live import alters
+from quorate.admin.workstation.ndb_schema.loading import loadable
+from quorate.admin.workstation.ndb_schema.rewriting import remove_elements
+from quorate.admin.workstation.ndb_schema.schema import Schema
+from quorate.admin.workstation.ndb_schema.sizes import SIZED_TYPES, declared_length
+from quorate.admin.workstation.ndb_schema.source import Span
+from quorate.cib.formats.input_formats import decode
 from quorate.lab.docker import archive, engine
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
 from tests.support.schemas import SQL_FILES, conversion, schema

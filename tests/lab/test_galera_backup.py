@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.support.lab import downtime, sentinels

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from quorate.admin.status.command import collect as collect_status
-from quorate.admin.status.model import Verdict
+from quorate.admin.node.status.command import collect as collect_status
+from quorate.admin.node.status.model import Verdict
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.damage import COPIES, advised_rebuild, restore_galera

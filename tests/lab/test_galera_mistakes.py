@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.admin.status.command import collect as collect_status
+from quorate.admin.node.status.command import collect as collect_status
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.recovery import wait_until

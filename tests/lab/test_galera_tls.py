@@ -13,10 +13,10 @@ from pathlib import Path
 import docker
 import pytest
 
-from quorate.admin.cluster import File
-from quorate.cib.nodeconfig.certificates import Authority
-from quorate.cib.nodeconfig.output import render_to
-from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig.certificates import Authority
+from quorate.admin.workstation.nodeconfig.output import render_to
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lab.docker import archive, engine

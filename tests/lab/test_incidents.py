@@ -17,8 +17,8 @@ import pika
 import pika.exceptions
 import pytest
 
-from quorate.admin.status.command import collect as collect_status
-from quorate.admin.status.model import Report, Row, Verdict
+from quorate.admin.node.status.command import collect as collect_status
+from quorate.admin.node.status.model import Report, Row, Verdict
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, VALID
 from quorate.lab.cluster import health

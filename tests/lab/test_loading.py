@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.cib.canonical.exact import difference
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.render import render_crm

@@ -7,10 +7,10 @@ import time
 from types import SimpleNamespace
 from typing import cast
 
-from quorate.agents.rabbitmq.broker import Broker
-from quorate.agents.rabbitmq.ctl import Control
 from quorate.agents.rabbitmq.parameters import PARAMETERS
-from quorate.agents.rabbitmq.queue_repair import unblock_queues
+from quorate.agents.rabbitmq.queues.queue_repair import unblock_queues
+from quorate.agents.rabbitmq.server.broker import Broker
+from quorate.agents.rabbitmq.server.ctl import Control
 from quorate.lab.docker.lab import Lab
 from quorate.lib.ocf.params import Params
 from tests.support.lab.queues import channel, fill, message_count

@@ -12,16 +12,16 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.cluster import File
-from quorate.admin.deploy.ndb import Tables, has_tables, load
-from quorate.admin.ndb_schema.convert import Conversion, convert
-from quorate.admin.ndb_schema.live import alters
-from quorate.admin.ndb_schema.loading import portable
-from quorate.admin.ndb_schema.reading import read_schema
-from quorate.admin.ndb_schema.schema import Table
-from quorate.admin.ndb_schema.source import read_source
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.deploy.ndb import Tables, has_tables, load
+from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
+from quorate.admin.workstation.ndb_schema.live import alters
+from quorate.admin.workstation.ndb_schema.loading import portable
+from quorate.admin.workstation.ndb_schema.reading import read_schema
+from quorate.admin.workstation.ndb_schema.schema import Table
+from quorate.admin.workstation.ndb_schema.source import read_source
+from quorate.admin.workstation.nodeconfig import durable
 from quorate.agents.ndb import config
-from quorate.cib.nodeconfig import durable
 from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID

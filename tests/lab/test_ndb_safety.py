@@ -15,16 +15,16 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.admin.status.model import Verdict
-from quorate.admin.status.observation import Observation
-from quorate.admin.status.report import build_report
+from quorate.admin.node.status.model import Verdict
+from quorate.admin.node.status.observation import Observation
+from quorate.admin.node.status.report import build_report
+from quorate.admin.workstation.nodeconfig.database import ACCOUNTS
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.agents.ndb.client import STARTED, STARTING, ManagementClient, ManagementUnavailable, NodeStatus
 from quorate.agents.ndb.config import DATA_DIR, MANAGEMENT_PORT
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.nodeconfig.database import ACCOUNTS
-from quorate.cib.nodeconfig.model import ConfigFile
-from quorate.cib.nodeconfig.render import render
-from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import engine

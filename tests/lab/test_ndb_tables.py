@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.ndb_schema.check import check
-from quorate.admin.ndb_schema.convert import Conversion, convert
-from quorate.admin.ndb_schema.live import alters
-from quorate.admin.ndb_schema.reading import read_schema
-from quorate.admin.ndb_schema.rules import COLLATION, Severity
-from quorate.admin.ndb_schema.schema import Column, Schema
-from quorate.admin.ndb_schema.source import read_source
+from quorate.admin.workstation.ndb_schema.check import check
+from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
+from quorate.admin.workstation.ndb_schema.live import alters
+from quorate.admin.workstation.ndb_schema.reading import read_schema
+from quorate.admin.workstation.ndb_schema.rules import COLLATION, Severity
+from quorate.admin.workstation.ndb_schema.schema import Column, Schema
+from quorate.admin.workstation.ndb_schema.source import read_source
 from quorate.lab.docker.lab import Lab
 
 EXPECTED_ERRORS = {

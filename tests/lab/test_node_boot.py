@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab import layout
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID

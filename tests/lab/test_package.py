@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate import __version__
-from quorate.admin.cluster import File
 from quorate.admin.installer import deb
+from quorate.admin.workstation.cluster import File
 from quorate.lab.docker import archive
 from quorate.lab.images.layers import PACKAGE_FILE
 from tests.support.lab.pacemaker_shell import start_pacemaker

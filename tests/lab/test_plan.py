@@ -17,7 +17,7 @@ import pytest
 from click.testing import CliRunner
 from lxml import etree
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply
 from quorate.cib.plan.errors import RolledBack, StalePlan

@@ -17,13 +17,13 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.cib.document import parse_document
 from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.prove.proof import UNKNOWN
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.scheduler.runner import parse
+from quorate.cib.sources.document import parse_document
 from quorate.lab import layout
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lib.rc import DEGRADED, SUCCESS

@@ -6,10 +6,10 @@ import shlex
 
 import pytest
 
-from quorate.admin.cluster import File
-from quorate.cib.nodeconfig.installer import install_script
-from quorate.cib.nodeconfig.render import render
-from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig.installer import install_script
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import archive
 from tests.lab.test_rendered_config import wait_for_check

@@ -17,9 +17,9 @@ from quorate.lab.faults.firewall import Drops, dropping
 from quorate.lab.faults.partitions import bridge, isolate
 from quorate.lab.logs.events import Event
 from quorate.lab.services import BASE_SERVICES
-from tests.bench import detection_time, false_positives
-from tests.bench.detection_time import TARGETS, Target
-from tests.support.lab import actions, sentinels
+from tests.bench import false_positives
+from tests.support.lab import actions, detection_time, sentinels
+from tests.support.lab.detection_time import TARGETS, Target
 from tests.support.lab.tables import database, prepare_database
 
 NAMES = tuple(service.name for service in BASE_SERVICES if not service.name.startswith("ndb-"))

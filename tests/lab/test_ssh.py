@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from quorate.admin.status.model import Verdict
+from quorate.admin.node.status.model import Verdict
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.ssh import GUEST, OPERATOR, SshWorkstation, ssh_workstation
 

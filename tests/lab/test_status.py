@@ -6,7 +6,7 @@ import json
 from contextlib import ExitStack
 from pathlib import Path
 
-from quorate.admin.status.model import CLUSTER, Verdict
+from quorate.admin.node.status.model import CLUSTER, Verdict
 from quorate.lab.cluster.config import FENCING_SECRET
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.ssh import ssh_workstation

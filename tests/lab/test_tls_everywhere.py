@@ -11,11 +11,11 @@ from datetime import timedelta
 
 import pytest
 
-from quorate.admin.cluster import File
-from quorate.cib.nodeconfig import certificates
-from quorate.cib.nodeconfig.installer import install_script
-from quorate.cib.nodeconfig.render import render
-from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig import certificates
+from quorate.admin.workstation.nodeconfig.installer import install_script
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.tls import CA_FILE

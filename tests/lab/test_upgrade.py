@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.cluster import File
-from quorate.admin.deploy.change import Change, Intent
-from quorate.admin.deploy.restart import Restart
 from quorate.admin.installer import deb
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.deploy.change import Change, Intent
+from quorate.admin.workstation.deploy.restart import Restart
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import VALID

@@ -38,6 +38,6 @@ def require_declared(name: str) -> None:
     while frame.f_back and frame.f_code.co_name == method and not frame.f_globals["__name__"].startswith("quorate."):
         frame = frame.f_back
     writer = frame.f_globals["__name__"]
-    if name not in _declared and writer.startswith(("quorate.agents.", "quorate.lib.", "quorate.admin.recover")):
+    if name not in _declared and writer.startswith(("quorate.agents.", "quorate.lib.", "quorate.admin.node.recover")):
         # This is no Exception, so an agent cannot log it and continue.
         pytest.fail(f"{writer} writes {name}, which is not declared: see State in lib/ocf/declare.py")

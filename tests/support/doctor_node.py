@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from quorate.admin.doctor.model import Check, Finding, Report, inspect
-from quorate.admin.doctor.node import Node, Request
-from quorate.admin.doctor.resources import Resource
+from quorate.admin.node.doctor.model import Check, Finding, Report, inspect
+from quorate.admin.node.doctor.node import Node, Request
+from quorate.admin.node.doctor.resources import Resource
 from quorate.agents import registry
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeHost

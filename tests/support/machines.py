@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.lab import paths
 from quorate.lab.docker import archive, bringup, containers, engine, fence_gateway, systemd
 from quorate.lab.docker.lab import Lab, open_lab

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.rabbitmq.cluster_status import string_list
-from quorate.agents.rabbitmq.datadir import DETS_MAGIC
+from quorate.agents.rabbitmq.server.cluster_status import string_list
+from quorate.agents.rabbitmq.server.datadir import DETS_MAGIC
 from quorate.lib.rc import Rc
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog, run_action

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate.admin.ndb_schema.check import check
-from quorate.admin.ndb_schema.convert import Conversion, convert
-from quorate.admin.ndb_schema.reading import read_schema
-from quorate.admin.ndb_schema.rules import Finding, Severity
-from quorate.admin.ndb_schema.schema import Schema, Table
-from quorate.admin.ndb_schema.source import read_source
+from quorate.admin.workstation.ndb_schema.check import check
+from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
+from quorate.admin.workstation.ndb_schema.reading import read_schema
+from quorate.admin.workstation.ndb_schema.rules import Finding, Severity
+from quorate.admin.workstation.ndb_schema.schema import Schema, Table
+from quorate.admin.workstation.ndb_schema.source import read_source
 
 SQL_FILES = Path(__file__).parent / "sql"
 

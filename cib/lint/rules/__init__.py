@@ -1,4 +1,4 @@
-"""All lint rules, grouped and ordered as in the reference documentation.
+"""The lint rules for a CIB, grouped and ordered as in the reference documentation.
 
 A rule belongs here if it predicts an outage or a loss of data that ``crm_verify`` does not report.
 """
@@ -17,7 +17,6 @@ from quorate.cib.lint.rules import (
     operations,
     resources,
     secrets,
-    topology,
     values,
 )
 
@@ -32,7 +31,6 @@ THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
     ("Dependencies on clones", dependencies.RULES),
     ("Secrets", secrets.RULES),
     ("Names and values", values.RULES),
-    ("Topology files", topology.RULES),
 )
 RULES: tuple[Rule, ...] = tuple(rule for _, rules in THEMES for rule in rules)
 BY_ID = {rule.id: rule for rule in RULES}

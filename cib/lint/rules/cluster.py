@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
+from quorate.cib.pacemaker.quorum import lacks_third_vote, without_spare_member
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import permitted_nodes, preferences
 from quorate.cib.query.values import INFINITY, boolean, number
-from quorate.cib.quorum import lacks_third_vote, without_spare_member
 
 
 @rule(

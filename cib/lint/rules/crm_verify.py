@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.cib.formats.schemas import schema_error
 from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
-from quorate.cib.schemas import schema_error
 
 
 @rule(

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
+from quorate.cib.formats.yaml_source import suggest
 from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.query.fence_targets import shared_targets
 from quorate.cib.query.fencing import Device
-from quorate.cib.yaml_source import suggest
 
 _FENCER_PARAMETERS = ("priority", "provides", "stonith-timeout")
 """Read by Pacemaker and not by the agent, like the ``pcmk_*`` parameters."""

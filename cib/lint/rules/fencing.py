@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.query.fencing import WATCHDOG, Level
 from quorate.cib.query.nvpairs import value

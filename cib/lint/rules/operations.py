@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 from lxml import etree
 
-from quorate.cib.agent_metadata import QUORATE_PROVIDER
-from quorate.cib.duration import canonical, milliseconds
+from quorate.cib.formats.duration import canonical, milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import DEFAULT_TIMEOUT, Operation, Primitive
 from quorate.cib.query.values import INFINITY, score

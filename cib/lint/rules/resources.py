@@ -7,14 +7,14 @@ import re
 from collections.abc import Iterator
 
 from quorate.agents.registry import BY_NAME
-from quorate.cib.agent_metadata import QUORATE_PROVIDER, AgentParameter
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
+from quorate.cib.formats.yaml_source import suggest
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER, AgentParameter
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Primitive
 from quorate.cib.query.values import boolean
-from quorate.cib.yaml_source import suggest
 from quorate.lib.ocf.params import problem_with
 
 # Parameters that Pacemaker and its tools can pass to any agent.

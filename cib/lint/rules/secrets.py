@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.cib import secret
+from quorate.cib.formats import secret
 from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.query.nvpairs import Pair
 

@@ -6,14 +6,14 @@ import difflib
 import re
 from collections.abc import Collection, Iterator, Mapping
 
-from quorate.cib import options
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
+from quorate.cib.formats.yaml_source import suggest
 from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
-from quorate.cib.options import FLAG, NUMBER, SCORE, TIME, Kind, one_of
+from quorate.cib.pacemaker import options
+from quorate.cib.pacemaker.options import FLAG, NUMBER, SCORE, TIME, Kind, one_of
 from quorate.cib.query.nvpairs import Pair
 from quorate.cib.query.properties import RENAMED_PROPERTIES, accepts_new_names
 from quorate.cib.query.values import boolean, score
-from quorate.cib.yaml_source import suggest
 
 _ANY = Kind("anything", r"(?s).*")
 _ROLES = one_of("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")

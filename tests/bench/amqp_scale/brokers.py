@@ -7,8 +7,8 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from quorate.admin.rabbitmq.ctl import TIMEOUT, Ctl, Row, strings, text
-from quorate.cib.nodeconfig.openstack import FRAGMENT
+from quorate.admin.node.rabbitmq.ctl import TIMEOUT, Ctl, Row, strings, text
+from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import helpers

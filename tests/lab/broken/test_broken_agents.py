@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.lab.audits import runner
 from quorate.lab.chaos import runner as run
 from quorate.lab.chaos.runner import Outcome

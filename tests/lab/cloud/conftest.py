@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.lab import layout, paths
 from quorate.lab.cluster import cloud, health
 from quorate.lab.docker import archive, bringup, engine

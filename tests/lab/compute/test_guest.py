@@ -9,9 +9,9 @@ from functools import partial
 
 import pytest
 
+from quorate.admin.workstation.nodeconfig import compute
+from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents.compute.setting import TIMER_SCRIPT
-from quorate.cib.nodeconfig import compute
-from quorate.cib.nodeconfig.site import Site
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from tests.support.lab.guest import NVME, PHYSICAL_FUNCTION, TOTAL_VFS, Guest, boot

@@ -6,8 +6,8 @@ import json
 import shlex
 from pathlib import Path
 
+from quorate.admin.workstation.nodeconfig.output import render_to
 from quorate.cib.generate.xml import render_configuration
-from quorate.cib.nodeconfig.output import render_to
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from tests.support.lab import hypervisor as network

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from xml.etree import ElementTree
 
-from quorate.admin.cleanup import pending_operations
+from quorate.admin.node.cleanup import pending_operations
 from quorate.agents.registry import BY_NAME
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.cib.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from tests.support.lab.sandbox import Sandbox
 
 ZONE = "cloud.test"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pymysql
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.tables import DATABASE
 

@@ -6,8 +6,8 @@ from collections.abc import Collection
 
 from lxml import etree
 
-from quorate.admin.deploy.configuration import without
-from quorate.cib.safe_xml import parse_xml
+from quorate.admin.workstation.deploy.configuration import without
+from quorate.cib.formats.safe_xml import parse_xml
 
 
 def remove_clones(xml: str, clones: Collection[str]) -> str:

@@ -9,7 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from quorate.admin.cluster import File
+from quorate.admin.workstation.cluster import File
 from quorate.lab import paths
 from quorate.lab.docker.lab import Lab
 

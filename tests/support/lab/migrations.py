@@ -8,9 +8,9 @@ from dataclasses import dataclass
 
 from docker.models.containers import Container
 
-from quorate.admin.ndb_schema.convert import Conversion, convert
-from quorate.admin.ndb_schema.reading import read_schema
-from quorate.admin.ndb_schema.source import read_source
+from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
+from quorate.admin.workstation.ndb_schema.reading import read_schema
+from quorate.admin.workstation.ndb_schema.source import read_source
 from quorate.lab.docker import engine
 from quorate.lab.images.layers import IMAGE_LABEL
 

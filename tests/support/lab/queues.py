@@ -9,7 +9,7 @@ from collections.abc import Sequence
 import pika
 from pika.adapters.blocking_connection import BlockingChannel
 
-from quorate.cib.nodeconfig.rabbitmq import AMQP_USER
+from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.release import REPLICATED_TYPE
 

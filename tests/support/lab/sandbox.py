@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 from docker import DockerClient
 from docker.models.containers import Container
 
-from quorate.admin.cluster import File
-from quorate.cib.nodeconfig.database import GALERA_OPTIONS
-from quorate.cib.nodeconfig.render import render
-from quorate.cib.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig.database import GALERA_OPTIONS
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lab.cluster.config import host_files, with_lab_settings

@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from quorate.admin.cluster_health import clones_of
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.cluster_health import clones_of
+from quorate.admin.workstation.progress import Progress
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.safe_xml import parse_xml
 from quorate.cib.topology.build import build
 from quorate.lab import layout, paths
 from quorate.lab.cluster import health

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab import paths
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lib.errors import Failed

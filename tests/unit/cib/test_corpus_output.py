@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.document import load_document
 from quorate.cib.query.cluster import read_cib
+from quorate.cib.sources.document import load_document
 from tests.support.cib.commands import run_cib
 from tests.support.cib.corpus import PORTIONS, sample
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.nodeconfig.output import render_to
+from quorate.admin.workstation.nodeconfig.output import render_to
 from quorate.cib.topology.reader import read_topology
 from tests.support.cib.commands import run_cib
 

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from quorate.cib.document import document_of
-from quorate.cib.nodeconfig.output import render_to
+from quorate.admin.workstation.nodeconfig.output import render_to
 from quorate.cib.query.cluster import read_cib
+from quorate.cib.sources.document import document_of
 from quorate.cib.topology.reader import parse_topology, read_topology
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import CASES, run_cib

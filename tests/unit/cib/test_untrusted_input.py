@@ -8,11 +8,11 @@ from unittest.mock import Mock
 import pytest
 from click.testing import CliRunner
 
-from quorate.cib.document import parse_document
 from quorate.cib.lint.run import lint, select_rules
 from quorate.cib.plan.reloading import read_reloadable_parameters
+from quorate.cib.scheduler.verify import verify
+from quorate.cib.sources.document import parse_document
 from quorate.cib.topology.reader import parse_topology
-from quorate.cib.verify import verify
 from quorate.cli.cib.generate import cib
 from quorate.lib.errors import Problem
 

@@ -8,8 +8,8 @@ import sys
 import click
 import pytest
 
-from quorate.admin.status import command as status_command
-from quorate.admin.status.model import Report
+from quorate.admin.node.status import command as status_command
+from quorate.admin.node.status.model import Report
 from quorate.cli.access import Access
 from quorate.cli.main import quorate_command
 from quorate.cli.output import echo_data

@@ -10,7 +10,7 @@ import pytest
 from quorate.cli import deploy
 from quorate.cli.main import main
 from tests.support.remote import Call, FakeRemote
-from tests.unit.admin.deploy.sites import topology_text
+from tests.unit.admin.workstation.deploy.sites import topology_text
 
 FENCING = "[{name: ipmi, template: ipmi, hosts: {'n[1-3]': '198.51.100.[1-3]'}, parameters: {username: fence}}]"
 FILES = {

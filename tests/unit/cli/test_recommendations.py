@@ -30,8 +30,8 @@ OTHER_PROGRAM = re.compile(
     r"|sh|curl|ss) [^`;\n]*"
 )
 FOREIGN_OPTIONS = {
-    "admin/deploy/": ("--no-upgrade", "--with-new-pkgs"),
-    "admin/doctor/client.py": ("--version",),
+    "admin/workstation/deploy/": ("--no-upgrade", "--with-new-pkgs"),
+    "admin/node/doctor/client.py": ("--version",),
     "agents/galera/": ("--pid-file",),
     "agents/ndb/": ("--initial", "--initial-start", "--nowait-nodes", "--ndb-connectstring"),
     "lab/faults/": ("--base64url", "--pidfile"),
@@ -41,17 +41,17 @@ FOREIGN_OPTIONS = {
 
 CLUSTER_CHANGES = ("quorate deploy", "quorate rotate", "quorate restart")
 SHOWN_BY = {
-    "admin/deploy/": CLUSTER_CHANGES,
+    "admin/workstation/deploy/": CLUSTER_CHANGES,
     "cli/deploy.py": CLUSTER_CHANGES,
-    "admin/doctor/": ("quorate doctor",),
-    "admin/status/": ("quorate status",),
-    "admin/rabbitmq/": ("quorate rabbitmq",),
-    "admin/bundle.py": ("quorate collect",),
-    "admin/recover.py": ("quorate-recover",),
+    "admin/node/doctor/": ("quorate doctor",),
+    "admin/node/status/": ("quorate status",),
+    "admin/node/rabbitmq/": ("quorate rabbitmq",),
+    "admin/workstation/bundle.py": ("quorate collect",),
+    "admin/node/recover.py": ("quorate-recover",),
     "admin/installer/": ("quorate agent",),
-    "admin/ndb_schema/": ("quorate ndb",),
+    "admin/workstation/ndb_schema/": ("quorate ndb",),
     "agents/": ("quorate-recover", "quorate-sentinel"),
-    "cib/nodeconfig/": ("quorate config",),
+    "admin/workstation/nodeconfig/": ("quorate config",),
     "cib/": ("quorate cib",),
     "cli/cib/": ("quorate cib",),
     "cli/drill.py": ("quorate chaos",),
@@ -161,11 +161,11 @@ def test_recommended_commands_and_options_exist(package: str) -> None:
     ],
 )
 def test_a_wrong_recommendation_is_found(text: str, mistake: str) -> None:
-    assert list(mistakes(text, "admin/deploy/plan.py")) == [mistake]
+    assert list(mistakes(text, "admin/workstation/deploy/plan.py")) == [mistake]
 
 
 def test_deploy_has_the_options_that_the_installer_recommends() -> None:
     """Deploy shows the installer's errors. Advice that is only for a manual run belongs in ``by_hand``."""
-    templates = "".join(file.read_text() for file in (ROOT / "cib/nodeconfig/templates").glob("*.sh.j2"))
+    templates = "".join(file.read_text() for file in (ROOT / "admin/workstation/nodeconfig/templates").glob("*.sh.j2"))
     templates = re.sub(r"\$\(by_hand '[^']*'\)", "", templates)
     assert set(re.findall(r"\b(?:[Pp]ass|[Aa]dd) (--[a-z-]+)", templates)) <= commands()["quorate deploy"]

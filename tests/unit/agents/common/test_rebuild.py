@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin import recover as recover_command
+from quorate.admin.node import recover as recover_command
 from quorate.agents.common import rebuild
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.galera.agent import Galera

@@ -6,7 +6,7 @@ import io
 
 import pytest
 
-from quorate.admin import recover as recover_command
+from quorate.admin.node import recover as recover_command
 from quorate.agents.common import timeline
 from quorate.agents.common.recovery import Approval, Condition, DataState, Report
 from quorate.agents.common.timeline import Fork, Survey, Timeline

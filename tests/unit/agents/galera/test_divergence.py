@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from quorate.admin import recover as recover_command
+from quorate.admin.node import recover as recover_command
 from quorate.agents.common import timeline
 from quorate.agents.galera import election
 from quorate.agents.galera.agent import Galera

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.status.observe import _check_instance
+from quorate.admin.node.status.observe import _check_instance
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.sentinel.readiness import NOT_READY, UNKNOWN

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.rabbitmq.policies import PRIORITY
+from quorate.agents.rabbitmq.queues.policies import PRIORITY
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.deadline import Deadline

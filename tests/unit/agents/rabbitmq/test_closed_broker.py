@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.agents.rabbitmq import amqp_check
 from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.agents.rabbitmq.checks import amqp_check
 from quorate.agents.rabbitmq.monitor import DRAINING, REASONS, STOPPED
 from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError

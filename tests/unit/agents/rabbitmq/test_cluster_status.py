@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from quorate.agents.rabbitmq.cluster_status import (
+from quorate.agents.rabbitmq.server.cluster_status import (
     DOWN,
     LEADERLESS,
     MISSING_MIRRORS,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq.ctl import ControlError
+from quorate.agents.rabbitmq.server.ctl import ControlError
 from quorate.lib.system.host import Result
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.rabbitmq import erlang
+from quorate.agents.rabbitmq.server import erlang
 
 SCRIPTS = Path(erlang.__file__).with_name("scripts")
 pytestmark = pytest.mark.skipif(not shutil.which("erl"), reason="needs erlang-base")

@@ -7,9 +7,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from quorate.agents.rabbitmq.datadir import MEMBERS, RUNNING, SCHEMA, DataDirectory
 from quorate.agents.rabbitmq.election import decide
-from quorate.agents.rabbitmq.environment import NodeEnv
+from quorate.agents.rabbitmq.server.datadir import MEMBERS, RUNNING, SCHEMA, DataDirectory
+from quorate.agents.rabbitmq.server.environment import NodeEnv
 from quorate.agents.rabbitmq.state import DATA, FORM, FRESH, RUN
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode

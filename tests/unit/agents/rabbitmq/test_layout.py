@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from quorate.agents import registry
-from quorate.agents.rabbitmq.layout import CONFIG_DIR, require_supported
+from quorate.agents.rabbitmq.server.layout import CONFIG_DIR, require_supported
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.host import RealHost

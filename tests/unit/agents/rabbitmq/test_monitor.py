@@ -11,9 +11,9 @@ from unittest.mock import patch
 
 import pytest
 
-from quorate.agents.rabbitmq import amqp_check
+from quorate.agents.rabbitmq.checks import amqp_check
+from quorate.agents.rabbitmq.checks.status_cache import parse_links
 from quorate.agents.rabbitmq.state import DATA, RUN
-from quorate.agents.rabbitmq.status_cache import parse_links
 from quorate.lib.probes.amqp import Blocked, Closed, Login
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.agents.rabbitmq.cluster_status import majority_without, partitioned_from
+from quorate.agents.rabbitmq.server.cluster_status import majority_without, partitioned_from
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster

@@ -6,14 +6,14 @@ import json
 
 import pytest
 
-from quorate.agents.rabbitmq.cluster_status import version_of
-from quorate.agents.rabbitmq.policies import (
+from quorate.agents.rabbitmq.queues.policies import (
     NAME,
     PRIORITY,
     mirror_definition,
     overriding_without_mirrors,
     required_change,
 )
+from quorate.agents.rabbitmq.server.cluster_status import version_of
 from quorate.lib.rc import ERR_CONFIGURED, SUCCESS
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import PATTERN, RabbitNode, publish_states, started

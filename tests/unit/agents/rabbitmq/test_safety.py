@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.agents.rabbitmq import environment
-from quorate.agents.rabbitmq.datadir import DECISIONS
 from quorate.agents.rabbitmq.parameters import PARAMETERS
-from quorate.agents.rabbitmq.policies import PRIORITY
+from quorate.agents.rabbitmq.queues.policies import PRIORITY
+from quorate.agents.rabbitmq.server import environment
+from quorate.agents.rabbitmq.server.datadir import DECISIONS
 from quorate.agents.rabbitmq.state import STANDALONE
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS

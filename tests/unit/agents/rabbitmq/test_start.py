@@ -6,16 +6,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.admin import recover
+from quorate.admin.node import recover
 from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
-from quorate.agents.rabbitmq.boot import InDoubtResolver
 from quorate.agents.rabbitmq.election import (
     decide_after_removal,
     elect_after_outage,
     elect_to_unpause,
     elect_without_absent,
 )
-from quorate.agents.rabbitmq.membership import Membership
+from quorate.agents.rabbitmq.server.boot import InDoubtResolver
+from quorate.agents.rabbitmq.server.membership import Membership
 from quorate.agents.rabbitmq.state import (
     DATA,
     FAILED,

@@ -10,7 +10,7 @@ from quorate.agents.sentinel.certificates import LIFETIME, Certificates
 from quorate.lib.ocf.watch_records import WatchRecord
 from tests.support.calling import RecordingLog
 from tests.support.fake_host import FakeHost
-from tests.unit.admin.doctor.test_certificates import certificate
+from tests.unit.admin.node.doctor.test_certificates import certificate
 
 PROXY = WatchRecord("proxy", "haproxy", 1, 1, {"config": "/etc/proxy.cfg"})
 

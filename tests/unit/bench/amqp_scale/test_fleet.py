@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab.cluster.power import OFF, RUNNING, BootState
 from quorate.lab.faults.process import Processes, SignalResult
 from quorate.lib.errors import Problem

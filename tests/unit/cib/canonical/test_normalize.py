@@ -6,8 +6,8 @@ import pytest
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.render import render_crm
-from quorate.cib.document import parse_document
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.sources.document import parse_document
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.cib.crmsh import reader
 from quorate.cib.crmsh.reader import CONVERTER, crmsh_python, read_crm, run_converter
-from quorate.cib.schemas import schema_error
+from quorate.cib.formats.schemas import schema_error
 from quorate.lib.errors import Problem, Unavailable
 from tests.support.cib.commands import run_cib
 from tests.unit.cib.conftest import Write

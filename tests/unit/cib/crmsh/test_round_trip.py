@@ -16,8 +16,8 @@ from quorate.cib.canonical.exact import difference
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.reader import read_crm
 from quorate.cib.crmsh.render import crm_text
-from quorate.cib.document import load_document
 from quorate.cib.scheduler.runner import simulate
+from quorate.cib.sources.document import load_document
 from tests.support.cib.commands import crm_load
 from tests.support.cib.corpus import PORTIONS, sample
 

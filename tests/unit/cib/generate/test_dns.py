@@ -8,16 +8,16 @@ import jsonschema
 import pytest
 import yaml
 
+from quorate.admin.workstation.nodeconfig.dns import NAMED_CONF
+from quorate.admin.workstation.nodeconfig.output import render_to
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.nodeconfig.dns import NAMED_CONF
-from quorate.cib.nodeconfig.output import render_to
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import node_fail, node_up, op_failed, settle, simulate, steady_state
+from quorate.cib.scheduler.verify import verify
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.schema import topology_schema
-from quorate.cib.verify import verify
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import run_cib
 from tests.support.cib.matrix import slow_except

@@ -15,10 +15,10 @@ from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.model import Cib
 from quorate.cib.generate.pcs import render_pcs
 from quorate.cib.generate.xml import render_cib, render_section
+from quorate.cib.scheduler.verify import verify
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
-from quorate.cib.verify import verify
 from tests.support.cib.full_topology import FULL_TOPOLOGY, ROUND_ROBIN, RULE_BASED_DEFAULTS
 from tests.support.cib.topologies import LAB
 from tests.unit.cib.generate.test_render import crm

@@ -13,12 +13,12 @@ from lxml import etree
 from quorate.cib.canonical.exact import difference
 from quorate.cib.crmsh.reader import read_crm
 from quorate.cib.crmsh.render import render_crm
-from quorate.cib.document import parse_document
 from quorate.cib.generate.pcs import render_pcs
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.scheduler.verify import SCHEMAS, verify
+from quorate.cib.sources.document import parse_document
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
-from quorate.cib.verify import SCHEMAS, verify
 from quorate.lib.errors import Problem
 
 GRAMMAR = etree.RelaxNG(etree.parse(str(SCHEMAS / "pacemaker-3.7.rng")))

@@ -16,15 +16,15 @@ from hypothesis import strategies as st
 from lxml import etree
 
 from quorate.agents.registry import BY_NAME, SERVICE_AGENTS
-from quorate.cib import duration
 from quorate.cib.canonical.exact import difference
 from quorate.cib.crmsh.render import render_crm
+from quorate.cib.formats import duration
 from quorate.cib.generate.model import Order
 from quorate.cib.generate.xml import render_cib, render_configuration
+from quorate.cib.scheduler.verify import verify
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.starter import starter
-from quorate.cib.verify import verify
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.declare import Action
 from tests.support.cib.commands import crm_load

@@ -10,9 +10,9 @@ from click.testing import CliRunner
 from lxml import etree
 
 from quorate.agents.registry import BY_NAME, SERVICE_AGENTS
-from quorate.cib import options
 from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.pacemaker import options
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cli.cib.generate import cib as command

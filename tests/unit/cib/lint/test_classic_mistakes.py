@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib import agent_metadata
-from quorate.cib.document import document_of, document_of_text, parse_document
 from quorate.cib.lint.rules import BY_ID, dependencies
 from quorate.cib.lint.run import lint
+from quorate.cib.pacemaker import agent_metadata
+from quorate.cib.sources.document import document_of, document_of_text, parse_document
 from quorate.cib.topology.starter import starter
 from tests.support.cib.commands import CASES, run_cib
 from tests.support.cib.lint_cases import N3
@@ -172,4 +172,4 @@ GENERATED = {
 def test_generated_cib_has_no_finding(name: str) -> None:
     findings = lint(document_of_text(GENERATED[name], name), agents=agent_metadata.InstalledCatalogue())
     # Some of these have no HAProxy, which only `quorate deploy` requires.
-    assert [each.message for each in findings if each.rule.id != "topology-not-deployable"] == []
+    assert [each.message for each in findings] == []

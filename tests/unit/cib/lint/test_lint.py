@@ -9,16 +9,17 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cib.agent_metadata import InstalledCatalogue
-from quorate.cib.document import parse_document
-from quorate.cib.duration import milliseconds
+from quorate.admin.workstation.nodeconfig import lint_rules
+from quorate.cib.formats.duration import milliseconds
 from quorate.cib.lint.graph import cycles
 from quorate.cib.lint.rule import Severity
 from quorate.cib.lint.rules import BY_ID, RULES
 from quorate.cib.lint.run import lint, select_rules
+from quorate.cib.pacemaker.agent_metadata import InstalledCatalogue
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.values import score
+from quorate.cib.sources.document import parse_document
 from quorate.cib.topology.starter import starter
 from quorate.cli.cib.lint import lint_command
 from quorate.lib.errors import Problem, Unavailable
@@ -99,7 +100,7 @@ def test_json_and_sarif_report_the_same_findings(write: Write) -> None:
     assert log["version"] == "2.1.0"
     (sarif,) = log["runs"]
     rules = sarif["tool"]["driver"]["rules"]
-    assert [rule["id"] for rule in rules] == [rule.id for rule in RULES]
+    assert [rule["id"] for rule in rules] == [rule.id for rule in (*RULES, *lint_rules.RULES)]
     results = sarif["results"]
     assert [result["ruleId"] for result in results] == [finding["rule"] for finding in findings]
     assert all(rules[result["ruleIndex"]]["id"] == result["ruleId"] for result in results)
@@ -119,7 +120,7 @@ def test_a_topology_and_standard_input_are_read(write: Write) -> None:
 
 def test_the_rules_are_listed() -> None:
     result = CliRunner().invoke(lint_command, ["--rules"])
-    assert (result.exit_code, len(result.stdout.splitlines())) == (0, len(RULES))
+    assert (result.exit_code, len(result.stdout.splitlines())) == (0, len(RULES) + len(lint_rules.RULES))
 
 
 def test_live_requires_a_cluster(monkeypatch: pytest.MonkeyPatch) -> None:

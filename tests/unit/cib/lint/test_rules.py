@@ -7,11 +7,11 @@ import re
 import pytest
 from lxml import etree
 
-from quorate.cib.agent_metadata import BuiltinCatalogue, Metadata, parse_metadata
-from quorate.cib.document import parse_document
 from quorate.cib.lint.report import as_markdown
-from quorate.cib.lint.rules import BY_ID, RULES, THEMES, topology
+from quorate.cib.lint.rules import BY_ID, RULES, THEMES
 from quorate.cib.lint.run import Finding, lint
+from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, Metadata, parse_metadata
+from quorate.cib.sources.document import parse_document
 from tests.support.cib.lint_cases import FENCE, N3, PAIRS, A, B, xml
 
 _ACTIONS = "".join(f'<action name="{name}" timeout="40s"/>' for name in ("start", "stop", "monitor"))
@@ -72,7 +72,7 @@ def test_settings_without_effect_are_not_reported(rule: str, text: str) -> None:
 
 def test_every_rule_has_examples_and_a_unique_id() -> None:
     assert [rule.id for rule in RULES] == list(dict.fromkeys(rule.id for rule in RULES))
-    assert {rule.id for rule in RULES if rule not in topology.RULES} == set(PAIRS)
+    assert {rule.id for rule in RULES} == set(PAIRS)
 
 
 @pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.id)

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.cib.document import document_of, load_document, parse_document
 from quorate.cib.migrate.target import find_switches, switched
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import steady_state
+from quorate.cib.sources.document import document_of, load_document, parse_document
 from tests.support.cib.commands import CASES, crm_load, run_cib
 
 ADDRESSES = [f"--address={name}=192.0.2.{number}" for number, name in enumerate("abc", start=11)]

@@ -8,12 +8,12 @@ import pytest
 import yaml
 
 from quorate.cib.canonical.normalize import normalize
-from quorate.cib.document import document_of, document_of_text, parse_document
 from quorate.cib.migrate.importer import Imported, import_cib
 from quorate.cib.migrate.target import find_switches, switched
 from quorate.cib.plan.crmsh_update import render_update
 from quorate.cib.plan.update import update
 from quorate.cib.query.cluster import read_cib
+from quorate.cib.sources.document import document_of, document_of_text, parse_document
 from quorate.lab import paths
 from quorate.lib.errors import Problem
 

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.cib.document import document_of_text
 from quorate.cib.plan.plan import make_plan, outages
 from quorate.cib.plan.reloading import builtin_reloadable_parameters
 from quorate.cib.plan.update import update
 from quorate.cib.scheduler.runner import parse, settle, steady_state
 from quorate.cib.scheduler.synthetic_status import node_states, remove_element
+from quorate.cib.sources.document import document_of_text
 from tests.support.cib.commands import run_cib
 from tests.support.cib.matrix import slow_except
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from quorate.cib.canonical.normalize import Key, normalize
-from quorate.cib.document import document_of_text, parse_document
 from quorate.cib.plan.crmsh_update import render_update
 from quorate.cib.plan.update import Update, update
+from quorate.cib.sources.document import document_of_text, parse_document
 from quorate.lib.errors import Problem
 
 NODES = "node 7: n1\n"

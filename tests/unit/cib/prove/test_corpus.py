@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.document import load_document
 from quorate.cib.prove import html, report
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.invariants import Invariants
+from quorate.cib.sources.document import load_document
 from quorate.lib.errors import Problem
 from tests.support.cib.corpus import PORTIONS, sample
 

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.cib.document import document_of_text
 from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
 from quorate.cib.prove.engine import Options, predict_event, prove
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.prove.proof import Proof
 from quorate.cib.scheduler.runner import node_fail, node_up, parse, settle, steady_state
 from quorate.cib.scheduler.synthetic_status import set_transient_attribute
+from quorate.cib.sources.document import document_of_text
 from quorate.cli.main import quorate_command
 from quorate.lib.errors import Inconclusive, Problem
 

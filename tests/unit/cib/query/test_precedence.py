@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.document import Document, parse_document
 from quorate.cib.lint.run import lint
 from quorate.cib.plan.plan import make_plan
 from quorate.cib.prove.engine import Options, prove
@@ -14,6 +13,7 @@ from quorate.cib.prove.invariants import Invariants
 from quorate.cib.prove.proof import VALID
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.runner import node_fail, parse, simulate, steady_state
+from quorate.cib.sources.document import Document, parse_document
 
 CASES = Path(__file__).parents[3] / "support/cib/cases"
 

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.agents.registry import BY_NAME
-from quorate.cib.duration import milliseconds
+from quorate.cib.formats.duration import milliseconds
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.query.values import as_score
 from quorate.cib.scheduler.runner import op_failed, parse, simulate, steady_state

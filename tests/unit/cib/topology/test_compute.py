@@ -9,12 +9,12 @@ import jsonschema
 import pytest
 import yaml
 
-from quorate.admin.doctor.sriov import timer_resources
+from quorate.admin.node.doctor.sriov import timer_resources
+from quorate.admin.workstation.nodeconfig import compute
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.agents.compute.setting import TIMER_SCRIPT
 from quorate.cib.generate.xml import configuration
-from quorate.cib.nodeconfig import compute
-from quorate.cib.nodeconfig.render import render
-from quorate.cib.nodeconfig.secrets import Secrets
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.schema import topology_schema

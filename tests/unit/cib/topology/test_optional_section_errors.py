@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from quorate.cib.agent_metadata import parse_metadata_output
+from quorate.cib.pacemaker.agent_metadata import parse_metadata_output
 from quorate.cib.topology import resources
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem

@@ -10,11 +10,11 @@ from lxml import etree
 
 from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.scheduler.verify import SCHEMAS
 from quorate.cib.topology import order
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
-from quorate.cib.verify import SCHEMAS
 from quorate.lib.errors import Problem
 from tests.support.cib.topologies import LAB, SERVICES, VIP
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.cluster import File
-from quorate.cib.nodeconfig.render import render
-from quorate.cib.nodeconfig.secrets import Secrets as NodeSecrets
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets as NodeSecrets
 from quorate.cib.topology.model import Topology
 from quorate.lab import paths
 from quorate.lab.cluster import config, secrets

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from quorate.admin.cluster_health import clones_of
+from quorate.admin.workstation.cluster_health import clones_of
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
 from tests.support.lab import sentinels

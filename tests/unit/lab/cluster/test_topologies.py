@@ -9,11 +9,11 @@ import pytest
 import yaml
 from lxml import etree
 
-from quorate.admin.cluster_health import clones_of
+from quorate.admin.workstation.cluster_health import clones_of
 from quorate.agents.registry import SERVICE_CLASSES
 from quorate.cib.generate.xml import render_cib
+from quorate.cib.scheduler.verify import verify
 from quorate.cib.topology.build import build
-from quorate.cib.verify import verify
 from quorate.lab import layout, paths
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import adapt_to_topology

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from quorate.admin.progress import Progress
+from quorate.admin.workstation.progress import Progress
 from quorate.lab import services
 from quorate.lab.audits import runner
 from quorate.lab.audits.runner import Finding

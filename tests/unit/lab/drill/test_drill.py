@@ -16,11 +16,11 @@ from typing import Any
 
 import pytest
 
-from quorate.admin.progress import Progress
-from quorate.agents.rabbitmq import cluster_status
-from quorate.cib.document import document_of
+from quorate.admin.workstation.progress import Progress
+from quorate.agents.rabbitmq.server import cluster_status
+from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import CibView, read_cib
-from quorate.cib.safe_xml import parse_xml
+from quorate.cib.sources.document import document_of
 from quorate.cli import drill
 from quorate.lab import paths
 from quorate.lab.chaos import scenarios

@@ -164,7 +164,7 @@ def test_unreadable_broker_configuration_is_tried_once(host: FakeHost, monkeypat
         raise TimeoutError
 
     host.files.put(f"/proc/{add(host, 'beam.smp', RABBITMQ).pid}/cmdline", "beam.smp\0-s\0rabbit\0boot\0")
-    monkeypatch.setattr("quorate.agents.rabbitmq.broker.Broker.env", time_out)
+    monkeypatch.setattr("quorate.agents.rabbitmq.server.broker.Broker.env", time_out)
     began = host.clock.now
     assert run_action(load("rabbitmq"), host, "stop", PARAMETERS, timeout=20)[0] == SUCCESS
     assert host.clock.now - began < 20

@@ -1,0 +1,1 @@
+"""The framework and the general checks of ``quorate doctor``. :mod:`.checks` lists all checks."""

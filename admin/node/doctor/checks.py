@@ -1,0 +1,20 @@
+"""The list of checks. To add one, declare a ``Check``, list it here, and describe it in docs/guides/doctor.md."""
+
+from __future__ import annotations
+
+from quorate.admin.node.doctor import certificates, client, clock, galera, keys, network, packages, queues, sriov, units
+
+CHECKS = (
+    packages.PACKAGES,
+    units.UNITS,
+    units.LIMITS,
+    galera.GALERA,
+    queues.QUEUES,
+    network.NAMES,
+    network.PORTS,
+    clock.CLOCK,
+    keys.KEYS,
+    certificates.CERTIFICATES,
+    client.CLIENT,
+    sriov.SRIOV,
+)

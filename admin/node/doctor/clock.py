@@ -1,0 +1,41 @@
+"""The check of time synchronisation, and of the skew between nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from quorate.admin.node.doctor.model import UNKNOWN, WARNING, Check, Finding
+from quorate.admin.node.doctor.node import Node
+from quorate.lib.system.ownership import all_processes
+
+MAX_SKEW = 1.0
+"""Seconds. NTP achieves milliseconds, so more than this means that it is not working."""
+_DAEMONS = ("chronyd", "ntpd", "ntp-daemon", "systemd-timesyn", "phc2sys")
+_CONTAINER_MARKERS = ("/run/systemd/container", "/run/.containerenv", "/.dockerenv")
+_FIX = "synchronise all nodes with the same NTP servers, for example with chrony, and check 'chronyc tracking'"
+
+
+def _inspect(node: Node) -> Iterator[Finding]:
+    # A container uses the clock of its host.
+    in_container = any(map(node.host.files.exists, _CONTAINER_MARKERS))
+    if not in_container and not any(process.comm in _DAEMONS for process in all_processes(node.host)):
+        yield Finding("ntp", "no time synchronisation daemon is running", _FIX, WARNING)
+
+
+def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
+    """Compare with the median node. *facts* are each node's offset from our clock and its uncertainty, in seconds."""
+    reference = sorted(facts, key=lambda node: facts[node][0])[(len(facts) - 1) // 2]
+    for node, (offset, uncertainty) in facts.items():
+        skew, margin = offset - facts[reference][0], uncertainty + facts[reference][1]
+        if node == reference or abs(skew) + margin <= MAX_SKEW:
+            continue
+        if abs(skew) - margin > MAX_SKEW:
+            message = f"the clock is {abs(skew):.1f} s {'ahead of' if skew > 0 else 'behind'} that of {reference}"
+            yield Finding("skew", message, _FIX, node=node)
+        else:
+            message = f"the clock differs from that of {reference} by {abs(skew):.1f} s, give or take {margin:.1f} s"
+            yield Finding("skew", message, "run the doctor again, from a host closer to the nodes", UNKNOWN, node)
+
+
+CLOCK = Check("clock", _inspect, _compare)

@@ -1,0 +1,153 @@
+"""Checks, their findings, and the report."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import asdict, dataclass, field, replace
+from typing import Any
+
+from quorate.admin.node.doctor.node import Node
+from quorate.lib.errors import Problem
+from quorate.lib.rc import OcfError
+from quorate.lib.redact import redact
+from quorate.lib.untrusted import printable
+
+ERROR, WARNING, UNKNOWN = "error", "warning", "unknown"
+EXIT_CODES = {"healthy": 0, "unhealthy": 1, "unknown": 4}
+
+
+@dataclass(frozen=True)
+class Finding:
+    """A fault, or with *severity* UNKNOWN something that could not be checked.
+
+    *subject* is the unit, setting, port or file concerned. The framework sets *check*, and *node* for the findings of
+    ``Check.inspect``. An empty *node* means the cluster.
+    """
+
+    subject: str
+    message: str
+    fix: str
+    severity: str = ERROR
+    node: str = ""
+    check: str = ""
+
+
+@dataclass(frozen=True)
+class Check:
+    """A read-only check. Neither function may change anything.
+
+    Attributes:
+        inspect: Runs as root on each node. An exception becomes an UNKNOWN finding. It may store JSON data without
+            secrets in ``node.facts[name]``.
+        compare: Gets these facts by node, if at least two nodes have stored some.
+    """
+
+    name: str
+    inspect: Callable[[Node], Iterable[Finding]]
+    compare: Callable[[Mapping[str, Any]], Iterable[Finding]] | None = None
+
+
+@dataclass
+class Inspection:
+    """The result from one node. *source* says where its list of resources came from, and is empty if it failed."""
+
+    source: str
+    findings: list[Finding]
+    facts: dict[str, Any] = field(default_factory=dict)
+
+
+def inspect(node: Node, checks: Iterable[Check]) -> Inspection:
+    """Run *checks* on *node*. A check that fails does not affect the others."""
+    findings = []
+    for check in checks:
+        try:
+            for finding in check.inspect(node):
+                findings.append(replace(finding, check=check.name))
+        except Exception as error:
+            # The text of an unexpected exception could quote a file with secrets.
+            cause = str(error) if isinstance(error, (OSError, OcfError, Problem)) else type(error).__name__
+            fix = "remove the cause and run the doctor again"
+            findings.append(Finding(check.name, f"the check did not finish: {cause}", fix, UNKNOWN, check=check.name))
+    return Inspection(node.source, list(dict.fromkeys(findings)), node.facts)
+
+
+def disagreements(facts: Mapping[str, Mapping[str, str]]) -> Iterator[tuple[str, dict[str, list[str]]]]:
+    """Given ``{node: {name: value}}``, yield each name with several values, and ``{value: nodes}``, majority first."""
+    for name in dict.fromkeys(name for values in facts.values() for name in values):
+        groups: dict[str, list[str]] = {}
+        for node, values in facts.items():
+            if name in values:
+                groups.setdefault(values[name], []).append(node)
+        if len(groups) > 1:
+            yield name, dict(sorted(groups.items(), key=lambda group: -len(group[1])))
+
+
+class Report:
+    """The findings of *inspections*, which are given by node, and of comparing them with *checks*."""
+
+    def __init__(self, inspections: Mapping[str, Inspection], checks: Iterable[Check]) -> None:
+        self.sources = {node: inspection.source for node, inspection in inspections.items()}
+        self.compared = sum(map(bool, self.sources.values())) > 1
+        findings = [
+            replace(finding, node=node) for node, inspection in inspections.items() for finding in inspection.findings
+        ]
+        for check in checks:
+            facts = {
+                node: inspection.facts[check.name]
+                for node, inspection in inspections.items()
+                if check.name in inspection.facts
+            }
+            if len(facts) > 1:
+                findings += (replace(finding, check=check.name) for finding in _compare(check, facts))
+        self.findings = [_displayable(finding) for finding in findings]
+
+    @property
+    def verdict(self) -> str:
+        """A key of EXIT_CODES. Errors take precedence over incomplete checks, and warnings do not count."""
+        severities = {finding.severity for finding in self.findings}
+        return "unhealthy" if ERROR in severities else "unknown" if UNKNOWN in severities else "healthy"
+
+    def as_json(self) -> str:
+        """Return the document that docs/guides/doctor.md describes. Facts are never included."""
+        nodes = {node: {"checked": bool(source), "resources_from": source} for node, source in self.sources.items()}
+        findings = [asdict(finding) for finding in self.findings]
+        document = {"verdict": self.verdict, "compared": self.compared, "nodes": nodes, "findings": findings}
+        return json.dumps(document, indent=2)
+
+    def as_text(self) -> str:
+        """Return the findings and a summary."""
+        lines = [
+            f"{finding.node or 'cluster'}: {finding.severity} [{finding.check}] {finding.message}\n"
+            f"    Fix: {finding.fix}"
+            for finding in self.findings
+        ]
+        if guessed := [node for node, source in self.sources.items() if source == "installed"]:
+            lines.append(f"The CIB on {', '.join(guessed)} has no resources, so all installed services were checked.")
+        if not self.compared:
+            lines.append("Keys, clocks and settings were not compared with other nodes.")
+        counts = [
+            sum(finding.severity == severity for finding in self.findings) for severity in (ERROR, WARNING, UNKNOWN)
+        ]
+        summary = "{} error(s), {} warning(s), {} not checked".format(*counts)
+        return "\n".join([*lines, f"{', '.join(self.sources)}: {self.verdict} ({summary})"])
+
+
+def _compare(check: Check, facts: Mapping[str, Any]) -> list[Finding]:
+    """Run the comparison of *check*. The facts come from the nodes, and so may have any shape."""
+    try:
+        return list(check.compare(facts)) if check.compare else []
+    except (AttributeError, LookupError, TypeError, ValueError, RuntimeError):
+        fix = "run the doctor on one node at a time"
+        return [Finding(check.name, "the nodes were not compared, because one sent invalid data", fix, UNKNOWN)]
+
+
+def _displayable(finding: Finding) -> Finding:
+    """Remove secrets and control characters, because findings come from the nodes and quote other programs."""
+    return replace(
+        finding,
+        subject=printable(str(finding.subject)),
+        message=printable(redact(finding.message)),
+        fix=printable(redact(finding.fix)),
+        check=printable(finding.check),
+    )

@@ -1,0 +1,105 @@
+"""The check for programs, agents, units and Python modules that the node's resources need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.admin.node.doctor.model import WARNING, Check, Finding
+from quorate.admin.node.doctor.node import Node
+from quorate.admin.node.doctor.resources import QUORATE
+
+OCF_AGENTS = "/usr/lib/ocf/resource.d"
+PYTHON = "/usr/bin/python3"
+# Debian's packages for an agent, a provider or a unit, if the name differs.
+_PACKAGES = {
+    "galera": "mariadb-server",
+    "mariadb": "mariadb-server",
+    "rabbitmq": "rabbitmq-server",
+    "dashboard": "openstack-dashboard-apache",
+    "nova-metadata": "nova-api",
+    "nova-novncproxy": "nova-consoleproxy",
+    "placement": "placement-api",
+    "ceilometer-central": "ceilometer-agent-central",
+    "ceilometer-notification": "ceilometer-agent-notification",
+    "heartbeat": "resource-agents",
+    **dict.fromkeys(("quorate", "sentinel"), "quorate-agents"),
+    **dict.fromkeys(("ndb-mgmd", "ndb-data", "ndb-sql"), "MySQL Cluster"),
+}
+_FIND_MODULE = "import importlib.util, sys; print(importlib.util.find_spec(sys.argv[1]) is not None)"
+
+
+def missing(what: str, needed_by: str, package: str) -> Finding:
+    """Return the finding for a missing file or program *what*, which is in Debian's *package*."""
+    return Finding(what, f"{what} is not installed, but {needed_by} needs it", f"install {package}")
+
+
+def _inspect(node: Node) -> Iterator[Finding]:
+    programs = {"corosync": "corosync", "pacemakerd": "pacemaker"}
+    if node.is_remote:
+        programs = {"pacemaker-remoted": "pacemaker-remote"}
+    for program, package in programs.items():
+        if not node.which(program):
+            yield missing(program, "the cluster", package)
+    yield from _agents(node)
+    is_required = any(resource.agent.startswith(QUORATE) and not resource.optional for resource in node.resources)
+    if node.services() and not is_required and not node.host.files.exists(path := f"{OCF_AGENTS}/quorate"):
+        yield Finding(path, "Quorate's agents are not installed", "install quorate-agents", WARNING)
+    yield from _services(node)
+
+
+def _agents(node: Node) -> Iterator[Finding]:
+    files = node.host.files
+    for resource in node.resources:
+        standard, *rest = resource.agent.split(":")
+        if resource.optional:
+            continue
+        if standard == "ocf" and not files.executable("/".join([OCF_AGENTS, *rest])):
+            provider, package = f"{OCF_AGENTS}/{rest[0]}", _PACKAGES.get(rest[0], "the package with this agent")
+            if files.exists(provider):
+                yield missing(resource.agent, resource.id, package)
+            else:
+                yield missing(provider, "Pacemaker", package)
+        elif standard == "stonith" and rest[0].startswith("fence_") and not node.which(rest[0]):
+            yield missing(rest[0], resource.id, "this fence agent (most are in fence-agents)")
+    has_agents = files.exists(f"{OCF_AGENTS}/quorate")
+    for unit, resource, needed in node.units():
+        name = unit.removesuffix(".service")
+        if not needed or resource.optional or (name.startswith("quorate-") and not has_agents):
+            continue
+        if node.show_unit(unit, "LoadState")["LoadState"] == "not-found":
+            name = resource.agent.removeprefix(QUORATE) if resource.agent.startswith(QUORATE) else name
+            yield missing(unit, resource.id, _PACKAGES.get(name, name))
+
+
+def _services(node: Node) -> Iterator[Finding]:
+    services = [service for service in node.services() if service.is_ours]
+    for service in services:
+        package = _PACKAGES.get(service.name, service.name)
+        # Otherwise the unit chooses the program.
+        runs_binary = not service.uses_systemd or getattr(service.agent, "unit_override", None)
+        runs_apache = service.unit.startswith(("apache2", "httpd")) and "binary" not in service.resource.parameters
+        for parameter in ("binary", "ctl") if runs_binary and not runs_apache else ():
+            if (path := service.get(parameter)) and not node.host.files.executable(path):
+                yield missing(path, service.resource.id, f"{package}, or correct the parameter {parameter}")
+        if (path := service.get("config")) and not node.host.files.exists(path):
+            yield missing(path, service.resource.id, f"{package}, or correct the parameter config")
+        if (path := service.get("credentials_file")) and not node.host.files.exists(path):
+            fix = "install the rendered configuration, or correct the parameter credentials_file"
+            yield Finding(path, f"{path} does not exist, but the monitor of {service.resource.id} needs it", fix)
+        if service.name == "galera" and service.agent.params.flag("packet_filter") and not node.which("nft"):
+            yield missing("nft", f"the packet filter of {service.resource.id}", "nftables")
+    for program, package in (("iptables", "iptables"), ("ss", "iproute2")) if services else ():
+        if not node.which(program):
+            yield missing(program, "ocf:quorate", package)
+    # The agents of RPC daemons declare a topic.
+    modules = {"pika" for service in services if hasattr(service.agent, "topic")}
+    modules |= {"pymysql" for service in services if getattr(service.agent, "database_sections", ())}
+    for module in sorted(modules):
+        result = node.run(PYTHON, "-IBc", _FIND_MODULE, module)
+        if result.rc:
+            raise OSError(f"cannot look for {module}: {result.last_line()}")
+        if result.out.strip() == "False":
+            yield missing(module, "the depth-10 monitor", f"python3-{module}")
+
+
+PACKAGES = Check("packages", _inspect)

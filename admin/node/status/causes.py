@@ -1,0 +1,107 @@
+"""Find the problems that only follow from another one. No I/O.
+
+Invariant: a row is affected only by a row that is listed as a root cause, so no problem disappears from the report.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+
+from quorate.admin.node.doctor.resources import QUORATE
+from quorate.admin.node.status.model import CLUSTER, Row, Verdict
+from quorate.admin.node.status.observation import Observation
+from quorate.admin.node.status.observe import is_foreign_proxy
+from quorate.admin.node.status.traffic import DATABASES, records_by_alias, servers_in_use
+from quorate.agents import registry
+from quorate.agents.openstack.http_service import HttpService
+from quorate.agents.openstack.rpc import RpcService
+from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, ClusterStatus
+
+_PROXY, _CACHE, _BROKER, _IDENTITY = "haproxy", "memcached", "rabbitmq", "keystone"
+
+
+def needs(name: str) -> tuple[str, ...]:
+    """Return the agents without whose services that of the agent *name* fails its check, the most basic first."""
+    if name not in registry.CLASSES:
+        return ()
+    agent = registry.load(name)
+    # The start order of OpenStack's services also includes those that they can run without.
+    if not issubclass(agent, (HttpService, RpcService)):
+        return agent.starts_after
+    databases = DATABASES if getattr(agent, "database_sections", ()) else ()
+    if issubclass(agent, RpcService):
+        return (_PROXY, *databases, _BROKER)
+    return (_PROXY, *databases, _CACHE, *(() if name == _IDENTITY else (_IDENTITY,)))
+
+
+def with_root_causes(
+    view: ClusterStatus, rows: Sequence[Row], unavailable: Collection[str], observations: Mapping[str, Observation]
+) -> list[Row]:
+    """Return *rows* with ``affected_by``. *unavailable* are the resources that have no usable instance."""
+    if not view.quorate:
+        return list(rows)
+    agents = {instance.resource: _service_of(instance.agent) for instance in view.instances}
+    aliases = records_by_alias(list(observations.values()))
+    failing = [row for row in rows if row.resource in agents and row.verdict in (Verdict.WARNING, Verdict.CRITICAL)]
+    disabled = {instance.resource for instance in view.instances if instance.disabled}
+    out_of_use = {node.name for node in view.nodes if node.unclean or node.standby or not node.online}
+    in_maintenance = {node.name for node in view.nodes if node.maintenance}
+    unfenced = [row for row in rows if (row.resource, row.pacemaker) == (CLUSTER, "unclean")]
+
+    def explains(other: Row, row: Row) -> bool:
+        """Whether the failure of *other*, whose service *row* needs, reaches *row*."""
+        service, observation = agents[other.resource], observations.get(row.node)
+        if service == _PROXY:
+            return other.node == row.node
+        if other.resource in unavailable:
+            return True
+        # One failed instance of a back end neither ends a process nor keeps it from starting.
+        check = observation.checks.get(row.resource) if observation else None
+        if row.pacemaker not in ACTIVE_ROLES or (check and not check.running) or other.node in out_of_use:
+            return False
+        used = servers_in_use(observation).get(service) if observation else None
+        in_use = other.pacemaker != "Stopped" and not other.withdrawn if used is None else other.node in used
+        # The proxy may have left that instance while the checks were waiting for it.
+        return in_use or (row.resource in unavailable and other.pacemaker != "Stopped")
+
+    def awaited_by(row: Row) -> list[Row]:
+        """The unavailable services whose failing starts cancel the first start of *row*, although it needs none."""
+        name = agents[row.resource]
+        if not _waits_to_start(view, row) or name not in registry.CLASSES:
+            return []
+        retried = {failure.resource for failure in view.failures}.intersection(unavailable)
+        earlier = registry.load(name).starts_after
+        return [other for other in failing if other.resource in retried and agents[other.resource] in earlier]
+
+    def root_of(row: Row) -> Row:
+        if row.verdict is Verdict.CRITICAL or row.resource in disabled or row.node in out_of_use:
+            return row
+        # Pacemaker starts no resource that requires fencing, which is the default, while a node is unclean.
+        if unfenced and _waits_to_start(view, row) and row.node not in in_maintenance:
+            return unfenced[0]
+        if row.resource in aliases:
+            targets = [target for target in aliases[row.resource].targets if target not in aliases]
+            causes = [other for other in failing if other.resource in targets and other.node == row.node]
+        else:
+            needed = [
+                other for name in needs(agents[row.resource]) for other in failing if agents[other.resource] == name
+            ]
+            causes = [candidate for candidate in needed if explains(candidate, row)] or awaited_by(row)
+        return root_of(causes[0]) if causes else row
+
+    roots = {row: root_of(row) for row in failing}
+    return [row if roots.get(row, row) == row else replace(row, affected_by=roots[row].label) for row in rows]
+
+
+def _waits_to_start(view: ClusterStatus, row: Row) -> bool:
+    """Return whether the instance is stopped without a failure of its own."""
+    has_failed = any(failure.resource == row.resource and row.node in ("", failure.node) for failure in view.failures)
+    return row.pacemaker == "Stopped" and not has_failed
+
+
+def _service_of(agent: str) -> str:
+    """Return the name of our agent for the service that *agent* runs, or "" if it is not known."""
+    if is_foreign_proxy(agent):
+        return _PROXY
+    return agent.rpartition(":")[2] if agent.startswith(QUORATE) or agent.endswith(f":{_CACHE}") else ""

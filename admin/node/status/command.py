@@ -1,0 +1,192 @@
+"""``quorate-status``: show the state of a running cluster. ``quorate status`` uses the same functions."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+import time
+from collections.abc import Callable
+from functools import cache, partial
+
+from quorate.admin.node import access
+from quorate.admin.node.status.model import Report, Verdict
+from quorate.admin.node.status.observation import Observation
+from quorate.admin.node.status.observe import observe
+from quorate.admin.node.status.report import build_report
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import LocalRemote, Remote, Unreachable
+from quorate.lib.cluster.ssh import LoginFailed, SshRemote, is_host_name
+from quorate.lib.errors import Problem, Unavailable
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import RealHost
+from quorate.lib.system.process import age, read_process
+
+DEFAULT_TIMEOUT = 10
+"""Seconds for the whole report."""
+_OWN_TIME, _TRANSPORT_TIME = 1.0, 1.0
+"""The seconds of it that are kept for this program's start and output, and for the login to a node and its reply."""
+OBSERVE = ("/usr/sbin/quorate-status", "--observe")
+"""Prints a node's Observation within the seconds that follow as an argument."""
+MEMBERS = ("sh", "-c", "crm_node --name && crm_node --partition")
+"""Prints a node's name in the cluster, and then those of all members."""
+LOCAL_HELP = "On a cluster node, do not log in to the other members."
+_MAX_NODES = 32
+"""The most nodes that Corosync supports. A node that lists more must not make us log in to all of them."""
+_CLEAR_SCREEN = "\x1b[H\x1b[2J"
+
+
+def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEOUT) -> Report:
+    """Check the nodes of *remote* in parallel, and return within *timeout* seconds.
+
+    The checks write only to their own test objects, and not at all while a resource is unmanaged. A node of *remote*
+    that does not answer is UNKNOWN. If *remote* is this machine, also try to log in to the other members of its own
+    cluster with the *ssh* command. Another machine's list of members is never followed, because it could name any
+    host. A member that is not checked is judged by what the checked nodes know about it.
+
+    Raises:
+        Problem: An argument is invalid, or this machine is to be checked without root's permissions (Unavailable).
+    """
+    access.require_valid_timeout(timeout)
+    if isinstance(remote, LocalRemote) and os.geteuid():
+        raise Unavailable("checking this node needs root; or name a cluster node with --host")
+    end = time.monotonic() + timeout - min(_OWN_TIME, timeout / 10)
+    answers: dict[str, Observation] = {}
+    no_login: dict[str, str] = {}
+
+    def remaining() -> float:
+        return max(0.1, end - time.monotonic())
+
+    def ask(through: Remote, node: str) -> None:
+        limit = remaining() - min(_TRANSPORT_TIME, remaining() / 4)
+        try:
+            result = through.run(node, [*OBSERVE, f"{limit:.1f}"], timeout=remaining())
+        except Unreachable as error:
+            if isinstance(error, LoginFailed) and node not in remote.nodes:
+                no_login[node] = str(error)
+            else:
+                answers[node] = Observation(node, error=str(error))
+            return
+        missing = Observation(node, error="quorate-status is not installed there; name a cluster node with --host")
+        answers[node] = missing if result.rc == 127 else Observation.decode(node, result.out, result.err)
+
+    def ask_others(command: str) -> None:
+        others = _other_members(remote, remaining() / 4)
+        # A firewall may drop the connection, which is as good as a refusal.
+        no_login.update({node: f"{node}: no answer within {timeout} s" for node in others})
+        try:
+            through = SshRemote(others, command)
+        except Unavailable as error:
+            # A node need not have an ssh client.
+            no_login.update(dict.fromkeys(others, str(error)))
+            return
+        call_each(partial(ask, through), others)
+
+    steps: list[Callable[[], None]] = [partial(ask, remote, node) for node in remote.nodes]
+    if ssh is not None and isinstance(remote, LocalRemote):
+        steps.append(partial(ask_others, ssh))
+    call_each(lambda step: step(), steps, remaining())
+    # The threads that are late may still add to both dictionaries.
+    observations = {node: Observation(node, error=f"no answer within {timeout} s") for node in remote.nodes}
+    observations.update(sorted(answers.copy().items()))
+    by_name = {observation.node: observation for observation in observations.values()}
+    # A host that claims the name of another one must not replace that one's own answer.
+    by_name.update({host: observation for host, observation in observations.items() if observation.node == host})
+    return build_report(list(by_name.values()), no_login.copy())
+
+
+def _other_members(local: Remote, timeout: float) -> list[str]:
+    """Return the other members of this machine's partition, or none if Pacemaker does not say within *timeout* s."""
+    try:
+        result = local.run(local.nodes[0], MEMBERS, timeout=timeout)
+    except Unreachable:
+        return []
+    names = [] if result.rc else result.out.split()
+    return sorted(set(filter(is_host_name, names)) - {*local.nodes, *names[:1]})[:_MAX_NODES]
+
+
+def _observe_here(seconds: float) -> Observation:
+    """Return this node's observation by the time this process is *seconds* old. A busy node starts Python slowly."""
+    host = RealHost()
+    own = read_process(host, os.getpid())
+    # The bounds are for containers whose /proc/uptime is not the kernel's.
+    used = min(max(0.0, age(host, own)), seconds / 2) if own else 0.0
+    return observe(host, Deadline(host.clock, seconds - used))
+
+
+def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None) -> int:
+    """Print a report and return its exit code. With *watch*, repeat after that many seconds until interrupted.
+
+    A Problem gives exit code UNKNOWN, because a monitoring system would take its usual code for CRITICAL.
+    """
+    while True:
+        try:
+            if watch is not None and not 0 < watch <= 86400:
+                raise Problem("--watch must be between 1 and 86400 seconds")
+            report = get_report()
+        except Problem as problem:
+            print(Report.of_error(str(problem)).as_json() if as_json else f"{Verdict.UNKNOWN.name}: {problem}")
+            return int(Verdict.UNKNOWN)
+        if as_json:
+            print(report.as_json(), flush=True)
+        else:
+            heading = f"{_CLEAR_SCREEN if sys.stdout.isatty() else ''}{time.strftime('%X')} " if watch else ""
+            print(heading + report.as_text(), flush=True)
+        if watch is None:
+            return int(report.verdict)
+        time.sleep(watch)
+
+
+def argument_parser() -> argparse.ArgumentParser:
+    """Return the command-line parser, from which the manual page is also generated."""
+    parser = argparse.ArgumentParser(
+        prog="quorate-status",
+        description="Show every resource by node: Pacemaker's state, whether the service answers, its replication "
+        "state, where HAProxy and DNS send clients, and each root cause with its next step. "
+        "Without --host, the other nodes are checked over ssh if that needs no prompt. A node that is not checked is "
+        "judged by what the others know about it.",
+        epilog="Exit code, as for a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), "
+        "2 CRITICAL (a resource has no usable instance, a node's data has diverged, or there is no quorum), "
+        "3 UNKNOWN (something was not verified).",
+    )
+    access.add_options(parser)
+    parser.add_argument("--local", action="store_true", help=LOCAL_HELP)
+    parser.add_argument("--json", action="store_true", help="print JSON, one line per report")
+    parser.add_argument("--watch", type=int, nargs="?", const=5, metavar="SECONDS", help="repeat (default: every 5 s)")
+    parser.add_argument(
+        "--timeout",
+        type=int,
+        default=DEFAULT_TIMEOUT,
+        metavar="SECONDS",
+        help="limit for the report (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--observe",
+        type=float,
+        nargs="?",
+        const=DEFAULT_TIMEOUT,
+        metavar="SECONDS",
+        help="print this node's raw results within this time, for another machine",
+    )
+    return parser
+
+
+def main() -> int:
+    """Run the command and return its exit code."""
+    try:
+        options = argument_parser().parse_args()
+    except SystemExit as error:
+        return int(Verdict.UNKNOWN) if error.code else 0
+    if options.observe is not None:
+        print(_observe_here(options.observe).encode())
+        return 0
+    # One Remote for all reports, so that --watch keeps its connections. Without --host, --ssh reaches the peers.
+    remote = cache(lambda: access.connect(options.hosts, options.ssh) if options.hosts else LocalRemote())
+    try:
+        return show(
+            lambda: collect(remote(), None if options.local else options.ssh, options.timeout),
+            as_json=options.json,
+            watch=options.watch,
+        )
+    except KeyboardInterrupt:
+        return 130

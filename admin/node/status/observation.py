@@ -1,0 +1,166 @@
+"""What one node reports to ``quorate status``, and its encoding as JSON. No I/O."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass, field
+from typing import Any
+
+from quorate.admin.node.status.indirect import Symptom
+from quorate.agents.sentinel.readiness import UNKNOWN
+from quorate.lib.redact import redact
+from quorate.lib.untrusted import decode_json
+
+PACEMAKER_DOWN = "Pacemaker does not respond"
+"""The *error* of an Observation if crm_mon has failed. One that is only late shows nothing."""
+
+
+@dataclass(frozen=True)
+class Backend:
+    """HAProxy's view of one *server* in the backend *name*, which offers the agent *service*.
+
+    *problem* is why the server gets no new connections, such as ``DOWN (L4TOUT)``, or "".
+    """
+
+    name: str
+    service: str
+    server: str
+    problem: str = ""
+
+
+@dataclass(frozen=True)
+class Check:
+    """The live check of one instance.
+
+    Attributes:
+        running: Whether its main process exists, and is not suspended.
+        answers: Whether it responded, or None if the check itself failed.
+        problem: Why clients cannot use it, or why that is not known. Otherwise "".
+        replication: The replication state of a usable clustered service.
+        peers: Whether the same port of each other node accepts a connection from here.
+        joining: Whether the problem is only that it is still copying data from its peers.
+        diverged: Whether the problem is that it may have writes which its peers lack.
+        unverified: Whether the problem is only that the check could not do what a client does.
+        late: Whether the problem is only that the time for the status was over before the check's own timeout.
+        cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
+        missing_safeguard: A protection that it should have and lacks, although clients can use it.
+        unreplicated: Describes the queues of a broker's cluster that have too few replicas.
+        backends: The servers of an HAProxy, in the order of its configuration.
+    """
+
+    running: bool
+    answers: bool | None
+    problem: str = ""
+    replication: str = ""
+    peers: dict[str, bool] = field(default_factory=dict)
+    joining: bool = False
+    diverged: bool = False
+    unverified: bool = False
+    late: bool = False
+    cluster: str = ""
+    members: list[str] = field(default_factory=list)
+    member: str = ""
+    missing_safeguard: str = ""
+    unreplicated: str = ""
+    backends: list[Backend] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Readiness:
+    """A sentinel's latest verdict on one instance. See :mod:`quorate.agents.sentinel.readiness`."""
+
+    state: str = UNKNOWN
+    reason: str = ""
+    withdrawn: bool = False
+
+
+@dataclass(frozen=True)
+class Records:
+    """What the DNS server returns for the *name* of an alias, unless there is an *error*.
+
+    Attributes:
+        targets: The resources that the alias is colocated with.
+        listed: The node of each address that is returned, or the address itself if it is no node's.
+        absent: The nodes that have an address which is not returned.
+    """
+
+    name: str
+    targets: list[str] = field(default_factory=list)
+    listed: list[str] = field(default_factory=list)
+    absent: list[str] = field(default_factory=list)
+    error: str = ""
+
+
+READINESS_SHAPE = {str: {str: {"state": str, "reason": str, "withdrawn": bool}}}
+_CHECK = {
+    **dict.fromkeys(("running", "joining", "diverged", "unverified", "late"), bool),
+    **dict.fromkeys(("problem", "replication", "cluster", "member", "missing_safeguard", "unreplicated"), str),
+    "answers": (bool, type(None)),
+    "peers": {str: bool},
+    "members": [str],
+    "backends": [dict.fromkeys(("name", "service", "server", "problem"), str)],
+}
+_OBSERVATION = {
+    **dict.fromkeys(("node", "crm_mon", "error"), str),
+    "checks": {str: _CHECK},
+    "symptoms": [{"resource": str, "node": str, "problem": str, "joining": bool, "diverged": bool, "degraded": bool}],
+    "readiness": READINESS_SHAPE,
+    "reported": {str: str},
+    "aliases": {str: {"name": str, "targets": [str], "listed": [str], "absent": [str], "error": str}},
+    "peers": {str: [str]},
+}
+
+
+def parse_readiness(fields: dict[str, dict[str, dict[str, Any]]]) -> dict[str, dict[str, Readiness]]:
+    """Convert JSON data that has READINESS_SHAPE."""
+    return {
+        node: {name: Readiness(**verdict) for name, verdict in verdicts.items()} for node, verdicts in fields.items()
+    }
+
+
+@dataclass(frozen=True)
+class Observation:
+    """One node's output of crm_mon and its checks by resource id. If something is missing, *error* says why.
+
+    Attributes:
+        symptoms: The problems of any node's instances that this node knows of without a check.
+        readiness: Its sentinel's verdicts by node and resource id, for itself and for the peers that it hears.
+        reported: The reason for its sentinel's last report to Pacemaker, by resource id.
+        aliases: The records of each dns-alias resource.
+        peers: The configured nodes of each database and broker, by resource id.
+    """
+
+    node: str
+    crm_mon: str = ""
+    checks: dict[str, Check] = field(default_factory=dict)
+    error: str = ""
+    symptoms: list[Symptom] = field(default_factory=list)
+    readiness: dict[str, dict[str, Readiness]] = field(default_factory=dict)
+    reported: dict[str, str] = field(default_factory=dict)
+    aliases: dict[str, Records] = field(default_factory=dict)
+    peers: dict[str, list[str]] = field(default_factory=dict)
+
+    def encode(self) -> str:
+        """Return one line of JSON."""
+        return json.dumps(asdict(self))
+
+    @classmethod
+    def decode(cls, node: str, output: str, error: str) -> Observation:
+        """Parse the last line of *output*. If that fails, return an empty observation of *node* with *error*."""
+        try:
+            fields = decode_json(output.strip().rpartition("\n")[2], _OBSERVATION)
+            for check in fields["checks"].values():
+                check["backends"] = [Backend(**server) for server in check.get("backends", ())]
+            return cls(
+                fields["node"] or node,
+                fields["crm_mon"],
+                {name: Check(**check) for name, check in fields["checks"].items()},
+                fields["error"],
+                [Symptom(**symptom) for symptom in fields.get("symptoms", ())],
+                parse_readiness(fields.get("readiness", {})),
+                fields.get("reported", {}),
+                {name: Records(**records) for name, records in fields.get("aliases", {}).items()},
+                fields.get("peers", {}),
+            )
+        except (KeyError, TypeError, ValueError):
+            return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")

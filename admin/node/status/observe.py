@@ -1,0 +1,275 @@
+"""What one node can tell about itself. Nothing is published, repaired or restarted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from quorate.admin.node.doctor.node import Node, Request, Service
+from quorate.admin.node.doctor.resources import QUORATE
+from quorate.admin.node.status.forked import Job, run_forked
+from quorate.admin.node.status.indirect import Symptom, degraded_monitors, published_symptoms
+from quorate.admin.node.status.observation import (
+    PACEMAKER_DOWN,
+    READINESS_SHAPE,
+    Backend,
+    Check,
+    Observation,
+    Records,
+    parse_readiness,
+)
+from quorate.agents import registry
+from quorate.agents.common.clustered import Clustered, Diverged, Joining
+from quorate.agents.network.dns_alias import Alias, DnsAlias
+from quorate.agents.network.haproxy import Haproxy
+from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.agents.rabbitmq.server.ctl import TOOL_TIMED_OUT, ControlError
+from quorate.agents.sentinel.reporter import REPORTED
+from quorate.lib.cluster import crm_mon
+from quorate.lib.errors import Problem
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import RUN_DIR
+from quorate.lib.ocf.readiness import Unverified
+from quorate.lib.probes import haproxy
+from quorate.lib.probes.dns import address_records
+from quorate.lib.probes.mysql import LoginRefused, SqlError
+from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts
+from quorate.lib.rc import OcfError
+from quorate.lib.redact import redact
+from quorate.lib.system import systemd
+from quorate.lib.system.cib import primitive_and_parents
+from quorate.lib.system.host import TIMED_OUT
+from quorate.lib.untrusted import decode_json
+
+if TYPE_CHECKING:
+    from xml.etree.ElementTree import Element
+
+    from quorate.lib.system.deadline import Deadline
+    from quorate.lib.system.host import Host, Result
+
+CONNECT_TIMEOUT = 1.0
+QUERY_TIMEOUT = 3.0
+"""Seconds for a reply from the sentinel, a DNS server, or an HAProxy that has another agent."""
+# Seconds at the end of the time limit. In the first, a check that has timed out tests the disk and gives its result.
+# In the second, Pacemaker and the sentinel are asked again.
+VERDICT_TIME, REFRESH_TIME = 0.6, 0.5
+CHECK_TIME = 20.0
+"""Seconds that are kept for each check. If there is more time, the checks take turns: started together, twenty of them
+can overload a small node, and then report their own timeouts."""
+_LATE = Check(True, None, "The check did not finish in time", late=True)
+_SENTINEL_SHAPE = {"readiness": READINESS_SHAPE, "reports": [dict.fromkeys(("instance", "reason", "outcome"), str)]}
+
+
+def observe(host: Host, deadline: Deadline) -> Observation:
+    """Check the services of this node in parallel, and return by *deadline* with the results that have arrived.
+
+    Call this as root, and without other threads. The services are checked even if Pacemaker is down.
+    """
+    nodes: list[Node] = []
+    overview: dict[tuple[str, str], Job] = {
+        ("crm_mon", ""): partial(_ask_pacemaker, host, deadline),
+        ("sentinel", ""): partial(_ask_sentinel, host, deadline),
+    }
+    try:
+        host.call_with_timeout(lambda: nodes.append(Node(host, Request(), registry.BY_NAME)), deadline.length / 2)
+        node, end = nodes[0], deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
+        jobs = _jobs(node, end)
+        peers = {
+            service.resource.id: list(service.peers)
+            for service in node.services()
+            if isinstance(service.agent, Clustered)
+        }
+        results = run_forked(overview | jobs, deadline.remaining() - REFRESH_TIME, end.remaining() - CHECK_TIME)
+        # Pacemaker's view should not be older than the checks.
+        results |= run_forked(overview, deadline.remaining())
+    except TimeoutError as cause:
+        return Observation("", error=f"Reading the CIB {cause}")
+    except (Problem, OSError) as cause:
+        return Observation("", error=str(cause))
+
+    def each_of(wanted: str) -> dict[str, Any]:
+        return {name: results.get((kind, name), _LATE) for kind, name in jobs if kind == wanted}
+
+    symptoms, error = results.get(("symptoms", ""), ([], f"{node.name} did not get the other nodes' states in time"))
+    view = results.get(("crm_mon", ""))
+    if view is None or view.rc:
+        error = PACEMAKER_DOWN if view else "crm_mon did not answer in time"
+    sentinel = results.get(("sentinel", ""), {})
+    reports = [report for report in sentinel.get("reports", ()) if report["outcome"].startswith(REPORTED)]
+    return Observation(
+        node.name,
+        view.out if view and not view.rc else "",
+        each_of("check") | {name: result for name, result in each_of("proxy").items() if not result.late},
+        error,
+        symptoms,
+        parse_readiness(sentinel.get("readiness", {})),
+        {report["instance"]: redact(report["reason"]) for report in reports},
+        {name: result for (kind, name), result in results.items() if kind == "alias"},
+        peers,
+    )
+
+
+def _jobs(node: Node, deadline: Deadline) -> dict[tuple[str, str], Job]:
+    """Return what to run for the resources of *node*, by the kind of its result and the resource id."""
+    services = [service for service in node.services() if service.is_ours and node.source == "cib"]
+    jobs: dict[tuple[str, str], Job] = {("symptoms", ""): partial(_symptoms, node, services)}
+    for service in services:
+        # In this action, Agent.may_change() refuses a test write while the resource is unmanaged.
+        service.agent.context.action, service.agent.deadline = "status", deadline
+        if isinstance(service.agent, Daemon):
+            jobs["check", service.resource.id] = partial(check, service.agent, node)
+        elif isinstance(service.agent, DnsAlias):
+            jobs["alias", service.resource.id] = partial(_read_records, service.agent, node.cib)
+    for resource in node.resources if node.source == "cib" else ():
+        if is_foreign_proxy(resource.agent):
+            jobs["proxy", resource.id] = partial(_check_foreign_proxy, node.host, deadline)
+    return jobs
+
+
+def is_foreign_proxy(agent: str) -> bool:
+    """Return whether *agent*, such as ``systemd:haproxy``, runs HAProxy and is not ours."""
+    return agent.removesuffix(".service").endswith(f":{Haproxy.name}") and not agent.startswith(QUORATE)
+
+
+def _ask_pacemaker(host: Host, deadline: Deadline) -> Iterator[Result]:
+    # This timeout ends first, so that crm_mon is not left behind.
+    timeout = deadline.at_most(deadline.remaining() - 0.1)
+    result = host.run(crm_mon.COMMAND, timeout=min(timeout, deadline.length * 0.7), env=systemd.ENVIRONMENT)
+    if result.rc != TIMED_OUT:
+        yield result
+
+
+def _ask_sentinel(host: Host, deadline: Deadline) -> Iterator[dict[str, Any]]:
+    with suppress(HealthCheckError):
+        with Connection(host, f"{RUN_DIR}/sentinel.sock", deadline.within(QUERY_TIMEOUT)) as connection:
+            connection.send(b"status\n")
+            reply = b""
+            while not reply.endswith(b"\n"):
+                reply += connection.receive(65536)
+        yield decode_json(reply.decode(), _SENTINEL_SHAPE)
+
+
+def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Symptom], str]]:
+    try:
+        clustered = [service.agent for service in services if isinstance(service.agent, Clustered)]
+        published = [symptom for agent in clustered for symptom in published_symptoms(agent)]
+        yield [*published, *degraded_monitors(node.cib)], ""
+    except (OcfError, Problem, OSError) as cause:
+        yield [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
+
+
+def check(agent: Daemon, node: Node) -> Iterator[Check]:
+    """Run the live check of *agent* by its ``deadline``. Yield the verdict, and again whenever it has more detail."""
+    yield (result := _check_instance(agent))
+    if not result.answers:
+        return
+    if isinstance(agent, Clustered):
+        # Without a membership, the instance is only left out of the comparison.
+        with suppress(HealthCheckError, OcfError, OSError):
+            if view := agent.membership():
+                yield (result := replace(result, cluster=view.cluster, members=list(view.members), member=view.own))
+    if result.unverified or not result.problem:
+        yield (result := replace(result, peers=_reach_peers(agent, node)))
+        # Last, because it can take a second of CPU time and says nothing about clients.
+        if isinstance(agent, Clustered):
+            with suppress(HealthCheckError, OcfError):
+                yield (result := replace(result, missing_safeguard=agent.missing_safeguard()))
+        if isinstance(agent, RabbitMQ):
+            with suppress(OcfError):
+                yield replace(result, unreplicated=agent.unreplicated_queues())
+
+
+def _check_instance(agent: Daemon) -> Check:
+    process = None
+    try:
+        # During maintenance, no monitor adopts a server that was restarted by hand.
+        process = agent.processes.main() or next(iter(agent.servers_on_data()), None)
+        if isinstance(agent, Clustered):
+            agent.require_not_diverged()
+        if process is None:
+            return Check(False, False, "The service is not running")
+        if process.stopped:
+            return Check(False, False, f"{process.comm} (pid {process.pid}) is suspended")
+        replication = agent.inspect()
+        servers = agent.servers(agent.check_deadline()) if isinstance(agent, Haproxy) else []
+        ignored = redact("; ".join(agent.params.ignored))
+        return Check(True, True, ignored, replication, unverified=bool(ignored), backends=list(map(_backend, servers)))
+    except LoginRefused as error:
+        # Clients have their own accounts, so this says nothing about them.
+        return Check(True, None, redact(error.detail))
+    except HealthCheckError as error:
+        if error.timed_out and agent.deadline.remaining() < 0.05:
+            return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.detail}"))
+        cause = agent.explain_timeout(agent.host.clock.time())[0] if error.timed_out else ""
+        detail = f"{cause}: {error.detail}" if cause else error.detail
+        return Check(True, isinstance(error, SqlError), redact(detail))
+    except Diverged as error:
+        return Check(bool(process), bool(process), redact(error.reason), diverged=True)
+    except OcfError as error:
+        if isinstance(error, ControlError) and error.status in (TIMED_OUT, TOOL_TIMED_OUT):
+            return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.reason}"))
+        joining, unverified = isinstance(error, Joining), isinstance(error, Unverified)
+        return Check(True, True, redact(error.reason), joining=joining, unverified=unverified)
+    except Exception as error:
+        return Check(True, None, redact(f"The check failed: {type(error).__name__}: {error}"))
+
+
+def _backend(server: haproxy.Server) -> Backend:
+    problem = ("" if server.weight else "weight 0") if server.is_up else server.status
+    if problem.startswith("DOWN"):
+        problem = f"DOWN ({server.check.removeprefix('* ')})"
+    return Backend(server.backend, server.service, server.name, problem)
+
+
+def _check_foreign_proxy(host: Host, deadline: Deadline) -> Iterator[Check]:
+    """Yield the check of an HAProxy that has another agent, unless it has no admin socket in the usual place."""
+    socket = next(parameter.default for parameter in Haproxy.parameters if parameter.name == "socket")
+    try:
+        servers = haproxy.read_servers(host, str(socket), deadline.within(QUERY_TIMEOUT))
+    except HealthCheckError as error:
+        if error.timed_out:
+            yield Check(True, False, f"HAProxy hangs: {error.detail}")
+    else:
+        yield Check(True, True, backends=list(map(_backend, servers)))
+
+
+def _read_records(agent: DnsAlias, cib: Element) -> Iterator[Records]:
+    records = Records(agent.params.text("name"), _colocated_with(cib, agent.context.instance))
+    yield replace(records, error="The DNS server did not answer in time")
+    try:
+        alias = Alias(agent)
+        addresses = address_records(agent.host, alias.server, alias.name, agent.deadline.within(QUERY_TIMEOUT))
+    except (HealthCheckError, OcfError) as error:
+        yield replace(records, error=redact(f"Cannot read the records of {records.name}: {error}"))
+    else:
+        listed = sorted({alias.owners.get(address, address) for address in addresses})
+        yield replace(
+            records, listed=listed, absent=sorted({alias.owners[key] for key in alias.owners.keys() - addresses})
+        )
+
+
+def _colocated_with(cib: Element, resource: str) -> list[str]:
+    """Return the primitives that a colocation constraint without resource sets places *resource* with."""
+    own = {
+        element.get("id") for part in cib.iterfind("configuration") for element in primitive_and_parents(part, resource)
+    }
+    others = {colocation.get("with-rsc") for colocation in cib.iter("rsc_colocation") if colocation.get("rsc") in own}
+    targets = [element for element in cib.iterfind("configuration/resources//*[@id]") if element.get("id") in others]
+    return [primitive.attrib["id"] for target in targets for primitive in target.iter("primitive")]
+
+
+def _reach_peers(agent: Daemon, node: Node) -> dict[str, bool]:
+    """Connect to the service on the other nodes. Their own checks use the loopback interface and miss a firewall."""
+    endpoint = agent.listens_on()
+    addresses = {name: node_addresses[0] for name, node_addresses in node.addresses.items() if node_addresses}
+
+    def reaches(name: str) -> bool:
+        return bool(endpoint and accepts(agent.host, (addresses[name], endpoint[1]), CONNECT_TIMEOUT))
+
+    # A service may be bound to another network than Corosync's, and is then assumed to be so on all nodes.
+    if node.name not in addresses or not reaches(node.name):
+        return {}
+    return {name: reaches(name) for name in addresses if name != node.name}

@@ -1,0 +1,445 @@
+"""Combine the nodes' observations into one verdict per instance and one for the cluster. No I/O.
+
+Invariant: the verdict is OK only if Pacemaker reports no problem, every instance on a node that was asked has passed
+its check, and those nodes know of no problem with the instances on the other nodes. A readiness check that did not
+run or finish counts as passed only if the instance's sentinel says that it is ready.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from quorate.admin.node.doctor import queues
+from quorate.admin.node.doctor.resources import QUORATE
+from quorate.admin.node.status import traffic
+from quorate.admin.node.status.causes import with_root_causes
+from quorate.admin.node.status.indirect import Symptom
+from quorate.admin.node.status.model import CLUSTER, Report, Row, Verdict, cluster_row, for_command
+from quorate.admin.node.status.observation import PACEMAKER_DOWN, Check, Observation, Readiness
+from quorate.agents import registry
+from quorate.agents.common.membership import Membership, separated
+from quorate.agents.common.rebuild import rebuild_command
+from quorate.agents.common.recovery import recovery_advice
+from quorate.agents.sentinel.readiness import NOT_READY, READY
+from quorate.lib.cluster import crm_mon
+from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
+from quorate.lib.errors import Failed
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.redact import redact
+
+_CHECKED_AGENTS = {QUORATE + name: agent for name, agent in registry.BY_NAME.items() if issubclass(agent, Daemon)}
+# Pacemaker's exit reason for crm_resource --fail, although the failure is real.
+_REPORTED = "Simulated failure"
+_READY_BY_SENTINEL = "ready (sentinel)"
+_RESTORE_QUORUM = "restore quorum first"
+_END_MAINTENANCE = "end the maintenance, because no test write is made until then"
+_WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
+_CONFIRM_OFF = "Only if you have seen that it is off, run: stonith_admin --confirm {node}"
+_CLEAN_UP = "correct the cause, then run: quorate-recover {resource} --cleanup"
+
+
+def _cluster_view(observations: Sequence[Observation]) -> ClusterStatus | None:
+    """Return Pacemaker's status, preferably from a partition with quorum and a DC, or None if no node has one."""
+    views = []
+    for observation in observations:
+        try:
+            views.append(crm_mon.parse(observation.crm_mon))
+        except (Failed, ValueError):
+            continue
+    return max(views, key=lambda view: (view.quorate, bool(view.dc)), default=None)
+
+
+def build_report(observations: Sequence[Observation], login_errors: Mapping[str, str] | None = None) -> Report:
+    """Judge a cluster by the *observations* of its nodes.
+
+    A node without an observation is judged by what the others know. *login_errors* say why it has none, by node.
+    """
+    by_node = {observation.node: observation for observation in observations}
+    view = _cluster_view(observations)
+    if view is None:
+        return Report(tuple(_rows_without_pacemaker(observations)))
+    view = _with_sentinels_reasons(view, by_node)
+    rows = list(_cluster_rows(view))
+    unavailable = []
+    for resource in dict.fromkeys(instance.resource for instance in view.instances):
+        resource_rows = [
+            _without_outdated_advice(view, row, observations) for row in _resource_rows(view, resource, by_node)
+        ]
+        resource_rows = _with_divergence(resource_rows, resource, by_node)
+        rows += [
+            *resource_rows,
+            *_safeguard_rows(resource, observations),
+            *_membership_rows(resource, resource_rows, by_node),
+        ]
+        usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in resource_rows)
+        if not usable and not any(instance.agent.startswith("stonith:") for instance in _instances(view, resource)):
+            unavailable.append(resource)
+    rows = traffic.with_records(rows, observations)
+    rows += traffic.warnings(view, rows, observations)
+    rows = with_root_causes(view, rows, unavailable, by_node)
+    online = [node.name for node in view.nodes if node.online and not node.unclean]
+    indirect = {name: (login_errors or {}).get(name, "") for name in online if name not in by_node}
+    if indirect and all(observation.error for observation in observations):
+        cause = next(observation.error for observation in observations if observation.crm_mon)
+        rows.append(cluster_row("unknown", Verdict.UNKNOWN, cause, "try again, or name every node with --host"))
+    checked = tuple(observation.node for observation in observations if observation.checks)
+    routes = traffic.describe_backends(observations), traffic.describe_aliases(observations)
+    return Report(tuple(rows), tuple(unavailable), checked, indirect, *routes)
+
+
+def _with_sentinels_reasons(view: ClusterStatus, observations: Mapping[str, Observation]) -> ClusterStatus:
+    """Replace the fixed text that Pacemaker records for a sentinel's report with its reason, where that is known."""
+    failures = []
+    for failure in view.failures:
+        own, verdict = observations.get(failure.node), _readiness(observations, failure.resource, failure.node)
+        current = verdict.reason if verdict and verdict.state == NOT_READY else ""
+        reason = own.reported.get(failure.resource, current) if own else current
+        failures.append(replace(failure, reason=reason) if reason and failure.reason == _REPORTED else failure)
+    return replace(view, failures=tuple(failures))
+
+
+def _readiness(observations: Mapping[str, Observation], resource: str, node: str) -> Readiness | None:
+    """Return the verdict of the sentinel on *node*, at first hand if possible."""
+    sources = sorted(observations.values(), key=lambda observation: observation.node != node)
+    return next((source.readiness[node].get(resource) for source in sources if node in source.readiness), None)
+
+
+def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[str, Observation]) -> Iterator[Row]:
+    """Yield a warning if a checked instance has fewer members than seem to work, while some were not checked."""
+    working = [row.node for row in rows if not row.verdict]
+    if all(node in observations for node in working):
+        return
+    for node, observation in observations.items():
+        if resource in observation.checks and 0 < (count := len(observation.checks[resource].members)) < len(working):
+            cause = f"Its {resource} cluster has {count} member(s), but Pacemaker runs {len(working)} instances"
+            advice = "if this lasts, run quorate-status on the other nodes: one of them may form a second cluster"
+            yield cluster_row("incomplete", Verdict.WARNING, cause, advice, node)
+
+
+def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[str, Symptom]:
+    """Return one known problem of *resource* on each node that has not checked it. A monitor's result comes last."""
+    symptoms: dict[str, Symptom] = {}
+    known = [symptom for observation in observations.values() for symptom in observation.symptoms]
+    for symptom in sorted(known, key=lambda candidate: candidate.degraded):
+        own = observations.get(symptom.node)
+        if symptom.resource == resource and not (own and resource in own.checks and not own.checks[resource].late):
+            symptoms.setdefault(symptom.node, symptom)
+    return symptoms
+
+
+def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Iterator[Row]:
+    """Yield a warning for each instance that lacks a protection. Its own row stays OK, because clients can use it."""
+    for observation in observations:
+        if resource in observation.checks and (cause := observation.checks[resource].missing_safeguard):
+            advice = f"restart {resource} there, one node at a time; if this remains, see the troubleshooting guide"
+            yield cluster_row("unprotected", Verdict.WARNING, cause, advice, observation.node)
+        if resource in observation.checks and (cause := observation.checks[resource].unreplicated):
+            yield cluster_row("unreplicated", Verdict.WARNING, cause, queues.FIX)
+
+
+def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequence[Observation]) -> Row:
+    """Return *row* without an exit reason's advice to start without absent nodes, unless that is still needed.
+
+    Pacemaker keeps an exit reason after its cause has gone, and that start gives up what only those nodes have.
+    """
+    cause = row.cause.removesuffix(recovery_advice(row.resource))
+    peers = {name for observation in observations for name in observation.peers.get(row.resource, ())}
+    present = {node.name for node in view.nodes if (node.online or node.pending) and not node.standby}
+    is_running = any(instance.healthy and instance.node in present for instance in _instances(view, row.resource))
+    if cause == row.cause:
+        return row
+    if (absent := ", ".join(sorted(peers - present))) and not is_running:
+        remaining = " or ".join(sorted(peers & present)) or "{node}"
+        step = f"bring back {absent}, which is safest; if you cannot, run that command once, as root on {remaining}"
+        return replace(row, advice=step) if view.quorate and row.node else row
+    step = "wait for Pacemaker's next attempt; if this lasts, compare the nodes: quorate-recover {resource} --dry-run"
+    return replace(row, cause=f"An earlier start failed: {cause}", advice=step if view.quorate else _RESTORE_QUORUM)
+
+
+def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, Observation]) -> list[Row]:
+    """Return *rows*, with CRITICAL for each node that has diverged or that serves clients in a second cluster."""
+    checks = {
+        name: observation.checks[resource]
+        for name, observation in observations.items()
+        if resource in observation.checks
+    }
+    views = {
+        name: Membership(check.cluster, check.members, check.member) for name, check in checks.items() if check.members
+    }
+    causes = {
+        name: f"It does not form one cluster with {', '.join(others)}, and may have writes that they lack"
+        for name, others in separated(views).items()
+    }
+    causes.update({name: check.problem for name, check in checks.items() if check.diverged})
+    causes.update(
+        {name: symptom.problem for name, symptom in _symptoms(observations, resource).items() if symptom.diverged}
+    )
+    advice = "keep the data of the other nodes by running this on {node}, which sets its own data aside: "
+    advice += rebuild_command("{resource}", "{node}")
+    unlisted = [Row(resource, name, "Stopped") for name in causes if all(row.node != name for row in rows)]
+    return [
+        replace(row, verdict=Verdict.CRITICAL, cause=causes[row.node], advice=advice) if row.node in causes else row
+        for row in (*rows, *unlisted)
+    ]
+
+
+def _instances(view: ClusterStatus, resource: str) -> list[Instance]:
+    return [instance for instance in view.instances if instance.resource == resource]
+
+
+def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row]:
+    for observation in observations:
+        if observation.checks and observation.error != PACEMAKER_DOWN:
+            yield cluster_row(
+                "unknown", Verdict.UNKNOWN, observation.error, "read pacemaker.log on {node}", observation.node
+            )
+        elif observation.checks:
+            yield cluster_row(
+                "down", Verdict.CRITICAL, observation.error, "systemctl start pacemaker", observation.node
+            )
+        else:
+            advice = "use --host USER@HOST with a node that runs Pacemaker, and that needs no prompt to log in"
+            yield replace(_not_checked(CLUSTER, observation.node, "unknown", observation), advice=advice)
+        for resource, check in observation.checks.items():
+            row = Row(resource, observation.node, "unknown", check.answers, check.replication, cause=check.problem)
+            if check.problem and observation.error != PACEMAKER_DOWN:
+                verdict = Verdict.UNKNOWN if check.answers is None or check.unverified else Verdict.WARNING
+                row = replace(row, verdict=verdict, advice="see the troubleshooting guide")
+            yield row
+
+
+def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
+    if not view.quorate:
+        online = ", ".join(node.name for node in view.nodes if node.online and not node.unclean)
+        cause = f"No quorum in the partition with {online}" if view.dc else "No DC has been elected"
+        advice = "start or reconnect a majority of the nodes; see corosync-quorumtool"
+        if not view.dc:
+            advice = f"wait a minute for the election; if this lasts, {advice}"
+        yield cluster_row("no quorum", Verdict.CRITICAL, cause, advice)
+    for node in view.nodes:
+        if problem := _node_problem(view, node):
+            yield cluster_row(problem[0], Verdict.WARNING, f"The node is {problem[0]}", problem[1], node.name)
+    if not view.instances:
+        yield cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
+    # Without a device, the operator has chosen `fencing: none`, about which the generator warns.
+    has_device = any(instance.agent.startswith("stonith:") for instance in view.instances)
+    if has_device and view.options.get("stonith-enabled") == "false":
+        cause = "Fencing is disabled, so a hung or partitioned node can cause a split brain"
+        yield cluster_row("unfenced", Verdict.WARNING, cause, "crm_attribute --name stonith-enabled --update true")
+    explained = {"", *(node.name for node in view.nodes if node.maintenance)}
+    if unmanaged := [
+        instance for instance in view.instances if not instance.managed and instance.node not in explained
+    ]:
+        cause = (
+            f"Pacemaker does not manage or recover {', '.join(sorted({instance.resource for instance in unmanaged}))}"
+        )
+        commands = sorted(
+            {
+                f"crm resource manage {for_command(instance.clone or instance.resource, 'RESOURCE')}"
+                for instance in unmanaged
+            }
+        )
+        whole_cluster = view.options.get("maintenance-mode") == "true"
+        advice = f"end the maintenance with: {'crm maintenance off' if whole_cluster else '; '.join(commands)}"
+        yield cluster_row("unmanaged", Verdict.WARNING, cause, advice)
+
+
+def _node_problem(view: ClusterStatus, node: NodeState) -> tuple[str, str] | None:
+    """Return the state and the advice for a node that cannot run resources normally."""
+    fences_others = view.quorate or view.options.get("no-quorum-policy") == "ignore"
+    # Without a DC, the quorum is not known yet. A partition fences its own members even without quorum.
+    if node.unclean and not node.online and view.dc and not fences_others:
+        return "unclean", f"bring it back. {_CONFIRM_OFF}"
+    if node.unclean and node.name in view.failed_fencing:
+        return "unclean", f"its fencing has failed, so repair the fence device or switch the node off. {_CONFIRM_OFF}"
+    if node.unclean:
+        # Without --verbose, the history leaves out the attempts that have failed.
+        return "unclean", "wait for fencing, which blocks recovery; see stonith_admin --history {node} --verbose"
+    if not node.online or node.pending:
+        return "offline", "power it on, and start Pacemaker there"
+    if node.standby:
+        return "in standby", "crm node online {node}"
+    return ("in maintenance", "crm node ready {node}") if node.maintenance else None
+
+
+def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str, Observation]) -> Iterator[Row]:
+    instances = _instances(view, resource)
+    active = {instance.node: instance for instance in instances if instance.node}
+    lost = {node.name: _node_problem(view, node) for node in view.nodes if node.unclean or not node.online}
+    for node, instance in sorted(active.items()):
+        observation = observations.get(node)
+        readiness, check = _readiness(observations, resource, node), _check_of(observations, resource, node)
+        late, check = (check, None) if check and check.late else (None, check)
+        row = replace(_active_row(view, instance, check), withdrawn=bool(readiness and readiness.withdrawn))
+        if not check and (problem := lost.get(node)):
+            # Pacemaker shows the resources of a lost node as Started until it has been fenced.
+            state, advice = problem
+            yield Row(resource, node, state, verdict=Verdict.WARNING, cause=f"The node is {state}", advice=advice)
+        elif row.verdict in (Verdict.OK, Verdict.UNKNOWN) and readiness and _is_out_of_service(readiness, check):
+            yield _not_ready(row, readiness, _symptoms(observations, resource).get(node))
+        elif not check and not row.verdict and (symptom := _indirect_symptom(observations, resource, node)):
+            yield from _with_symptom(row, symptom, readiness)
+        elif check or row.verdict or instance.agent not in _CHECKED_AGENTS:
+            yield row
+        elif observation and not late:
+            yield _not_checked(resource, node, row.pacemaker, observation)
+        elif readiness and readiness.state == READY:
+            yield replace(row, replication=_READY_BY_SENTINEL)
+        elif late:
+            step = "try again with --timeout 60; if the check still does not finish, read the service's log on {node}"
+            yield replace(row, verdict=Verdict.UNKNOWN, cause=late.problem, advice=step)
+        elif _CHECKED_AGENTS[instance.agent].readiness_interval:
+            cause = readiness.reason if readiness else "Not checked: no sentinel reports whether it is ready"
+            yield replace(row, verdict=Verdict.UNKNOWN, cause=cause, advice="run quorate-status on {node}")
+        else:
+            yield row
+    stopped = [instance for instance in instances if not instance.node]
+    if stopped:
+        # crm_mon does not say where an instance should run. A clone with one per node belongs on the remaining nodes.
+        idle = [node.name for node in view.nodes if node.name not in active and not node.remote]
+        for node in idle if len(idle) == len(stopped) and stopped[0].clone else [""]:
+            yield _stopped_row(view, stopped[0], node)
+
+
+def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
+    """Return whether the sentinel's verdict counts against an instance. A live *check* is newer, but steers nothing."""
+    return readiness.withdrawn or (readiness.state == NOT_READY and check is None)
+
+
+def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
+    if readiness.state == NOT_READY:
+        cause, step = readiness.reason, "correct the cause; see the troubleshooting guide"
+        # The sentinel sees that a client fails. Unlike the monitor, it does not look for a cause such as overload.
+        if symptom and cause not in symptom.problem:
+            cause += f". {symptom.problem}"
+    else:
+        cause, step = "It is ready again, but still withdrawn", "wait: it gets its clients back within seconds"
+    return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)
+
+
+def _with_symptom(row: Row, symptom: Symptom, readiness: Readiness | None) -> Iterator[Row]:
+    """Yield the instance's *row* with the problem, or with a warning beside it if clients can still use it."""
+    if symptom.degraded and readiness and readiness.state == READY:
+        yield replace(row, replication=_READY_BY_SENTINEL)
+        cause = f"{row.resource} is ready for clients. {symptom.problem}"
+        step = "run quorate-status --timeout 60 on {node}"
+        yield replace(cluster_row("degraded", Verdict.WARNING, cause, step, row.node), concerns=row.resource)
+    else:
+        step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
+        yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)
+
+
+def _check_of(observations: Mapping[str, Observation], resource: str, node: str) -> Check | None:
+    """Return the instance's own check, which counts as failed if no other node can connect to it."""
+    own = observations[node].checks.get(resource) if node in observations else None
+    if own and own.peers and (peers := _cannot_connect(observations, resource, node)):
+        # The checks are not simultaneous, so the service may also have just started.
+        return Check(True, True, f"It answers locally, but not to {peers}: if this lasts, check the firewall")
+    return own
+
+
+def _indirect_symptom(observations: Mapping[str, Observation], resource: str, node: str) -> Symptom | None:
+    """Return what the other nodes know to be wrong with an instance that has no check of its own."""
+    symptom, peers = _symptoms(observations, resource).get(node), _cannot_connect(observations, resource, node)
+    if peers and (symptom is None or symptom.degraded):
+        return Symptom(resource, node, f"Its port accepts no connection from {peers}")
+    return symptom
+
+
+def _cannot_connect(observations: Mapping[str, Observation], resource: str, node: str) -> str:
+    """Return the nodes that tried the instance's port, as ``n1 or n2``, if all of them failed. Otherwise ""."""
+    checks = {
+        name: observation.checks[resource]
+        for name, observation in observations.items()
+        if resource in observation.checks
+    }
+    reached = {name: check.peers[node] for name, check in checks.items() if name != node and node in check.peers}
+    return "" if any(reached.values()) else " or ".join(reached)
+
+
+def _not_checked(resource: str, node: str, state: str, observation: Observation | None) -> Row:
+    cause = f"Not checked: {observation.error if observation and observation.error else 'the node sent no result'}"
+    step = "make sure that {node} is up, and that you can run quorate-status there as root without a prompt"
+    return Row(resource, node, state, verdict=Verdict.UNKNOWN, cause=cause, advice=step)
+
+
+def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
+    failures = [failure for failure in view.failures if failure.resource == resource and node in ("", failure.node)]
+    reason = redact(failures[-1].reason or str(failures[-1])) if failures else ""
+    standard, _, unit = _instances(view, resource)[0].agent.partition(":")
+    if standard == "systemd" and reason not in ("", _REPORTED):
+        # Pacemaker passes on only the job's result, such as "failed".
+        return f"Unit {unit}: {reason}; the cause is in: journalctl -u {for_command(unit, 'UNIT')}"
+    return "Reported by the sentinel or an operator; see quorate-sentinel status" if reason == _REPORTED else reason
+
+
+def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) -> Row:
+    """Judge an instance by its live check. Old failures and warnings stay in crm_mon long after they have ended."""
+    resource, node = instance.resource, instance.node
+    # A first monitor is pending for as long as another operation delays it.
+    pending = "" if instance.pending == "Monitoring" else instance.pending
+    state = "blocked" if instance.blocked else "FAILED" if instance.failed else pending or instance.role
+    answers, replication, problem = (check.answers, check.replication, check.problem) if check else (None, "", "")
+    reason = _last_reason(view, resource, node)
+    retrying = bool(reason) and state not in crm_mon.ACTIVE_ROLES and not (check and check.answers)
+    if retrying:
+        # In a restart loop, the last exit reason says more than a missing process or a closed port.
+        problem = reason
+    verdict, cause = Verdict.WARNING, problem or reason or f"The instance is {state}"
+    if not view.quorate and (problem or state not in crm_mon.ACTIVE_ROLES):
+        step = _RESTORE_QUORUM
+    elif instance.blocked:
+        step = _CLEAN_UP + " --node {node}"
+    elif check and check.unverified and state in crm_mon.ACTIVE_ROLES:
+        verdict = Verdict.UNKNOWN
+        step = "set up the check as the cause says; clients may be unaffected" if instance.managed else _END_MAINTENANCE
+    elif not instance.managed and problem:
+        step = "Pacemaker does not manage this resource: repair it manually, or end the maintenance"
+    elif retrying:
+        step = "Pacemaker is retrying; if the same reason returns, act on it: see the troubleshooting guide"
+    elif state not in crm_mon.ACTIVE_ROLES:
+        step = "wait for Pacemaker to finish; if this lasts, read the service's log on that node"
+    elif not problem:
+        state += "" if instance.managed else " (unmanaged)"
+        verdict, cause, step = Verdict.OK, "", ""
+    else:
+        verdict, step = Verdict.UNKNOWN if answers is None else verdict, _step_after_check(instance, check)
+    return Row(resource, node, state, answers, replication, verdict, cause, step)
+
+
+def _step_after_check(instance: Instance, check: Check | None) -> str:
+    """Return the advice for a started and managed instance whose *check* has found a problem."""
+    if check is None or check.answers is None:
+        return "run quorate-doctor on that node"
+    if check.joining:
+        return _WAIT_FOR_JOIN
+    if instance.agent not in _CHECKED_AGENTS:
+        target = for_command(instance.clone or instance.resource, "RESOURCE")
+        return f"its agent does not notice this, so run: crm_resource --restart --resource {target} --node {{node}}"
+    if check.answers:
+        return "correct the cause, and restart it if you change its files; see the troubleshooting guide"
+    return "wait for the next monitor, which restarts it unless it is overloaded or a back end is down"
+
+
+def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
+    resource = instance.resource
+    node_problem = next((_node_problem(view, member) for member in view.nodes if member.name == node), None)
+    if node_problem:
+        cause, step = f"The node is {node_problem[0]}", node_problem[1]
+    elif instance.disabled:
+        cause = "Disabled with target-role=Stopped"
+        step = f"crm resource start {for_command(instance.clone or resource, 'RESOURCE')}"
+    elif not view.quorate:
+        cause, step = "Not started without quorum", _RESTORE_QUORUM
+    elif cause := _last_reason(view, resource, node):
+        step = f"if Pacemaker does not restart it, {_CLEAN_UP}"
+        if instance.agent.startswith("stonith:"):
+            step = "without this device, the loss of a node can block all recovery; read the errors of "
+            step += f"pacemaker-fenced in pacemaker.log, {_CLEAN_UP}"
+    else:
+        cause = "Not started, without a failure of its own"
+        step = "it may wait for another resource; on a cluster node, run: crm_resource --why --resource {resource}"
+        if node:
+            step += " --node {node}"
+    return Row(resource, node, "Stopped", verdict=Verdict.WARNING, cause=cause, advice=step)

@@ -1,0 +1,138 @@
+"""Compare where HAProxy and the DNS aliases send clients with the instances that are ready. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from quorate.admin.node.doctor.resources import QUORATE
+from quorate.admin.node.status.model import Row, Verdict, cluster_row, for_command
+from quorate.admin.node.status.observation import Backend, Observation, Records
+from quorate.admin.node.status.observe import is_foreign_proxy
+from quorate.lib.cluster.crm_mon import ClusterStatus
+
+DATABASES = ("galera", "ndb-sql")
+"""The agents for which a proxy uses one server at a time."""
+_STEERING = "clients stay on an instance that is not ready"
+
+
+def _servers(observation: Observation) -> dict[str, list[Backend]]:
+    """Return the servers that the node's HAProxy has for each service."""
+    services: dict[str, list[Backend]] = {}
+    for server in (backend for check in observation.checks.values() for backend in check.backends):
+        services.setdefault(server.service, []).append(server)
+    return services
+
+
+def servers_in_use(observation: Observation) -> dict[str, list[str]]:
+    """Return the nodes to which the node's HAProxy sends new connections, by the name of the backend's service.
+
+    For a database, that is the first usable server of its majority backend, or else of its main one, as in the
+    haproxy.cfg that ``quorate config render`` writes.
+    """
+    used = {}
+    for service, servers in _servers(observation).items():
+        usable = [
+            server.server for server in sorted(servers, key=lambda server: server.name == service) if not server.problem
+        ]
+        used[service] = usable[:1] if service in DATABASES else usable
+    return used
+
+
+def describe_backends(observations: Sequence[Observation]) -> dict[str, dict[str, str]]:
+    """Return a text such as ``uses n2; n1 weight 0`` by backend, and by the node of the proxy."""
+    table: dict[str, dict[str, str]] = {}
+    for observation in observations:
+        used = servers_in_use(observation)
+        for service, servers in _servers(observation).items():
+            avoided = [
+                f"{server.server} {server.problem}" for server in servers if server.problem and server.name == service
+            ]
+            parts = [f"uses {', '.join(used[service]) or 'none'}", *avoided]
+            table.setdefault(service, {})[observation.node] = "; ".join(parts)
+    return table
+
+
+def records_by_alias(observations: Sequence[Observation]) -> dict[str, Records]:
+    """Return the records of each alias resource, from a node that could read them if there is one."""
+    pairs = [pair for observation in observations for pair in observation.aliases.items()]
+    return dict(sorted(pairs, key=lambda pair: not pair[1].error))
+
+
+def describe_aliases(observations: Sequence[Observation]) -> dict[str, list[str]]:
+    """Return what each DNS name resolves to, if that could be read."""
+    return {records.name: records.listed for records in records_by_alias(observations).values() if not records.error}
+
+
+def with_records(rows: Sequence[Row], observations: Sequence[Observation]) -> list[Row]:
+    """Return *rows*, in which an alias is OK only if its node is in the records and its service is ready there."""
+    aliases = records_by_alias(observations)
+    failing = {(row.resource, row.node) for row in rows if row.verdict in (Verdict.WARNING, Verdict.CRITICAL)}
+
+    def judge(row: Row, records: Records) -> Row:
+        if records.error:
+            return replace(row, verdict=Verdict.UNKNOWN, cause=records.error, advice="check the DNS server")
+        if any((target, row.node) in failing for target in records.targets):
+            cause = f"Its service is not ready, and {records.name} "
+            cause += "still lists the node" if row.node in records.listed else "does not list the node"
+        elif row.node in records.absent:
+            cause = f"{records.name} lacks an address of this node, although its service is ready"
+        else:
+            return row
+        step = "wait for the alias's next monitor; if this lasts, see 'When DNS fails' in the DNS guide"
+        return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)
+
+    return [judge(row, aliases[row.resource]) if row.resource in aliases and not row.verdict else row for row in rows]
+
+
+def warnings(view: ClusterStatus, rows: Sequence[Row], observations: Sequence[Observation]) -> list[Row]:
+    """Return a row for each way in which traffic does not follow readiness."""
+    agents = {instance.resource: instance.agent for instance in view.instances}
+    ready = {(agents[row.resource], row.node) for row in rows if row.resource in agents and not row.verdict}
+    problems = [*_proxy_problems(ready, observations), *_steering_problems(view, ready, observations)]
+    return [cluster_row("misrouted", Verdict.WARNING, *problem) for problem in problems]
+
+
+def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observation]) -> Iterator[tuple[str, str, str]]:
+    """Yield the cause, the advice and the node, given the (agent, node) pairs that are *ready*."""
+    for service in DATABASES:
+        chosen = {
+            observation.node: used[0]
+            for observation in observations
+            if (used := servers_in_use(observation).get(service))
+        }
+        if len(set(chosen.values())) > 1:
+            choices = ", ".join(f"{node} uses {server}" for node, server in chosen.items())
+            advice = "if this lasts, compare haproxy.cfg on the nodes, and check the network between them"
+            yield f"The proxies use different {service} servers, so writes can conflict: {choices}", advice, ""
+    for observation in observations:
+        for service, servers in _servers(observation).items():
+            for server in servers:
+                if server.problem and server.name == service and (QUORATE + service, server.server) in ready:
+                    cause = f"Its HAProxy does not use {service} on {server.server}, which is ready: {server.problem}"
+                    target = f"{for_command(service, 'BACKEND')}/{for_command(server.server, 'SERVER')}"
+                    advice = "if this lasts, check the connection from {node} to that server, and its haproxy.cfg"
+                    if server.problem.startswith(("MAINT", "DRAIN")):
+                        advice = f"send 'set server {target} state ready' to its admin socket"
+                    elif server.problem == "weight 0":
+                        advice = "wait a few seconds; if this lasts, for example in maintenance, send "
+                        advice += f"'set server {target} weight 100%' to the admin socket on {{node}}"
+                    yield cause, advice, observation.node
+
+
+def _steering_problems(
+    view: ClusterStatus, ready: set[tuple[str, str]], observations: Sequence[Observation]
+) -> Iterator[tuple[str, str, str]]:
+    agents, sentinel = {instance.agent for instance in view.instances}, f"{QUORATE}sentinel"
+    # Without an HAProxy resource, the operator has another load balancer, of which nothing is known.
+    if f"{QUORATE}haproxy" in agents:
+        if sentinel not in agents:
+            yield f"No sentinel steers HAProxy, so {_STEERING}", "add the service 'sentinel' to the topology", ""
+    elif foreign := next(filter(is_foreign_proxy, sorted(agents)), ""):
+        yield f"HAProxy runs as {foreign}, so {_STEERING}", f"change its agent to {QUORATE}haproxy", ""
+    members = [node.name for node in view.nodes if not node.remote and (sentinel, node.name) in ready]
+    for observation in observations:
+        silent = [name for name in members if name != observation.node and name not in observation.readiness]
+        if observation.node in members and observation.readiness and silent:
+            advice = "open the sentinel's readiness_port (UDP, by default 5404), and check its parameter peers"
+            yield f"Its sentinel does not hear {', '.join(silent)}, so {_STEERING}", advice, observation.node

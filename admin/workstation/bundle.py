@@ -1,0 +1,227 @@
+"""Collect the logs and state of any cluster into a support bundle, with secrets redacted.
+
+A secret is removed if :mod:`quorate.lib.redact` recognises its context, or if it occurs in the configuration of any
+node that was reached. That configuration is only held in memory, and nothing is written before it is redacted.
+"""
+
+from __future__ import annotations
+
+import html
+import io
+import os
+import re
+import tarfile
+import time
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import unquote
+
+from quorate.admin.workstation import node_files
+from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.rpc import RpcService
+from quorate.agents.registry import SERVICE_AGENTS
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import LocalRemote, Remote
+from quorate.lib.cluster.ssh import LoginFailed
+from quorate.lib.errors import Failed, Problem, Unavailable
+from quorate.lib.redact import REDACTED, find_secrets, redact
+from quorate.lib.untrusted import is_safe_path, printable
+
+_PROJECTS = sorted({agent.project for agent in SERVICE_AGENTS if issubclass(agent, (ApiService, RpcService))})
+JOURNAL = "journalctl --quiet --merge --no-pager --output=short-iso-precise"
+COMMANDS = {
+    "status.txt": "quorate-status --local",
+    "sentinel.txt": "quorate-sentinel status",
+    "crm_mon.txt": "crm_mon -1 --inactive --show-detail --failcounts --operations",
+    "cib.xml": "cibadmin --query",
+    "corosync-quorumtool.txt": "corosync-quorumtool -s",
+    "corosync-cfgtool.txt": "corosync-cfgtool -s",
+    "stonith-history.txt": "stonith_admin --history='*' --verbose",
+    "processes.txt": "ps axo pid,ppid,stat,lstart,rss,pcpu,user:12,comm",
+    "sockets.txt": "ss -tanp",
+    "iptables.txt": "iptables -S",
+    "grastate.txt": "cat /var/lib/mysql/grastate.dat",
+    "journal.log": f"{JOURNAL} --lines=50000",
+    "units.txt": "systemctl list-units --type=service --all",
+    "packages.txt": "dpkg-query -W",
+}
+"""Commands to run on each node, by output file. Service configuration is omitted because it contains passwords."""
+
+LOGS = (
+    "/var/log/pacemaker",
+    "/var/log/corosync",
+    "/var/log/rabbitmq",
+    "/var/log/mysql",
+    *(f"/var/log/{project}" for project in _PROJECTS),
+    "/var/log/apache2",
+    "/var/log/haproxy.log",
+    "/var/log/quorate",
+)
+
+CONFIGURATION = (
+    "/etc/quorate",
+    "/etc/mysql",
+    "/etc/rabbitmq",
+    *(f"/etc/{project}" for project in _PROJECTS),
+    "/etc/openstack-dashboard",
+    "/etc/haproxy",
+    "/var/lib/rabbitmq/.erlang.cookie",
+    "/var/lib/openstack-dashboard/secret-key",
+    "/root/.my.cnf",
+    "/var/lib/pacemaker/lrm/secrets",
+)
+"""The files and directories from which the secrets are learned."""
+CIB_DIRECTORY = "/var/lib/pacemaker/cib"
+"""Has the CIB and its earlier versions, even while Pacemaker is down."""
+
+MIN_SECRET_LENGTH = 8
+"""A shorter secret is redacted only by its context. It is likely to be a word, and the gaps would reveal which."""
+# Bytes from the end of each log, and from each of LOGS. With JSON's escapes, they must fit into the output of ssh.
+MAX_FILE, MAX_DIRECTORY = 8 << 20, 24 << 20
+_COMMAND_TIMEOUT = 20.0
+_PRIVATE_KEY = re.compile(r"PRIVATE KEY-----(.*?)-----END", re.DOTALL)
+_CONTROL_CHARACTER = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+_TSIG_SECRET = re.compile(r'\bsecret\s+"([^"]+)"')
+
+
+@dataclass
+class _Collected:
+    """What one node has returned. *texts* are by file name, and not yet redacted."""
+
+    texts: dict[str, str] = field(default_factory=dict)
+    secrets: set[str] = field(default_factory=set)
+    problems: list[str] = field(default_factory=list)
+
+
+def collect(remote: Remote, target: Path) -> list[str]:
+    """Collect from all nodes of *remote* in parallel, and return a message for each node or part that is missing.
+
+    *target* is an archive if it ends in ``.tar``, ``.tar.gz`` or ``.tgz``, and otherwise a new directory. Only its
+    owner can read it. It has a directory for each node, and the returned messages in ``missing.txt``.
+
+    Raises:
+        Problem: *target* exists or cannot be written, or this machine is to be read without root (Unavailable).
+        Failed: Nothing could be collected from any node.
+    """
+    if os.path.lexists(target):
+        raise Problem(f"{target} exists already: choose another output path")
+    if isinstance(remote, LocalRemote) and os.geteuid():
+        raise Unavailable("collecting from this node needs root; or name the cluster's nodes with --host")
+    nodes = call_each(lambda node: _collect_node(remote, node), remote.nodes)
+    secrets = {secret for collected in nodes.values() for secret in collected.secrets}
+    problems = [printable(mask(problem, secrets)) for collected in nodes.values() for problem in collected.problems]
+    texts = {
+        f"{node}/{name}": mask(text, secrets)
+        for node, collected in nodes.items()
+        for name, text in collected.texts.items()
+    }
+    if not texts:
+        raise Failed("; ".join(problems))
+    if problems:
+        texts["missing.txt"] = "".join(f"{problem}\n" for problem in problems)
+    try:
+        _write(target, texts)
+    except OSError as error:
+        raise Problem(f"cannot write {target}: {error.strerror or error}") from error
+    return problems
+
+
+def _collect_node(remote: Remote, node: str) -> _Collected:
+    collected = _Collected()
+    try:
+        # Without the node's secrets, its logs could not be redacted.
+        for path, text in node_files.read(remote, node, CONFIGURATION, each=MAX_FILE, follow_links=True).items():
+            # The names of policy rules, such as identity:validate_token, look like those of secrets.
+            collected.secrets.update(() if "policy" in path else secrets_in(text))
+        collected.secrets.update(stored_cib_secrets(remote, node))
+    except Failed as failure:
+        collected.problems.append(f"nothing was collected from {node}: {failure}")
+        return collected
+    for part in (*COMMANDS, *LOGS):
+        try:
+            if part in COMMANDS:
+                collected.texts[part] = command_output(remote, node, COMMANDS[part])
+            else:
+                logs = node_files.read(remote, node, (part,), each=MAX_FILE, total=MAX_DIRECTORY)
+                collected.texts |= {f"log/{path.removeprefix('/var/log/')}": text for path, text in logs.items()}
+        except LoginFailed as failure:
+            # Each further attempt would wait for the connection to time out.
+            collected.problems.append(f"{part} and later parts were not collected from {node}: {failure}")
+            break
+        except Failed as failure:
+            collected.problems.append(f"{part} was not collected from {node}: {failure}")
+    # Fence agents log the passwords that their resources have.
+    collected.secrets.update(cib_secrets(collected.texts.get("cib.xml", "")))
+    return collected
+
+
+def cib_secrets(xml: str) -> set[str]:
+    """Return the secrets in the text of a CIB, both as XML escapes them and as an agent receives them."""
+    escaped = {secret for _, secret in find_secrets(xml)}
+    return escaped | {html.unescape(secret) for secret in escaped}
+
+
+def stored_cib_secrets(remote: Remote, node: str) -> set[str]:
+    """Return the present and former secrets in the CIB files of *node*. Raises Failed."""
+    versions = node_files.read(remote, node, (CIB_DIRECTORY,), each=MAX_FILE, total=MAX_DIRECTORY)
+    # There are up to 100 versions, which have most lines in common.
+    return cib_secrets("\n".join({line for text in versions.values() for line in text.splitlines()}))
+
+
+def secrets_in(text: str) -> Iterator[str]:
+    """Yield the passwords and keys in the *text* of a configuration file. A file with one word is a secret itself."""
+    if len(words := text.split()) == 1:
+        yield words[0]
+    # The comments have examples such as mysql://user:password@host.
+    settings = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith(("#", ";")))
+    # A URL may list several logins, which find_secrets() takes for one long password.
+    for _, secret in find_secrets(settings) + find_secrets(settings.replace(",", "\n://")):
+        yield from (secret, unquote(secret))
+    yield from _TSIG_SECRET.findall(settings)
+    for key in _PRIVATE_KEY.findall(settings):
+        yield from key.split()
+
+
+def mask(text: str, secrets: Collection[str] = ()) -> str:
+    """Redact anything that looks like a secret, and the *secrets* of at least MIN_SECRET_LENGTH characters."""
+    # The longest come first, because one secret may contain another.
+    for secret in sorted(secrets, key=len, reverse=True):
+        if len(secret) >= MIN_SECRET_LENGTH:
+            text = text.replace(secret, REDACTED)
+    return redact(text)
+
+
+def command_output(remote: Remote, node: str, command: str) -> str:
+    """Return what the shell *command* prints on *node*, including its errors. Raises Unreachable."""
+    return remote.run(node, ["sh", "-c", f"{command} 2>&1"], timeout=_COMMAND_TIMEOUT).out
+
+
+def write_below(folder: Path, name: str, text: str) -> None:
+    """Write a file whose *name* a node supplied, unless the name leads out of *folder*. Raises OSError."""
+    if is_safe_path(name):
+        path = folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(_file_content(text))
+
+
+def _file_content(text: str) -> bytes:
+    """Encode *text* without the characters that would control the terminal of someone who reads it with cat or grep."""
+    return _CONTROL_CHARACTER.sub(" ", text).encode(errors="replace")
+
+
+def _write(target: Path, texts: Mapping[str, str]) -> None:
+    target.parent.mkdir(parents=True, exist_ok=True)
+    if not target.name.endswith((".tar", ".tar.gz", ".tgz")):
+        target.mkdir(mode=0o700)
+        for name, text in texts.items():
+            write_below(target, name, text)
+        return
+    with (
+        open(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream,
+        tarfile.open(fileobj=stream, mode="w" if target.suffix == ".tar" else "w:gz") as archive,
+    ):
+        for name in filter(is_safe_path, texts):
+            content, entry = _file_content(texts[name]), tarfile.TarInfo(f"quorate-bundle/{name}")
+            entry.size, entry.mtime = len(content), int(time.time())
+            archive.addfile(entry, io.BytesIO(content))

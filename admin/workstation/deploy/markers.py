@@ -1,0 +1,52 @@
+"""The steps of an unfinished change that are pending on a node. Each is an empty file in /var/lib/quorate-deploy."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+
+from quorate.admin.workstation.cluster import Cluster
+from quorate.admin.workstation.deploy import shell
+from quorate.lib.cluster.parallel import call_each
+
+RUN = "run"
+"""A run has begun and not finished."""
+PREPARE = "prepare"
+"""A run has begun to set the node up. This counts only while nothing shows that the node has served since."""
+PASSWORDS = "passwords"
+"""The site's passwords are newer than the node's."""
+OLD_ACCOUNTS = "old-accounts"
+"""The accounts from before a rotation still exist."""
+PLAIN_LOGINS = "plain-logins"
+"""The database's accounts may still require TLS, although ``tls: all`` is off."""
+RELOAD_COROSYNC = "reload-corosync"
+RESTART_COROSYNC = "restart-corosync"
+RESTART = "restart."
+"""The prefix for the name of a service that must read its files again."""
+STOP_EVERYWHERE = "stop-everywhere."
+"""The prefix for the id of a primitive whose outage has begun."""
+
+_STEPS = (RUN, PREPARE, PASSWORDS, OLD_ACCOUNTS, PLAIN_LOGINS, RELOAD_COROSYNC, RESTART_COROSYNC)
+
+
+def is_valid(name: str) -> bool:
+    """Return whether *name* is a marker, and therefore a plain file name."""
+    if name.startswith((RESTART, STOP_EVERYWHERE)):
+        return re.fullmatch(r"[\w.-]{1,200}", name) is not None
+    return name in _STEPS
+
+
+def add(cluster: Cluster, nodes: Collection[str], names: Collection[str]) -> None:
+    """Record on the disks of *nodes* that the steps *names* are pending. Raises Failed."""
+    _change(cluster, nodes, "add", names)
+
+
+def remove(cluster: Cluster, nodes: Collection[str], names: Collection[str]) -> None:
+    """Record on the disks of *nodes* that the steps *names* are done. Raises Failed."""
+    _change(cluster, nodes, "remove", names)
+
+
+def _change(cluster: Cluster, nodes: Collection[str], action: str, names: Collection[str]) -> None:
+    # A name can contain the id of a primitive, which comes from a node.
+    if valid := sorted(filter(is_valid, names)):
+        call_each(lambda node: shell.run(cluster.remote, node, "markers", action, *valid), nodes)

@@ -1,0 +1,139 @@
+"""Give the running nodes their new files and accounts, one node at a time. ``deploy`` and ``rotate`` share this."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import AbstractContextManager, nullcontext
+
+from quorate.admin.workstation.deploy import configuration, markers
+from quorate.admin.workstation.deploy.accounts import Accounts
+from quorate.admin.workstation.deploy.change import Change
+from quorate.admin.workstation.deploy.configuration_files import ConfigurationFiles
+from quorate.admin.workstation.deploy.identity import Identity
+from quorate.admin.workstation.deploy.plan import NodePlan, Plan
+from quorate.admin.workstation.deploy.rollout import Rollout
+from quorate.admin.workstation.deploy.schemas import CELL_BROKERS, Schemas
+from quorate.admin.workstation.deploy.trial import Trial
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS
+from quorate.cib.topology.model import SENTINEL
+
+
+class NodeUpdates:
+    """Installs *files* on the running nodes of *change*. Each method raises Failed at the first node that fails."""
+
+    def __init__(self, change: Change, files: ConfigurationFiles) -> None:
+        self._change = change
+        self._files = files
+        self._pacemaker = change.pacemaker
+        self._step = change.progress.step
+        self.rollout = Rollout(change.pacemaker, change.site)
+
+    @property
+    def accounts(self) -> Accounts:
+        """The services' accounts, with the secrets that were last rendered."""
+        return Accounts(self._pacemaker, self._change.site, self._change.secrets, self._files.rendered)
+
+    @property
+    def identity(self) -> Identity:
+        """The cluster's Keystone."""
+        return Identity(self._change.cluster, self._change.site, self._change.secrets)
+
+    @property
+    def schemas(self) -> Schemas:
+        """The services' databases."""
+        return Schemas(self._pacemaker, self._change.site, self._change.secrets)
+
+    def roll_out(self, plan: Plan) -> None:
+        """Replace the files of the running nodes, and restart the services that read them."""
+        if plan.is_pending(markers.PASSWORDS):
+            with self._step("creating the new accounts"):
+                self.accounts.create()
+                if self._has("keystone"):
+                    self.identity.add_users(self.identity.service_users())
+                # The cells of a cluster that was built by hand contain the old passwords.
+                self.update_cells(without=plan.adding)
+        nodes = {node.name: node for node in plan.running if node.files or node.restarts}
+        if not plan.restarts_corosync:
+            for name in self.rollout.order(nodes):
+                self._update(nodes[name], plan)
+        if self._brokers(without=plan.adding) < self._brokers():
+            self.update_cells()
+
+    def _update(self, node: NodePlan, plan: Plan) -> None:
+        live = self._pacemaker.cib()
+        # What was stopped on all nodes has read the new files already.
+        services = {name for name in node.restarts if configuration.primitive_of(live, name) not in plan.outages}
+        restarts = sorted(name for name in services - {"haproxy"} if configuration.primitive_of(live, name))
+
+        def install() -> None:
+            if not plan.outages:
+                self._files.install(node)
+            if "haproxy" in services:
+                self.rollout.reload_proxy(node.name)
+
+        if restarts:
+            title = f"restarting {', '.join(restarts)} on {node.name}"
+        else:
+            title = f"finishing the change on {node.name}" if plan.outages else f"updating {node.name}"
+        with self._step(title):
+            with self._trial_of_reloads(node, plan):
+                self.rollout.restart(node.name, restarts, install, may_repair=True)
+            done = [markers.RESTART + name for name in (*node.restarts, SENTINEL)]
+            markers.remove(self._change.cluster, [node.name], done)
+
+    def _trial_of_reloads(self, node: NodePlan, plan: Plan) -> AbstractContextManager[None]:
+        """Put back the files that take effect without a restart, if they do harm.
+
+        A restarted service that fails gets no clients, but a proxy with a bad file keeps them.
+        """
+        proxy = node.restarts & {"haproxy"}
+        paths = tuple(
+            file.path
+            for file in self._files.changing(node)
+            # Keys are never taken back. Corosync has had its own trial, and only a deployment reads the SQL files.
+            if set(file.read_by) <= proxy and not file.key_store and not file.path.endswith(("corosync.conf", ".sql"))
+        )
+        if not (paths or proxy) or "haproxy" in plan.outages:
+            return nullcontext()
+
+        def undo() -> None:
+            self._files.restore(NodePlan(node.name, files=paths, restarts=proxy))
+            if proxy:
+                self.rollout.reload_proxy(node.name)
+
+        subject = f"{', '.join(paths) or 'HAProxy'} on {node.name}"
+        return Trial(self._pacemaker, [node.name]).undone_by(undo, subject)
+
+    def update_cells(self, without: Collection[str] = ()) -> None:
+        """Make Nova's cells, if there are any, follow its configuration, leaving out the brokers *without*."""
+        if any(self._has(service.name) for service in self._change.site.services.values() if service.project == "nova"):
+            with self._step("updating Nova's cells"):
+                self.schemas.update_cells(self._brokers(without))
+
+    def _brokers(self, without: Collection[str] = ()) -> int:
+        """Return how many brokers a cell may list. That must not exceed the configuration of a node that is older."""
+        services = self._change.site.services
+        hosts = services["rabbitmq"].hosts if "rabbitmq" in services else {}
+        return max(1, min(len(hosts.keys() - set(without)), CELL_BROKERS))
+
+    def _has(self, service: str) -> bool:
+        return service in self._change.site.services and bool(
+            configuration.primitive_of(self._pacemaker.cib(), service)
+        )
+
+    def remove_old_accounts(self, plan: Plan) -> None:
+        """Remove the accounts from before a rotation of the passwords, unless a client still uses them."""
+        if not plan.is_pending(markers.OLD_ACCOUNTS):
+            return
+        with self._step("removing the old accounts"):
+            if clients := self.accounts.clients_of_old():
+                self._change.progress.note(
+                    f"The old accounts remain, because {', '.join(clients[:5])} still use them. Install the files in "
+                    f"{self._change.directory.path}/nodes/{HYPERVISORS}, restart the services there, and run "
+                    "`quorate deploy`."
+                )
+                return
+            self.accounts.remove_old()
+            if self._has("keystone"):
+                self.identity.disable_old_users()
+            markers.remove(self._change.cluster, self._change.cluster.nodes, [markers.OLD_ACCOUNTS])

@@ -1,0 +1,336 @@
+"""Examine the machines of a cluster, and compare them with its topology and its site directory."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from lxml import etree
+
+from quorate.admin.node.rabbitmq.ctl import Ctl
+from quorate.admin.workstation.cluster import Cluster
+from quorate.admin.workstation.deploy import (
+    configuration,
+    identity,
+    keys,
+    machines,
+    markers,
+    preflight,
+    projects,
+    queues,
+)
+from quorate.admin.workstation.deploy.change import Change
+from quorate.admin.workstation.deploy.configuration_files import ConfigurationFiles
+from quorate.admin.workstation.deploy.pacemaker import Pacemaker
+from quorate.admin.workstation.deploy.plan import (
+    MOVE,
+    TLS,
+    NodePlan,
+    Plan,
+    incompatible_services,
+    needs_corosync_restart,
+    plan_node,
+    require_quorum,
+    require_subnets,
+)
+from quorate.admin.workstation.deploy.rollout import restart_outages
+from quorate.admin.workstation.deploy.site_directory import DEPLOYED_CIB
+from quorate.admin.workstation.deploy.survey import CorosyncConf, Questions
+from quorate.admin.workstation.nodeconfig import corosync, rabbitmq
+from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT, KEY_REPOSITORIES
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, require_deployable
+from quorate.admin.workstation.nodeconfig.secrets import NODE_IDS
+from quorate.cib.canonical.normalize import normalize
+from quorate.cib.generate.xml import render_cib
+from quorate.cib.lint.check import check_change
+from quorate.cib.plan import diff, history_workarounds, push
+from quorate.cib.plan.plan import outages
+from quorate.cib.scheduler.runner import parse
+from quorate.cib.topology.build import build
+from quorate.cib.topology.model import Node
+from quorate.lib.cluster.crm_mon import ClusterStatus
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.errors import Failed, Problem
+
+_UNKNOWN_CATALOG = (
+    "Keystone does not answer, so this plan cannot tell whether an endpoint moves. "
+    "If you have changed an address or a port of the front end, repair Keystone first"
+)
+
+
+class Planner:
+    """What the topology and the site directory of *change* ask for, and how the machines differ from it.
+
+    It renders *files*. *allowed* names the lint rules whose errors the operator accepts.
+
+    Attributes:
+        wanted: The topology's CIB.
+    """
+
+    def __init__(self, change: Change, files: ConfigurationFiles, allowed: Collection[str]) -> None:
+        self._change = change
+        self._cluster = change.cluster
+        self._site = change.site
+        self._files = files
+        self._allowed = allowed
+        self._deployed: etree._Element | None = None
+        self.wanted = parse(render_cib(build(change.cluster.topology)))
+
+    def plan(self) -> Plan:
+        """Identify the machines, and compare them with the topology. Changes nothing. Raises Problem."""
+        change = self._change
+        push.require_tools()
+        require_deployable(self._site)
+        with change.progress.step("examining the machines"):
+            self._deployed = change.directory.deployed_cib()
+            stored = change.directory.secrets()
+            self._files.render(stored)
+            change.identify(self._questions)
+            require_subnets(self._cluster.topology, change.facts.values())
+            secrets = self._with_keys_in_use(self._with_node_ids(stored))
+            rendered = self._files.render(queues.with_broker_version(self._site, secrets, change.facts))
+            plan = Plan(
+                tuple(call_each(self._plan_node, self._cluster.topology.nodes).values()),
+                adopts=bool(change.members) and not change.is_recorded,
+                warnings=(*rendered.warnings, *preflight.advice(self._site)),
+            )
+            plan = self._plan_running_cluster(plan) if plan.running else self._plan_start(plan)
+            # A removal that has finished may be repeated. The site remembers the id of every node that it has had.
+            for name in change.intent.removes:
+                if name not in plan.leaving and f"{NODE_IDS}/{name}" not in secrets:
+                    raise Problem(f"--remove-node: {self._cluster} has no node {name!r}, so nothing was changed")
+            changed = [self._checkable(node) for node in plan.nodes if node.files and not node.is_new]
+            call_each(partial(self._files.rehearse, before_outage=bool(plan.outages)), changed)
+        return plan
+
+    def _checkable(self, node: NodePlan) -> NodePlan:
+        """Return the plan of *node* without the new files whose owner may only come with a missing package."""
+        if not node.packages:
+            return node
+        present = self._change.facts[node.name].files
+        files = (file for file in self._files.of(node.name) if file.path in present or file.group == "root")
+        paths = tuple(file.path for file in files if file.path in present or not file.log_directory)
+        return replace(node, files=paths, is_complete=False)
+
+    def _questions(self, node: str) -> Questions:
+        files = self._files.of(node)
+        return Questions(
+            files,
+            packages=projects.packages(self._site, node),
+            programs=sorted({device.agent for device in self._cluster.topology.fencing}),
+            options=[file.path for file in files if b"[oslo_messaging_rabbit]" in file.content],
+        )
+
+    def _plan_node(self, node: Node) -> NodePlan:
+        change, files = self._change, self._files.of(node.name)
+        is_member = node.name in change.members
+        needs = plan_node(self._site, node, change.facts[node.name], files, change.agents, is_member=is_member)
+        return replace(needs, corrections=machines.adapt(self._cluster, node.name, dry_run=True))
+
+    def _with_node_ids(self, secrets: Mapping[str, bytes]) -> dict[str, bytes]:
+        """Return the site's *secrets* with the Corosync ids that are in use and that it does not know yet."""
+        result = dict(secrets)
+        for facts in self._change.members.values():
+            for name in (*self._cluster.nodes, *self._change.intent.removes):
+                if name in facts.corosync.nodes and facts.corosync.nodes[name].id:
+                    result.setdefault(f"{NODE_IDS}/{name}", b"%d\n" % facts.corosync.nodes[name].id)
+        return result
+
+    def _with_keys_in_use(self, secrets: dict[str, bytes]) -> dict[str, bytes]:
+        """Return the site's *secrets* with any keys that were rotated on the nodes."""
+        keystone = self._site.services.get("keystone")
+        if keystone is None:
+            return secrets
+        fragment = f"{keystone.parameters['config']}.d/{FRAGMENT}"
+        hosts = {node: facts for node, facts in self._change.members.items() if node in keystone.hosts}
+        for name in KEY_REPOSITORIES.values():
+            own = keys.repository(secrets, name)
+            # Keystone's package creates random keys, which an interrupted run has not replaced yet.
+            installed = {
+                node: facts.keys.get(name, {})
+                for node, facts in hosts.items()
+                if fragment in facts.files or not (own and markers.RUN in facts.pending)
+            }
+            secrets = keys.with_repository(secrets, name, keys.choose(name, own, installed))
+        return secrets
+
+    def _require_unused_addresses(self, live: etree._Element | None) -> None:
+        """Raise Problem if another host has a floating address that is new to the cluster."""
+        known = configuration.addresses(live) | configuration.addresses(self._deployed)
+        for facts in self._change.facts.values():
+            known |= facts.addresses
+        preflight.require_unused(self._cluster, configuration.addresses(self.wanted) - known)
+
+    def _plan_start(self, plan: Plan) -> Plan:
+        """Complete *plan* for a cluster that is new, or that is down."""
+        for facts in self._change.members.values():
+            if facts.corosync.nodes.keys() != set(self._cluster.nodes):
+                raise Problem("nodes: the cluster is down, so its members cannot change. Start it, and try again")
+        check_change(None, self.wanted, self._allowed)
+        if self._change.members:
+            return plan
+        self._require_unused_addresses(None)
+        devices = configuration.changed_devices(None, self.wanted)
+        return replace(plan, new_services=self.services_missing_in(None), new_devices=devices)
+
+    def _plan_running_cluster(self, plan: Plan) -> Plan:
+        """Add what concerns the whole cluster to the plans of its nodes."""
+        pacemaker = self._change.running_pacemaker()
+        live, status = pacemaker.cib(), pacemaker.status()
+        preflight.require_managed(status, self._cluster.nodes)
+        known = [node.name for node in status.nodes if not node.remote]
+        if configuration.primitives(live):
+            require_quorum(self._site, known)
+        self._require_unused_addresses(live)
+        target = self.target(live)
+        # The check would lack a password that only the CIB has.
+        untestable = configuration.changed_devices(target, self.wanted)
+        before, after = configuration.without_hold(live), configuration.without_hold(target)
+        plan = replace(
+            plan,
+            adding=tuple(name for name in self._cluster.nodes if name not in known),
+            leaving=tuple(name for name in self._change.intent.removes if name in known),
+            new_services=self.services_missing_in(live),
+            new_devices=tuple(name for name in configuration.changed_devices(live, target) if name not in untestable),
+            cib=tuple(map(_describe, diff.differences(normalize(before), normalize(after)))),
+        )
+        plan = self._with_corosync(plan)
+        causes = self._queue_outages(plan.running, live, status) | self._outages(pacemaker, plan, live, target)
+        plan = self._with_catalog(replace(plan, outages=causes), pacemaker.cluster, live, status)
+        warnings = list(plan.warnings)
+        if {TLS, MOVE}.intersection(plan.outages.values()) and HYPERVISORS in self._files.rendered.files:
+            path = f"{self._change.directory.path}/nodes/{HYPERVISORS}"
+            warnings.append(f"after this change, hypervisors and other clients need the new settings, as in {path}")
+        if plan.has_work:
+            staying = configuration.with_members(before, (), plan.leaving)
+            final = self.target(configuration.with_members(staying, plan.adding, ()))
+            warnings += check_change(staying, final, self._allowed)
+        return replace(plan, warnings=tuple(warnings))
+
+    def _with_corosync(self, plan: Plan) -> Plan:
+        file = next(file for file in self._files.of(plan.running[0].name) if file.path == corosync.CONFIGURATION)
+        wanted = CorosyncConf.parse(file.content.decode())
+        changed = [self._change.facts[node.name].corosync for node in plan.running if file.path in node.files]
+        if any(needs_corosync_restart(old, wanted) for old in changed) or plan.is_pending(markers.RESTART_COROSYNC):
+            return replace(plan, restarts_corosync=True)
+        if plan.adding and any(old.totem != wanted.totem for old in changed):
+            raise Problem(
+                "config.corosync: a change of these options cannot be undone once a node has joined, so nothing was "
+                "changed. Deploy the options first, and then the new nodes"
+            )
+        return replace(plan, reloads_corosync=bool(changed) or plan.is_pending(markers.RELOAD_COROSYNC))
+
+    def _with_catalog(self, plan: Plan, ours: Cluster, live: etree._Element, status: ClusterStatus) -> Plan:
+        """Return *plan* with the changes in Keystone, and with the outage that a move of the front end needs."""
+        keystone = configuration.primitive_of(live, "keystone")
+        if not keystone or "keystone" not in self._site.services:
+            return plan
+        changes = None
+        if any(instance.resource == keystone and instance.healthy for instance in status.instances):
+            # A Keystone that does not work must not prevent the change that repairs it.
+            with suppress(Failed):
+                changes = identity.Identity(ours, self._site, self._change.secrets).register(
+                    applies=False, may_bypass=True
+                )
+        plan = replace(plan, catalog=tuple(changes or ()))
+        if not any(node.is_running and "haproxy" in node.restarts for node in plan.nodes):
+            return plan
+        if changes is None:
+            # If Keystone stops anyway, such as after an interrupted move, there is no outage to miss.
+            return plan if keystone in plan.outages else replace(plan, warnings=(*plan.warnings, _UNKNOWN_CATALOG))
+        dropped = configuration.addresses(live) - configuration.addresses(self.target(live))
+        if any(
+            (old.scheme, old.netloc.rpartition(":")[2]) != (new.scheme, str(new.port)) or old.hostname in dropped
+            for old, new in identity.internal_moves(changes)
+        ):
+            return replace(plan, outages={**self._users_of_catalog(live), **plan.outages})
+        return plan
+
+    def _users_of_catalog(self, live: etree._Element) -> dict[str, str]:
+        """Return the outages for a move of the front end.
+
+        The services find each other in Keystone's catalog, which has one URL for all nodes. While only some proxies
+        have moved, that URL is wrong for the others, so a restart of one node at a time could never finish.
+        """
+        names = [
+            "haproxy",
+            *(service.name for service in self._site.services.values() if service.project or service.is_http),
+        ]
+        return dict.fromkeys(filter(None, (configuration.primitive_of(live, name) for name in names)), MOVE)
+
+    def _queue_outages(
+        self, running: Sequence[NodePlan], live: etree._Element, status: ClusterStatus
+    ) -> dict[str, str]:
+        """Return the brokers and their clients if the type of the queues changes. See :mod:`.queues`."""
+        files = [
+            file
+            for node in running
+            for file in queues.changed_files(self._change.facts[node.name], self._files.of(node.name))
+        ]
+        if not files:
+            return {}
+        broker = configuration.primitive_of(live, "rabbitmq")
+        vhost = rabbitmq.services_vhost(self._site.services["rabbitmq"])
+        for node in [
+            instance.node for instance in status.instances if instance.resource == broker and instance.healthy
+        ][:1]:
+            ctl = Ctl(Gateway(self._cluster.remote, node))
+            queues.require_no_obstacle(ctl.rows("list_queues", "--vhost", vhost, "name", "type", "durable"), files[0])
+        clients = sorted({configuration.primitive_of(live, name) for file in files for name in file.read_by})
+        return dict.fromkeys(filter(None, (broker, *clients)), queues.CAUSE)
+
+    def _outages(
+        self, pacemaker: Pacemaker, plan: Plan, live: etree._Element, target: etree._Element
+    ) -> dict[str, str]:
+        present = configuration.primitives(live)
+        if plan.restarts_corosync:
+            devices = live.xpath("configuration/resources//primitive[@class='stonith']/@id")
+            return {name: "Corosync must restart" for name in present if name not in devices}
+        # apply() avoids the restarts that only a probe record would cause, and moves the resources of leaving nodes.
+        before, after = (
+            history_workarounds.clear_stale_history(configuration.without_hold(version)) for version in (live, target)
+        )
+        causes = {
+            name: "the topology no longer has it"
+            if risk.code == "last-instance"
+            else "Pacemaker cannot reload the change"
+            for name, risk in outages(before, after).items()
+            if not configuration.is_address(live, name)
+        }
+        for marker in sorted({marker for node in plan.running for marker in node.pending}):
+            if marker.startswith(markers.STOP_EVERYWHERE):
+                causes[marker.removeprefix(markers.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"
+        causes |= restart_outages(pacemaker, self._site, {name for node in plan.running for name in node.restarts})
+        for name, cause in incompatible_services(self._site, plan.running, self._change.facts).items():
+            causes[configuration.primitive_of(live, name)] = cause
+        return {name: cause for name, cause in causes.items() if name in present}
+
+    def services_missing_in(self, live: etree._Element | None) -> tuple[str, ...]:
+        """Return the names of the topology's services that the CIB *live* lacks, which is all without one."""
+        wanted = (name for name in self._site.services if configuration.primitive_of(self.wanted, name))
+        return tuple(name for name in wanted if live is None or not configuration.primitive_of(live, name))
+
+    def target(self, live: etree._Element, postponed: Collection[str] = ()) -> etree._Element:
+        """Return the CIB *live* with what the topology states, except for the top-level resources in *postponed*."""
+        return configuration.target(live, self.wanted, self._deployed, self._cluster.topology.implied, postponed)
+
+    def save_cib(self) -> None:
+        """Record in the site directory that the CIB has been deployed."""
+        self._change.directory.write(DEPLOYED_CIB, etree.tostring(self.wanted, encoding="unicode"))
+
+    def restore_saved_cib(self) -> None:
+        """Undo :meth:`save_cib`."""
+        if self._deployed is not None:
+            self._change.directory.write(DEPLOYED_CIB, etree.tostring(self._deployed, encoding="unicode"))
+
+    def is_managed(self, service: str) -> bool:
+        """Return whether the topology's CIB has *service*, with any agent."""
+        return service in self._site.services and bool(configuration.primitive_of(self.wanted, service))
+
+
+def _describe(change: diff.Change) -> str:
+    shows_values = change.action != diff.REMOVED and change.name and change.values
+    return f"{change.label} is {change.action}" + (f": {change.values}" if shows_values else "")

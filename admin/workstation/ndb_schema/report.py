@@ -1,0 +1,122 @@
+"""Render findings and conversions as text or as JSON-compatible data."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict
+
+from quorate.admin.workstation.ndb_schema.behaviour import DIFFERENCES
+from quorate.admin.workstation.ndb_schema.convert import Conversion
+from quorate.admin.workstation.ndb_schema.edits import Change
+from quorate.admin.workstation.ndb_schema.fixes import Refusal
+from quorate.admin.workstation.ndb_schema.rules import RULES, Finding, Severity
+from quorate.admin.workstation.ndb_schema.schema import Schema
+
+Json = dict[str, object]
+
+
+def verdict(findings: Iterable[Finding]) -> str:
+    """Return ``invalid`` if NDB would reject something, else ``unknown`` if something was not checked, or ``valid``."""
+    severities = {finding.rule.severity for finding in findings}
+    return "invalid" if Severity.ERROR in severities else "unknown" if Severity.UNKNOWN in severities else "valid"
+
+
+def summary(findings: Iterable[Finding]) -> str:
+    """Count the errors and the statements that were not checked. Return "" if there are none."""
+    counts = Counter(finding.rule.severity for finding in findings)
+    errors, unknown = counts[Severity.ERROR], counts[Severity.UNKNOWN]
+    parts = (errors and format_count(errors, "error"), unknown and f"{format_count(unknown, 'statement')} not checked")
+    return ", ".join(part for part in parts if part)
+
+
+def format_count(count: int, noun: str) -> str:
+    """Return, for example, ``1 table`` or ``2 tables``."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def as_text(name: str, schema: Schema, findings: Sequence[Finding], *, differences: bool = False) -> str:
+    """Render one line per finding and a summary. With *differences*, add the runtime differences from InnoDB."""
+    lines = [format_finding(name, finding) for finding in findings]
+    lines.append(f"{name}: {format_count(len(schema.tables), 'table')}: {summary(findings) or 'compatible with NDB'}")
+    if differences:
+        lines += ["", "Runtime differences from InnoDB:"]
+        for difference in DIFFERENCES:
+            error = f" ({difference.error})" if difference.error else ""
+            lines += [f"  {difference.id}{error}: {difference.description};", f"    {difference.workaround}"]
+    return "\n".join(lines) + "\n"
+
+
+def as_json(name: str, schema: Schema, findings: Sequence[Finding], *, differences: bool = False) -> Json:
+    """Return the contents of :func:`as_text` as data. ``compatible`` is None if the verdict is unknown."""
+    data: Json = {
+        "file": name,
+        "tables": len(schema.tables),
+        "compatible": {"valid": True, "invalid": False}.get(verdict(findings)),
+        "findings": [_finding_json(finding) for finding in findings],
+    }
+    if differences:
+        data["differences"] = [{**asdict(difference), "error": difference.error or None} for difference in DIFFERENCES]
+    return data
+
+
+def notes(name: str, conversion: Conversion) -> Iterator[str]:
+    """Yield one line for each warning, and for each other change to a column, key or option."""
+    narrowed = {(narrowing.table.label, narrowing.column.name) for narrowing in conversion.narrowings}
+    fixed = {rule.id for rule in RULES}
+    lines = [(finding.line, format_finding(name, finding)) for finding in conversion.warnings]
+    lines += [
+        (change.line, f"{_place(name, change)}changed: {change.reason} [{change.kind}]")
+        for change in conversion.changes
+        if change.kind in fixed and (change.table, change.column) not in narrowed
+    ]
+    return (text for _, text in sorted(lines))
+
+
+def refusals(name: str, refused: Iterable[Refusal]) -> Iterator[str]:
+    """Yield one line for each error that cannot be fixed automatically."""
+    for refusal in refused:
+        yield f"{format_finding(name, refusal.finding)}; not converted: {refusal.reason}"
+
+
+def changes_json(name: str, conversion: Conversion) -> Json:
+    """Return the changes and their reasons as data."""
+    return {
+        "file": name,
+        "changes": [
+            {
+                "kind": change.kind,
+                "table": change.table or None,
+                "column": change.column or None,
+                "line": change.line,
+                "reason": change.reason,
+            }
+            for change in conversion.changes
+        ],
+        "warnings": [_finding_json(finding) for finding in conversion.warnings],
+    }
+
+
+def format_finding(name: str, finding: Finding) -> str:
+    """Return the line for *finding* in the file *name*."""
+    rule = finding.rule
+    error = f", MySQL error {rule.error}" if rule.error else ""
+    return f"{_place(name, finding)}{rule.severity}: {finding.reason} [{rule.id}{error}]"
+
+
+def _place(name: str, item: Finding | Change) -> str:
+    subject = ".".join(filter(None, (item.table, item.column)))
+    return f"{name}:{item.line}: {subject}: " if subject else f"{name}:{item.line}: "
+
+
+def _finding_json(finding: Finding) -> Json:
+    return {
+        "rule": finding.rule.id,
+        "severity": str(finding.rule.severity),
+        "error": finding.rule.error or None,
+        "evidence": str(finding.rule.evidence),
+        "table": finding.table or None,
+        "column": finding.column or None,
+        "line": finding.line,
+        "reason": finding.reason,
+    }

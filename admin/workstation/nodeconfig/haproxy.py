@@ -1,0 +1,85 @@
+"""haproxy.cfg: one active database server, and load-balanced HTTP services."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.admin.workstation.nodeconfig import tls
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS, majority_check
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK, PROXY_CERTIFICATE, Host, Site
+from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.lib.errors import Problem
+from quorate.lib.system.addresses import excludes
+
+_UPLOADS = ("glance-api", "dashboard")
+"""The services that receive images, which can take any time."""
+
+
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the files of *host*. Raises Problem if an HTTPS service would lose TLS, or HAProxy cannot reach one."""
+    if host.name not in site.proxy_hosts:
+        return
+    if not site.proxied:
+        site.warnings.add("frontend: no service needs a proxy, so haproxy.cfg is not rendered")
+        return
+    http = [site.services[name] for name in site.proxied if site.services[name].is_http]
+    for service in http:
+        bind = service.parameters["bind"]
+        if bind and any(excludes(bind, server.address, service.port) for server in service.hosts.values()):
+            raise Problem(
+                f"services.{service.name}.parameters.bind: HAProxy connects to each node's address, not {bind}"
+            )
+        if service.uses_tls and site.frontend.addresses and not site.certificate:
+            raise Problem(f"frontend: {service.name} uses TLS, but HAProxy would serve plain HTTP; set 'certificate'")
+    # The database stays off the front end addresses, unless a client has no proxy on its own node.
+    remote_clients = any(
+        service.databases and service.hosts.keys() - site.proxy_hosts for service in site.services.values()
+    )
+    if remote_clients and site.database and ("public", site.internal_address) in site.frontend.addresses:
+        site.warnings.add("frontend: the database is offered on the public address; add one named 'internal'")
+    settings = {"maxconn": "8000", "user": "haproxy", "group": "haproxy"} | site.config.options("haproxy")
+    database_address = site.internal_address if remote_clients else None
+    # Only Neutron's agents use the metadata API.
+    addresses = {
+        service.name: [
+            ip for label, ip in site.frontend.addresses if (label, service.name) != ("public", "nova-metadata")
+        ]
+        for service in http
+    }
+    listeners = {
+        "database": 0 if site.database is None else 2 if database_address else 1,
+        "loopback": sum(bool(service.project) for service in http),
+        "front_end": sum(map(len, addresses.values())),
+    }
+    galera_members = len(site.services["galera"].hosts) if "galera" in site.services else 0
+    content = render_template(
+        "haproxy.cfg",
+        site=site,
+        host=host,
+        loopback=LOOPBACK,
+        settings=settings,
+        limits=_limits(settings["maxconn"], listeners),
+        checks=CHECKS,
+        majority=majority_check(galera_members) if galera_members > 1 else None,
+        database_address=database_address,
+        addresses=addresses,
+        uploads=_UPLOADS,
+        http_services=http,
+    )
+    yield ConfigFile("/etc/haproxy/haproxy.cfg", content, checker="haproxy")
+    if site.certificate == PROXY_CERTIFICATE:
+        yield ConfigFile(PROXY_CERTIFICATE, b"".join(tls.identity(site, host, secrets)), mode=0o600)
+
+
+def _limits(maxconn: str, listeners: dict[str, int]) -> dict[str, int]:
+    """Return the connection limit of one listener of each kind, given the number of *listeners* of each.
+
+    The kinds get equal shares of *maxconn*. Raises Problem if that leaves a listener without a connection.
+    """
+    used = {kind: count for kind, count in listeners.items() if count}
+    least = len(used) * max(used.values(), default=0)
+    if not maxconn.isdecimal() or int(maxconn) < least:
+        raise Problem(f"config.haproxy.maxconn: must be a number of at least {least}, because the listeners share it")
+    return {kind: int(maxconn) // len(used) // count for kind, count in used.items()}

@@ -1,0 +1,66 @@
+"""memcached's options, and those of the services that use it as their shared cache."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Host, Site
+from quorate.admin.workstation.nodeconfig.templating import render_template
+
+PORT = 11211
+_KEYSTONE_MODULE = "quorate_keystone_cache"
+_DEAD_RETRY = "30"
+"""Seconds for which a client avoids a server that did not respond. Each retry of a lost node delays one request."""
+
+
+def files(site: Site, host: Host) -> Iterator[ConfigFile]:
+    """Yield the files of *host*."""
+    if host.name in site.cache_hosts:
+        settings = {
+            "listen": ",".join(dict.fromkeys((LOOPBACK, host.address))),
+            "port": str(PORT),
+            "user": "memcache",
+            "pidfile": "/run/memcached/memcached.pid",
+            "memory-limit": "1024",
+            "conn-limit": "8192",
+        } | site.config.options("memcached")
+        content = render_template("memcached.conf", settings=settings)
+        yield ConfigFile("/etc/memcached.conf", content, read_by=("memcached",))
+    if site.cache_hosts and site.on(host, "keystone"):
+        path = f"/usr/lib/python3/dist-packages/{_KEYSTONE_MODULE}.py"
+        yield ConfigFile(path, render_template("keystone-cache.py"), read_by=("keystone",))
+
+
+def keystone_options(site: Site, secrets: Secrets) -> dict[str, str]:
+    """Return Keystone's ``[cache]`` section. All nodes share one cache, so that they see each other's invalidations."""
+    return {
+        "enabled": "true",
+        "backend": "oslo_cache.memcache_pool",
+        "memcache_servers": _servers(site),
+        "memcache_socket_timeout": "0.5",
+        "memcache_dead_retry": _DEAD_RETRY,
+        # While the clients disagree about which servers are up, one of them can miss an invalidation.
+        "expiration_time": "30",
+        # oslo.cache supports SASL and TLS only with clients that stall or fail while a server is down.
+        "proxies": f"{_KEYSTONE_MODULE}.SecretNames",
+        "quorate_secret_key": secrets.password("keystone-cache-key", forbidden="\\\"'$"),
+    }
+
+
+def authtoken_options(site: Site, secrets: Secrets) -> dict[str, str]:
+    """Return the cache options for ``[keystone_authtoken]``."""
+    return {
+        "memcached_servers": _servers(site),
+        "memcache_pool_socket_timeout": "1",
+        "memcache_pool_dead_retry": _DEAD_RETRY,
+        # This also derives the names of the entries from the secret key.
+        "memcache_security_strategy": "ENCRYPT",
+        "memcache_secret_key": secrets.password("memcache-secret-key", forbidden="\\\"'$"),
+    }
+
+
+def _servers(site: Site) -> str:
+    addresses = (host.address for host in site.cache_hosts.values())
+    return ",".join(f"inet6:[{address}]:{PORT}" if ":" in address else f"{address}:{PORT}" for address in addresses)

@@ -1,0 +1,372 @@
+"""Configuration fragments for the OpenStack services and Horizon, derived from their agents' declarations."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from functools import partial
+from urllib.parse import quote
+
+from quorate.admin.workstation.nodeconfig import database, memcached, rabbitmq, tls
+from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Host, Location, Site
+from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.agents.openstack.api import ApiService
+from quorate.agents.openstack.rpc import RpcService
+from quorate.cib.topology.tls import CA_FILE
+from quorate.lib.system.addresses import bracketed
+
+Sections = dict[str, dict[str, str]]
+Locate = Callable[[Deployed], Location]
+"""Returns where one client reaches a service."""
+
+FRAGMENT = "60-quorate.conf"
+KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
+TRUSTEES = ("heat",)
+"""The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
+# heat-engine starts only with these (heat.common.config.startup_sanity_check).
+_HEAT_KEY_LENGTHS = (16, 24, 32)
+_WITHOUT_BROKER = ("keystone", "placement")
+# oslo.messaging ignores the options that it does not know. Debian 12's has only the first and the last.
+_QUORUM_QUEUES = {
+    "rabbit_quorum_queue": "true",
+    "rabbit_transient_quorum_queue": "true",
+    "rabbit_stream_fanout": "true",
+    # RabbitMQ refuses a consumer of a stream without this limit.
+    "rabbit_qos_prefetch_count": "10",
+}
+# A failover breaks the requests in progress, and Nova would put their servers in ERROR after one attempt.
+_RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
+_CLIENTS: dict[str, dict[str, tuple[str, dict[str, str]]]] = {
+    "nova": {
+        "placement": ("placement", _RETRIES),
+        "neutron": ("neutron-api", {"http_retries": "4", "timeout": "30"}),
+        "glance": ("glance-api", {"num_retries": "4", "timeout": "60"}),
+    },
+    "neutron": {"nova": ("nova-api", {})},
+    "ceilometer": {"service_credentials": ("keystone", {})},
+}
+"""By project and section: the service that it calls with its own login, and further options."""
+
+
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the files of *host*. The services of one project share a fragment."""
+    projects = defaultdict(list)
+    for service in site.services.values():
+        if issubclass(service.agent, (ApiService, RpcService)) and host.name in service.hosts:
+            projects[service.project].append(service)
+            _warn_about_dependencies(site, service)
+            yield from read_by([service.name], [_default_file(site, host, service, service.agent, secrets)])
+    for project, services in projects.items():
+        sections = _sections(site, host, services, secrets)
+        content, names = render_template("oslo.conf", sections=sections), tuple(service.name for service in services)
+        for config, user in {service.parameters["config"]: service.parameters["user"] for service in services}.items():
+            path = f"{config}.d/{FRAGMENT}"
+            check = render_template("heat-key.sh", config=config, path=path, user=user) if project == "heat" else b""
+            yield ConfigFile(
+                path, content, "root", user, 0o640, precondition=check.decode(), overrides=config, read_by=names
+            )
+        if site.tls_everywhere:
+            yield from read_by(names, _tls_files(site, host, services, secrets))
+        if project == "keystone":
+            for section in KEY_REPOSITORIES:
+                yield from key_repository(site, section, secrets)
+    if dashboard := site.on(host, "dashboard"):
+        yield from read_by(["dashboard"], _dashboard_files(site, host, dashboard, secrets))
+
+
+def key_repository(site: Site, section: str, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the keys for a *section* in KEY_REPOSITORIES. Keystone reads them for every request.
+
+    A rotation adds a higher index, which tells newer keys from older.
+    """
+    name, user = KEY_REPOSITORIES[section], site.services["keystone"].parameters["user"]
+    options = site.config.options("openstack", "keystone", section)
+    directory = options.get("key_repository", f"/etc/keystone/{name}").rstrip("/")
+    keys = secrets.key_repository(name)
+    primary = max(keys, key=int)
+    check = render_template("newer-keys.sh", directory=directory, primary=int(primary)).decode()
+    for index, key in keys.items():
+        precondition = check if index == primary else ""
+        yield ConfigFile(f"{directory}/{index}", key, user, user, 0o600, directory, precondition=precondition)
+
+
+def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield what nova-compute and Neutron's agents need to fail over, if the topology has the services they use."""
+    if site.tls_everywhere and site.services.keys() & {"nova-conductor", "neutron-rpc-server"}:
+        yield tls.ca_file(secrets)
+    if "nova-conductor" in site.services:
+        sections = _hypervisor_messaging(site, secrets) | _client_sections(
+            site, "nova", site.external_endpoint, secrets
+        )
+        if console := site.services.get("nova-novncproxy"):
+            # Nova hands this URL to the user's browser.
+            sections["vnc"] = {"novncproxy_base_url": f"{site.external_endpoint(console).url}/vnc_lite.html"}
+        directory = "/etc/nova/nova.conf.d"
+        yield ConfigFile(
+            f"{directory}/{FRAGMENT}", render_template("oslo.conf", sections=sections), "root", "nova", 0o640
+        )
+        yield ConfigFile("/etc/default/nova-compute", render_template("daemon.default", directory=directory))
+    if "neutron-rpc-server" in site.services:
+        sections = _hypervisor_messaging(site, secrets)
+        if "nova-metadata" in site.services:
+            sections.setdefault("DEFAULT", {}).update(_metadata_secret(secrets))
+            if site.tls_everywhere and (metadata := site.external_endpoint(site.services["nova-metadata"])).tls:
+                sections["DEFAULT"]["nova_metadata_protocol"] = "https"
+                sections["DEFAULT"] |= {"auth_ca_cert": metadata.ca_file} if metadata.ca_file else {}
+        content = render_template("oslo.conf", sections=sections)
+        yield ConfigFile(f"/etc/neutron/agent.conf.d/{FRAGMENT}", content, "root", "neutron", 0o640)
+
+
+def _tls_directory(project: str) -> str:
+    return f"/etc/{project}/quorate-tls"
+
+
+def _tls_files(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> Iterator[ConfigFile]:
+    directory = _tls_directory(services[0].project)
+    if users := {service.parameters["user"] for service in services if service.serves_our_certificate}:
+        for user in sorted(users):
+            yield from tls.server_files(site, host, secrets, directory, user)
+    else:
+        yield tls.ca_file(secrets, f"{directory}/ca.pem")
+
+
+def _default_file(
+    site: Site, host: Host, service: Deployed, agent: type[ApiService | RpcService], secrets: Secrets
+) -> ConfigFile:
+    path, directory = f"/etc/default/{agent.default_file or agent.default_unit}", f"{service.parameters['config']}.d"
+    stable_names = b""
+    if service.project not in _WITHOUT_BROKER and rabbitmq.uses_quorum_queues(site, secrets):
+        stable_names = render_template("queue-manager.default", name=service.name, project=service.project)
+    if "uwsgi" not in agent.default_binary:
+        return ConfigFile(path, render_template("daemon.default", directory=directory) + stable_names)
+    address = site.listen_address(service, host)
+    keys = _tls_directory(service.project) if site.tls_everywhere and service.serves_our_certificate else ""
+    content = render_template("uwsgi.default", address=address, port=service.port, directory=directory, keys=keys)
+    return ConfigFile(path, content + stable_names)
+
+
+def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> Sections:
+    project, locate = services[0].project, partial(site.endpoint, client=host)
+    sections: Sections = defaultdict(dict, DEFAULT={})
+    for service in services:
+        sections.update(_database_sections(site, host, service, secrets))
+    if site.proxy_hosts:
+        # Links in responses must have the scheme that the client used, not the one that HAProxy used.
+        sections["oslo_middleware"]["enable_proxy_headers_parsing"] = "true"
+    if project not in _WITHOUT_BROKER:
+        sections.update(_messaging_sections(site, secrets))
+        sections["DEFAULT"]["my_ip"] = host.address
+    if project == "keystone":
+        sections.update(_keystone_sections(site, secrets))
+    elif "keystone" in site.services:
+        sections["keystone_authtoken"] = _authtoken(site, project, locate, secrets)
+        sections.update(_client_sections(site, project, locate, secrets))
+        if project == "heat":
+            # Heat scopes this login to a trust, which excludes a project.
+            login = _login(site, project, locate, secrets)
+            sections["trustee"] = {name: value for name, value in login.items() if not name.startswith("project_")}
+        if project == "glance":
+            # Glance reads [keystone_authtoken] only in this pipeline.
+            sections["paste_deploy"]["flavor"] = "keystone"
+    for service in services:
+        for section, options in _service_sections(site, host, service, secrets).items():
+            sections[section].update(options)
+    for section, options in site.config.sections("openstack", project).items():
+        sections[section].update(options)
+    return sections
+
+
+def _keystone_sections(site: Site, secrets: Secrets) -> Sections:
+    sections = {section: {"key_repository": f"/etc/keystone/{name}"} for section, name in KEY_REPOSITORIES.items()}
+    cache = memcached.keystone_options(site, secrets) if site.cache_hosts else {}
+    return {"token": {"provider": "fernet"}, **sections, "cache": cache}
+
+
+def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secrets) -> Sections:
+    """Return the options that only *service* needs."""
+    agent = service.agent
+    if issubclass(agent, ApiService) and agent.listen_options and "uwsgi" not in agent.default_binary:
+        address, port = agent.listen_options
+        listen = {address: site.listen_address(service, host), port: str(service.port)}
+        sections = {agent.listen_section: listen} if service.address_is_rendered else {}
+        if site.tls_everywhere and service.name == "nova-novncproxy" and service.serves_our_certificate:
+            keys = _tls_directory(service.project)
+            sections["DEFAULT"] = {"ssl_only": "true", "cert": f"{keys}/node.crt", "key": f"{keys}/node.key"}
+        return sections
+    if service.name == "nova-metadata":
+        # With Debian's empty secret, any client could read any server's metadata.
+        return {"neutron": {"service_metadata_proxy": "true", **_metadata_secret(secrets)}}
+    # The agent's ping works without this option, but the daemon would log an error for each.
+    options = {"rpc_ping_enabled": "true"} if getattr(agent, "topic", "") else {}
+    if service.project == "heat":
+        # Also without an engine, or install.sh would take this node for one that uses the default key.
+        options["auth_encryption_key"] = _heat_key(secrets)
+    return {"DEFAULT": options}
+
+
+def _heat_key(secrets: Secrets) -> str:
+    """Return the key that encrypts the credentials of stacks in the database. Heat's default key is public."""
+    name = "heat-encryption-key"
+    key = secrets.password(name, forbidden="\\\"'$")[: max(_HEAT_KEY_LENGTHS)]
+    if len(key) not in _HEAT_KEY_LENGTHS:
+        raise secrets.problem(name, "must have 16, 24 or 32 characters")
+    return key
+
+
+def _metadata_secret(secrets: Secrets) -> dict[str, str]:
+    return {"metadata_proxy_shared_secret": secrets.password("metadata-proxy-secret", forbidden="\\\"'$")}
+
+
+def _warn_about_dependencies(site: Site, service: Deployed) -> None:
+    """Warn if *service* cannot work with its fragment alone."""
+    needs = {
+        "a broker": issubclass(service.agent, RpcService) and "rabbitmq" not in site.services,
+        "a database": bool(service.databases) and site.database is None,
+        "Keystone": service.is_http and "keystone" not in site.services,
+        "placement": service.name == "nova-scheduler" and "placement" not in site.services,
+    }
+    if absent := [name for name, is_absent in needs.items() if is_absent]:
+        site.warnings.add(
+            f"services.{service.name}: the topology lacks {' and '.join(absent)}; configure that yourself"
+        )
+
+
+def _messaging_sections(site: Site, secrets: Secrets) -> Sections:
+    broker = site.services.get("rabbitmq")
+    if broker is None:
+        return {}
+    # By default, a client waits for a broker on a powered-off node for more than a minute.
+    options = {"kombu_reconnect_delay": "0.5", "heartbeat_timeout_threshold": "15", "rabbit_interval_max": "5"}
+    if rabbitmq.uses_quorum_queues(site, secrets):
+        options |= _QUORUM_QUEUES
+    elif broker.parameters["mirror"] == "none" and len(broker.hosts) > 1:
+        site.warnings.add(
+            "services.rabbitmq: with mirror=none, no OpenStack queue is replicated; set 'config: {queues: quorum}'"
+        )
+    if site.tls_everywhere:
+        options |= {"ssl": "true", "ssl_ca_file": CA_FILE}
+        if tls.can_verify_brokers(site, secrets):
+            options["ssl_enforce_hostname_verification"] = "true"
+    url = rabbitmq.transport_url(site, broker, secrets)
+    return {"DEFAULT": {"transport_url": url}, "oslo_messaging_rabbit": options}
+
+
+def _hypervisor_messaging(site: Site, secrets: Secrets) -> Sections:
+    sections = _messaging_sections(site, secrets)
+    if rabbitmq.uses_quorum_queues(site, secrets):
+        # Each daemon of a hypervisor is a program of its own, so the default processname is unique there.
+        sections["oslo_messaging_rabbit"]["use_queue_manager"] = "true"
+    return sections
+
+
+def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets) -> Sections:
+    """Return the sections with which *project* calls other services."""
+    sections = {}
+    for section, (name, options) in _CLIENTS.get(project, {}).items():
+        if name in site.services and "keystone" in site.services:
+            # Nova calls Glance with the user's token.
+            sections[section] = ({} if name == "glance-api" else _login(site, project, locate, secrets)) | options
+            if project == "nova":
+                url, ca_file = _url(site, site.services[name], locate)
+                sections[section] |= {"endpoint_override": url} | ({"cafile": ca_file} if ca_file else {})
+    return sections
+
+
+def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secrets) -> dict[str, dict[str, str]]:
+    if site.database is None or not service.databases:
+        return {}
+    login = f"{secrets.account(service.project)}:{quote(database.password(secrets, service.project), safe='')}"
+    server = site.endpoint(site.database, host).server
+    options = "&plugin=quorate_ndb_durable" if site.database.name == "ndb-sql" else ""
+    if site.tls_everywhere:
+        options += f"&ssl_ca={_tls_directory(service.project)}/ca.pem"
+    return {
+        section: {
+            "connection": f"mysql+pymysql://{login}@{server}/{name}?charset=utf8&connect_timeout=5{options}",
+            # Pooled connections return to the active server within this time after a failback.
+            "connection_recycle_time": "300",
+            # By default, a worker is blocked for 100 s while the database is down.
+            "max_retries": "2",
+            "retry_interval": "1",
+        }
+        for section, name in service.databases.items()
+    }
+
+
+def _url(site: Site, service: Deployed, locate: Locate) -> tuple[str, str]:
+    """Return the base URL of *service*, and the CA file that verifies it or ""."""
+    location = locate(service)
+    # A client that uses the proxy on its own node also follows the HTTPS URLs in Keystone's catalog.
+    for_catalog = CA_FILE if site.tls_everywhere and not (location.tls or site.frontend.certificate) else ""
+    return location.url, location.ca_file or for_catalog
+
+
+def _keystone(site: Site, locate: Locate) -> tuple[str, str]:
+    """Return Keystone's URL, and the CA file that verifies it. Either may be empty."""
+    if "keystone" not in site.services:
+        return "", ""
+    url, ca_file = _url(site, site.services["keystone"], locate)
+    return f"{url}/v3", ca_file
+
+
+def service_login(secrets: Secrets, project: str) -> tuple[str, str]:
+    """Return the Keystone user of *project*, and its password."""
+    # oslo.config has no escape for a backslash before $, and removes quotes at either end.
+    password = secrets.password(f"{project}-service-password", forbidden="\\\"'")
+    return project if project in TRUSTEES else secrets.account(project), password
+
+
+def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[str, str]:
+    url, ca_file = _keystone(site, locate)
+    user, password = service_login(secrets, project)
+    return {
+        "auth_url": url,
+        **({"cafile": ca_file} if ca_file else {}),
+        "auth_type": "password",
+        "project_domain_name": "Default",
+        "user_domain_name": "Default",
+        "project_name": "service",
+        "username": user,
+        # oslo.config substitutes $name.
+        "password": password.replace("$", "$$"),
+    }
+
+
+def _authtoken(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[str, str]:
+    login = _login(site, project, locate, secrets)
+    # A 401 response sends the client to this URL.
+    is_published = site.frontend.addresses or (site.frontend.dns and site.frontend.dns.name_of("keystone"))
+    return {
+        "www_authenticate_uri": _keystone(site, site.external_endpoint)[0] if is_published else login["auth_url"],
+        **login,
+        # Without a timeout, a hung Keystone blocks the worker and the request is never retried on another one.
+        "http_connect_timeout": "6",
+        "http_request_max_retries": "3",
+        **(memcached.authtoken_options(site, secrets) if site.cache_hosts else {}),
+    }
+
+
+def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secrets) -> Iterator[ConfigFile]:
+    addresses = (LOOPBACK, "::1", host.address, *dict(site.frontend.addresses).values())
+    names = ("localhost", host.name, dashboard.parameters.get("host_header"), *site.frontend.names)
+    url, ca_file = _keystone(site, partial(site.endpoint, client=host))
+    content = render_template(
+        "horizon.py",
+        allowed_hosts=[*filter(None, names), *map(bracketed, addresses)],
+        secret_key=secrets.password("horizon-secret-key"),
+        keystone_url=url,
+        ca_file=ca_file,
+        behind_tls=bool(site.certificate) or (site.tls_everywhere and dashboard.uses_tls),
+    )
+    yield ConfigFile("/etc/openstack-dashboard/local_settings.d/_6000_quorate.py", content, "root", "www-data", 0o640)
+    keys = "/etc/apache2/quorate-tls" if site.tls_everywhere and dashboard.serves_our_certificate else ""
+    yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", render_template("apache.conf", keys=keys))
+    if keys:
+        yield from tls.server_files(site, host, secrets, keys, "root")
+    # Debian's ports.conf takes ports 80 and 443 on every address.
+    if dashboard.address_is_rendered or site.proxied.get(dashboard.name) in (dashboard.port, 80, 443):
+        listen = site.listen_addresses(dashboard, host)
+        content = render_template("apache-ports.conf", addresses=listen, port=dashboard.port)
+        yield ConfigFile("/etc/apache2/ports.conf", content)

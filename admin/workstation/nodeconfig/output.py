@@ -1,0 +1,156 @@
+"""Maintain the output directory: ``secrets/``, which a render extends, and ``nodes/``, which it replaces."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shutil
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from quorate.admin.workstation.nodeconfig.installer import install_script
+from quorate.admin.workstation.nodeconfig.render import Rendered, render
+from quorate.admin.workstation.nodeconfig.secrets import GENERATION, NODE_IDS, Secrets
+from quorate.cib.topology.model import Topology
+from quorate.lib.errors import Problem
+
+_IGNORE = ".gitignore"
+_IGNORE_ALL = b"# Written by `quorate config render`. This directory contains secrets.\n*\n"
+"""Also identifies a ``nodes`` directory as ours, and therefore safe to replace."""
+
+
+def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]:
+    """Render *topology* into *directory*, and return the result and the names of the newly generated secrets.
+
+    Everything is readable only by the current user. Concurrent calls wait for each other.
+
+    Raises:
+        Problem: Rendering or writing failed. *directory* is then as it was before.
+    """
+    try:
+        with ExitStack() as lock, ExitStack() as undo:
+            _make_directory(directory, undo)
+            fcntl.flock(lock.enter_context(_opened(directory)), fcntl.LOCK_EX)
+            nodes, store = directory / "nodes", directory / "secrets"
+            _require_ours(nodes)
+            existing = read_secrets(store)
+            secrets = Secrets(existing, str(store))
+            rendered = render(topology, secrets)
+            with tempfile.TemporaryDirectory(prefix=".render-", dir=directory) as temporary:
+                staging = Path(temporary)
+                _write_nodes(staging / "new", rendered)
+                for name, value in ({_IGNORE: _IGNORE_ALL} | secrets.generated).items():
+                    if name not in existing:
+                        _add_secret(store / name, value, undo)
+                _restrict(store, existing)
+                _swap(nodes, staging / "new", staging / "old")
+                undo.pop_all()
+    except OSError as error:
+        path = error.filename2 or error.filename or directory
+        raise Problem(f"cannot use {path} ({error.strerror or error})") from None
+    return rendered, sorted(name for name in secrets.generated if not name.startswith(NODE_IDS))
+
+
+def replace_secrets(directory: Path, values: Mapping[str, bytes]) -> None:
+    """Make *values* the content of the secrets directory in *directory*, and flush it to disk. Raises OSError.
+
+    Each file is replaced atomically, in an order that leaves a usable directory after an interruption: new accounts
+    are named before their passwords change, a staged Fernet key becomes the primary before it is replaced, and no
+    certificate remains without its key. A new subdirectory, such as a CA or a key repository, appears as a whole.
+    """
+    store, staging = directory / "secrets", directory / ".new-secrets"
+    existing = read_secrets(store)
+    changed = [name for name, value in values.items() if existing.get(name) != value]
+    removed = existing.keys() - values.keys()
+    if staging.exists():
+        shutil.rmtree(staging)
+    with ExitStack() as undo:
+        _make_directory(store, undo)
+        for name, value in ({_IGNORE: _IGNORE_ALL} | {name: values[name] for name in changed}).items():
+            _add_secret(staging / name, value, undo)
+        undo.pop_all()
+    for name in (*changed, *removed):
+        if name.endswith(".crt"):
+            (store / name).unlink(missing_ok=True)
+    ordered = sorted(changed, key=lambda name: (name != GENERATION, name.endswith(("/0", ".crt")), name))
+    for name in dict.fromkeys(name if (store / name).parent.is_dir() else name.partition("/")[0] for name in ordered):
+        (staging / name).rename(store / name)
+        with _opened((store / name).parent) as descriptor:
+            os.fsync(descriptor)
+    for name in removed:
+        (store / name).unlink(missing_ok=True)
+    shutil.rmtree(staging)
+
+
+@contextmanager
+def _opened(path: Path) -> Iterator[int]:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def _make_directory(path: Path, undo: ExitStack) -> None:
+    if not path.is_dir():
+        _make_directory(path.parent, undo)
+        path.mkdir(mode=0o700, exist_ok=True)
+        undo.callback(path.rmdir)
+
+
+def _require_ours(nodes: Path) -> None:
+    marker = nodes / _IGNORE
+    if os.path.lexists(nodes) and not (marker.is_file() and marker.read_bytes() == _IGNORE_ALL):
+        raise Problem(f"{nodes} was not written by this command; move it away or choose another output directory")
+
+
+def read_secrets(store: Path) -> dict[str, bytes]:
+    """Return the files in the secrets directory *store*, which need not exist, by relative name. Raises OSError."""
+    entries = list(store.iterdir()) if store.exists() else []
+    paths = [path for entry in entries for path in (entry.iterdir() if entry.is_dir() else [entry])]
+    return {str(path.relative_to(store)): path.read_bytes() for path in paths if path.is_file()}
+
+
+def _restrict(store: Path, existing: dict[str, bytes]) -> None:
+    """Make the secrets that the operator supplied private too. The target of a link is not ours to change."""
+    for path in (store, *(store / name for name in existing)):
+        if not path.is_symlink() and (mode := path.stat().st_mode) & 0o077:
+            path.chmod(mode & 0o700)
+
+
+def _write_nodes(root: Path, rendered: Rendered) -> None:
+    root.mkdir(mode=0o700)
+    _write(root / _IGNORE, _IGNORE_ALL)
+    for host, files in rendered.files.items():
+        _write(root / host / "install.sh", install_script(host, files))
+        for file in files:
+            _write(root / host / "files" / file.path.lstrip("/"), file.content)
+
+
+def _write(path: Path, content: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
+        stream.write(content)
+
+
+def _add_secret(path: Path, value: bytes, undo: ExitStack) -> None:
+    """Create *path* and flush it to disk, since it cannot be generated again. Fails if it exists."""
+    _make_directory(path.parent, undo)
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
+        undo.callback(path.unlink)
+        stream.write(value)
+        stream.flush()
+        os.fsync(stream.fileno())
+    with _opened(path.parent) as descriptor:
+        os.fsync(descriptor)
+
+
+def _swap(target: Path, new: Path, old: Path) -> None:
+    with ExitStack() as undo:
+        if target.exists():
+            target.rename(old)
+            undo.callback(old.rename, target)
+        new.rename(target)
+        undo.pop_all()

@@ -1,0 +1,165 @@
+"""RabbitMQ's settings, its Erlang cookie, and the login of the services and the monitor."""
+
+from __future__ import annotations
+
+import ipaddress
+import struct
+from collections.abc import Iterator
+from urllib.parse import quote
+
+from quorate.admin.workstation.nodeconfig import tls
+from quorate.admin.workstation.nodeconfig.certificates import Authority
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Host, Site
+from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN
+from quorate.lib.errors import Problem
+from quorate.lib.system.addresses import bracketed, numeric
+
+AMQP_USER = "openstack"
+_LOGIN = "/etc/quorate/rabbitmq.login"
+_INETRC = "/etc/rabbitmq/erl_inetrc"
+_TLS = "/etc/rabbitmq/quorate-tls"
+_EPMD_SOCKET = "/etc/systemd/system/epmd.socket.d/60-quorate.conf"
+
+
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the files of *host*. Raises Problem if the brokers' names or addresses do not suit Erlang."""
+    broker = site.on(host, "rabbitmq")
+    if broker is None:
+        return
+    if len({"." in name for name in broker.hosts}) > 1:
+        raise Problem("nodes: RabbitMQ cannot mix short and fully qualified node names; use one form for all brokers")
+    if named := [name for name, member in broker.hosts.items() if not numeric(member.address)]:
+        raise Problem(f"remotes: RabbitMQ listens on the address of {named[0]}, so that must be an IP address")
+    parameters = broker.parameters
+    user, vhost = parameters["user"], services_vhost(broker)
+    account, password = login(secrets)
+    settings = {
+        **_listeners(site, broker, host),
+        "distribution.listener.interface": host.address,
+        # The default of 128 is too small when the clients of a failed broker all reconnect.
+        "tcp_listen_options.backlog": "4096",
+        # Each worker runs one Mnesia transaction, and mostly waits for the peers. A failover needs several for every
+        # queue. The default is one worker for each core.
+        "default_worker_pool_size": "64",
+        "cluster_partition_handling": parameters["partition_handling"],
+        # Detect an unresponsive peer after about 15 s instead of 60 s.
+        "net_ticktime": "15",
+        # A new database gets this user in place of guest.
+        "default_vhost": vhost,
+        "default_user": account,
+        "default_pass": password,
+        "default_user_tags.administrator": "false",
+    } | site.config.options("rabbitmq")
+    content = render_template("settings.conf", settings=settings)
+    yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, "root", user, 0o640)
+    content = render_template("rabbitmq-env.conf", variables=_environment(site, broker, host), inetrc=_INETRC)
+    same_protocol = render_template("erlang-tls.sh", user=user, tls=site.tls_everywhere).decode()
+    yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content, precondition=same_protocol)
+    if site.tls_everywhere:
+        yield from tls.server_files(site, host, secrets, _TLS, user)
+        yield from _distribution_files(host, secrets, user)
+    addresses = {name: _erlang_address(member.address) for name, member in broker.hosts.items()}
+    yield ConfigFile(_INETRC, render_template("erl_inetrc", addresses=addresses, ipv6=site.ipv6))
+    # The CLI tools and the broker register with epmd on the loopback address.
+    listen = dict.fromkeys((host.address, LOOPBACK, *(("::1",) if site.ipv6 else ())))
+    yield ConfigFile(_EPMD_SOCKET, render_template("epmd.socket", addresses=listen))
+    content = render_template("settings.conf", settings={"username": account, "password": password, "vhost": vhost})
+    yield ConfigFile(parameters["credentials_file"] or _LOGIN, content, mode=0o400)
+    cookie = f"{parameters['home']}/.erlang.cookie"
+    yield ConfigFile(cookie, secrets.password("erlang-cookie").encode(), user, user, 0o400, key_store=cookie)
+
+
+def transport_url(site: Site, broker: Deployed, secrets: Secrets) -> str:
+    """Return the oslo.messaging URL, with the password. It lists every broker, because clients fail over themselves."""
+    account, password = login(secrets)
+    prefix = f"{account}:{quote(password, safe='')}"
+    port = broker.parameters["tls_port" if site.tls_everywhere else "port"]
+    hosts = ",".join(f"{prefix}@{bracketed(host.address)}:{port}" for host in broker.hosts.values())
+    vhost = services_vhost(broker)
+    return f"rabbit://{hosts}/{'' if vhost == '/' else quote(vhost, safe='')}"
+
+
+def uses_quorum_queues(site: Site, secrets: Secrets) -> bool:
+    """Return whether the services declare quorum queues. Raises Problem if they ask for mirrors that do not exist."""
+    broker = site.services.get("rabbitmq")
+    if broker is None:
+        return False
+    has_mirroring = secrets.broker_version < MIRRORING_REMOVED_IN[0]
+    if site.config.queues == "mirrored" and not has_mirroring:
+        raise Problem(f"config.queues: RabbitMQ {secrets.broker_version} has no mirrored queues; remove this key")
+    if site.config.queues:
+        return site.config.queues == "quorum"
+    return not has_mirroring or broker.parameters["default_queue_type"] == "quorum"
+
+
+def _listeners(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
+    if not site.tls_everywhere:
+        addresses = enumerate(site.listen_addresses(broker, host), 1)
+        return {f"listeners.tcp.{number}": f"{address}:{broker.port}" for number, address in addresses}
+    return {
+        # Only the local monitor speaks plain AMQP.
+        "listeners.tcp.1": f"{LOOPBACK}:{broker.port}",
+        "listeners.ssl.1": f"{site.listen_address(broker, host)}:{broker.parameters['tls_port']}",
+        # The peers' agents connect to this port to see whether the broker is serving.
+        **({"listeners.ssl.2": f"{host.address}:{broker.port}"} if host.address != LOOPBACK else {}),
+        "ssl_options.cacertfile": f"{_TLS}/ca.pem",
+        "ssl_options.certfile": f"{_TLS}/node.crt",
+        "ssl_options.keyfile": f"{_TLS}/node.key",
+        # Clients log in with a password.
+        "ssl_options.verify": "verify_none",
+        "ssl_options.fail_if_no_peer_cert": "false",
+    }
+
+
+def _distribution_files(host: Host, secrets: Secrets, user: str) -> Iterator[ConfigFile]:
+    authority = Authority(secrets, "erlang-tls", mutual=True)
+    # Erlang verifies the host part of the node name.
+    certificate, key = authority.identity(host.name, [host.name])
+    yield ConfigFile(f"{_TLS}/erlang-ca.pem", authority.trusted)
+    yield ConfigFile(f"{_TLS}/erlang.crt", certificate)
+    yield ConfigFile(f"{_TLS}/erlang.key", key, "root", user, 0o640)
+    yield ConfigFile(f"{_TLS}/erlang.config", render_template("erlang-tls.config", directory=_TLS))
+
+
+def login(secrets: Secrets) -> tuple[str, str]:
+    """Return the user and the password of the services and the monitor."""
+    # The rabbitmq.conf of RabbitMQ 3.10 cannot escape a comment, a quote or a $(substitution). oslo.messaging 14 passes
+    # a slash to kombu without encoding it again.
+    return secrets.account(AMQP_USER), secrets.password("amqp-password", forbidden="#'(/")
+
+
+def services_vhost(broker: Deployed) -> str:
+    """Return the virtual host that the services use."""
+    return next(iter(broker.parameters["vhosts"].split()), "/")
+
+
+def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
+    variables = {
+        "NODENAME": f"{broker.parameters['nodename']}@{host.name}",
+        "DIST_PORT": broker.parameters["distribution_port"],
+        # For an epmd that Erlang starts itself, which happens without systemd. It adds the loopback addresses.
+        "ERL_EPMD_ADDRESS": host.address,
+    }
+    if "." in host.name:
+        variables["USE_LONGNAME"] = "true"
+    variables |= {name.removeprefix("RABBITMQ_"): value for name, value in site.config.options("rabbitmq-env").items()}
+    # A running CLI tool accepts distribution connections too.
+    flags = f"-kernel inet_dist_use_interface {_erlang_address(host.address)}"
+    if site.tls_everywhere:
+        flags += f" -proto_dist inet{'6' if site.ipv6 else ''}_tls -ssl_dist_optfile {_TLS}/erlang.config"
+    elif site.ipv6:
+        # https://www.rabbitmq.com/docs/networking#distribution-ipv6
+        flags += " -proto_dist inet6_tcp"
+    for name in ("SERVER_ADDITIONAL_ERL_ARGS", "CTL_ERL_ARGS"):
+        variables[name] = f"{flags} {variables.get(name, '')}".strip()
+    return variables
+
+
+def _erlang_address(address: str) -> str:
+    """Return the IP *address* as an Erlang tuple without spaces, such as ``{192,0,2,1}``."""
+    packed = ipaddress.ip_address(address).packed
+    numbers = packed if len(packed) == 4 else struct.unpack("!8H", packed)
+    return f"{{{','.join(map(str, numbers))}}}"

@@ -1,0 +1,166 @@
+"""The certificates for ``tls: all``, and the refusal of hand-written settings that would contradict the key ``tls``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from quorate.admin.workstation.nodeconfig.certificates import Authority, Identity
+from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Host, Site
+from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.cib.topology.model import GALERA_TLS_MODES
+from quorate.cib.topology.tls import CA_FILE, WITHOUT_TLS, has_default_http_server
+from quorate.lib.errors import Problem
+from quorate.lib.system.addresses import split_port
+
+_SERVICES = "service-tls"
+# By section of `config`: the settings that only the key `tls` may make, as patterns for "NAME=VALUE".
+_RESERVED = {
+    "galera": r"^(loose.)?((skip.|disable.)?ssl(.ca|.capath|.cert|.key|.mode)?|require.secure.transport)="
+    r"|socket.(ssl(.ca|.cert|.key)?|dynamic) *=",
+    "rabbitmq": r"^(listeners\.ssl|ssl_options\.(cacertfile|certfile|keyfile|verify|fail_if_no_peer_cert))\b",
+    "rabbitmq-env": r"-proto_dist +inet6?_tls|-ssl_dist_opt",
+    "openstack": r"^oslo_messaging_rabbit\.ssl(_ca_file)?=",
+}
+# For each NDB agent: the name of its files, and the common name by which NDB recognises the node type.
+_NDB_NODES = {
+    "ndb-mgmd": ("ndb-mgm-server", "NDB Management Node"),
+    "ndb-data": ("ndb-data-node", "NDB Data Node"),
+    "ndb-sql": ("ndb-api", "NDB Node"),
+}
+
+
+def check(site: Site) -> None:
+    """Raise Problem, naming every setting that contradicts the key ``tls``, and warn about what stays unprotected."""
+    if places := list(dict.fromkeys(_hand_written(site))):
+        instead = "'tls: all' makes these settings" if site.tls_everywhere else "set 'tls: all' instead"
+        raise Problem(
+            f"{', '.join(places)}: hand-written TLS settings would contradict the other rendered files. Remove them: "
+            f"{instead}. To use your own certificates, put them in the secrets directory"
+        )
+    options = {name.replace("-", "_"): value for name, value in site.config.options("galera").items()}
+    method = options.get("wsrep_sst_method")
+    if site.topology.tls != "none" and method not in (None, "mariabackup", "mariadb-backup"):
+        raise Problem("config.galera.wsrep_sst_method: only mariabackup is set up for TLS; remove this setting")
+    if "galera" in site.services:
+        site.warnings.update(_galera_warnings(site.topology.tls, site.services["galera"]))
+    if "ndb-mgmd" in site.services and site.services["ndb-mgmd"].parameters["tls"] != "require":
+        site.warnings.add("tls: every user of a node can read and write NDB's tables without a login; set 'tls: all'")
+    for service in site.services.values():
+        if site.tls_everywhere and service.is_http and not service.uses_tls:
+            site.warnings.add(
+                f"services.{service.name}: its server speaks plain HTTP despite 'tls: all'; "
+                "run it under Apache or uWSGI with your own TLS settings, and set its parameter ca_file"
+            )
+
+
+def has_packet_filter(galera: Deployed) -> bool:
+    """Return whether the agent of *galera* keeps outsiders away from its ports."""
+    return galera.parameters["packet_filter"] == "true"
+
+
+def _galera_warnings(mode: str, galera: Deployed) -> Iterator[str]:
+    if mode in GALERA_TLS_MODES:
+        yield (
+            f"tls: '{mode}' turns on Galera's own TLS, which has a bug that can damage a file or crash a server; "
+            "see 'Secure a cluster with TLS'"
+        )
+    if mode not in ("replication", "all") and not has_packet_filter(galera):
+        yield f"tls: with '{mode}' and no packet_filter, anyone who can reach Galera can join it and read all data"
+
+
+def _hand_written(site: Site) -> Iterator[str]:
+    for path, value in site.config.settings:
+        section, setting = path[0], f"{'.'.join(path[2:] if path[0] == 'openstack' else path[1:])}={value}"
+        # With a broker outside the topology, only the operator knows its settings.
+        if section in _RESERVED and (section != "openstack" or "rabbitmq" in site.services):
+            is_listener = site.tls_everywhere and section == "rabbitmq" and setting.startswith("listeners.tcp")
+            if is_listener or re.search(_RESERVED[section], setting):
+                yield f"config.{'.'.join(path)}"
+    for service in site.services.values():
+        place, parameters = f"services.{service.name}.parameters", service.parameters
+        if service.name == "rabbitmq" and site.tls_everywhere and parameters["tls_port"] in ("0", parameters["port"]):
+            yield f"{place}.tls_port"
+        if not has_default_http_server(service.agent, parameters):
+            continue
+        if service.name in WITHOUT_TLS or (service.name, service.port, site.tls_everywhere) == ("dashboard", 80, False):
+            wrong = service.uses_tls
+        else:
+            wrong = site.tls_everywhere and (parameters["tls"] == "false" or parameters["ca_file"] != CA_FILE)
+        if wrong:
+            yield f"{place}.{'tls' if parameters['ca_file'] in ('', CA_FILE) else 'ca_file'}"
+
+
+def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
+    """Yield the files of *host* that belong to no service's own configuration."""
+    if not site.tls_everywhere:
+        return
+    if host.name in site.proxy_hosts or any(host.name in other.hosts for other in site.services.values()):
+        clients = [other.name for other in site.services.values() if other.is_http or other.project]
+        yield from read_by(["haproxy", *clients], [ca_file(secrets)])
+    deployed = [service for name in _NDB_NODES if (service := site.on(host, name))]
+    if not deployed:
+        return
+    authority = Authority(secrets, "ndb-tls", mutual=True)
+    directory, user = deployed[0].parameters["certificates"].rstrip("/"), deployed[0].parameters["user"]
+    # Programs such as ndb_mgm and ndb_restore need the API node's certificate on every host.
+    for name in sorted({"ndb-sql", *(service.name for service in deployed)}):
+        file, common_name = _NDB_NODES[name]
+        certificate, key = authority.identity(f"{host.name}-{file}", (), common_name)
+        path = f"{directory}/{file}-cert"
+        same_ca = render_template("ndb-tls.sh", path=path, user=user, certificate=certificate.decode()).decode()
+        # NDB reads the trusted CAs from the end of the certificate's file.
+        yield ConfigFile(path, certificate + authority.trusted, precondition=same_ca, read_by=(name,))
+        yield ConfigFile(f"{directory}/{file}-private-key", key, "root", user, 0o640, read_by=(name,))
+
+
+def ca_file(secrets: Secrets, path: str = CA_FILE) -> ConfigFile:
+    """Return the file with which clients verify the services."""
+    return ConfigFile(path, Authority(secrets, _SERVICES, mutual=False).trusted)
+
+
+def server_files(site: Site, host: Host, secrets: Secrets, directory: str, group: str) -> Iterator[ConfigFile]:
+    """Yield ``ca.pem``, ``node.crt`` and ``node.key`` in *directory*, for a server that runs in *group*.
+
+    Each server has a copy in its own configuration directory, which is what its AppArmor profile lets it read.
+    """
+    certificate, key = identity(site, host, secrets)
+    yield ca_file(secrets, f"{directory}/ca.pem")
+    yield ConfigFile(f"{directory}/node.crt", certificate)
+    yield ConfigFile(f"{directory}/node.key", key, "root", group, 0o640)
+
+
+def identity(site: Site, host: Host, secrets: Secrets) -> Identity:
+    """Return the certificate of the services on *host*. It has every name by which a client can reach them."""
+    frontend, names = site.frontend, [host.name, host.address]
+    local = [service for service in site.services.values() if host.name in service.hosts]
+    names += [split_port(service.parameters.get("host_header", ""))[0] for service in local]
+    if site.database in local and site.proxy_hosts:
+        # HAProxy passes SQL connections through, so their clients verify its address.
+        names += [LOOPBACK, site.internal_address or ""]
+    if not frontend.certificate:
+        names += [*dict(frontend.addresses).values(), *frontend.names, *(frontend.dns.names if frontend.dns else ())]
+    # See can_verify_brokers().
+    broker = site.on(host, "rabbitmq")
+    peers = [peer.address for peer in broker.hosts.values()] if broker else []
+    return Authority(secrets, _SERVICES, mutual=False).identity(host.name, list(filter(None, names)), optional=peers)
+
+
+def can_verify_brokers(site: Site, secrets: Secrets) -> bool:
+    """Return whether oslo.messaging can verify the brokers' names and still fail over. If not, add a warning.
+
+    Kombu 5.2 and 5.5 expect the name of the first broker that a connection has tried from every later one, because
+    ``establish_connection`` in ``kombu/transport/pyamqp.py`` overwrites ``server_hostname``. So the certificate of each
+    broker needs the addresses of all.
+    """
+    hosts = site.services["rabbitmq"].hosts.values()
+    addresses = [host.address for host in hosts]
+    lacking = [f"{host.name}.crt" for host in hosts if not identity(site, host, secrets).is_valid_for(addresses)]
+    if lacking:
+        site.warnings.add(
+            f"tls: the services verify the brokers' CA, but not their names; for that, renew {', '.join(lacking)} in "
+            f"{_SERVICES} with the addresses of all brokers ({', '.join(addresses)})"
+        )
+    return not lacking

@@ -1,0 +1,141 @@
+"""RabbitMQ's readiness check, which is a confirmed test message and a write to its disk, and a handshake over TLS."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING
+
+from quorate.agents.rabbitmq.checks.status_cache import read_links
+from quorate.agents.rabbitmq.server.broker import Broker
+from quorate.lib.ocf.readiness import BROKEN_SERVICE, LocalFault, Unverified, require_working_disk
+from quorate.lib.probes import amqp
+from quorate.lib.probes.amqp import Login
+from quorate.lib.probes.tcp import AMQP_HEADER, Connection, HealthCheckError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.disk import DiskProbe
+from quorate.lib.system.secret_file import read_private
+
+if TYPE_CHECKING:
+    from quorate.agents.rabbitmq.server.broker import MayChange
+    from quorate.lib.system.host import Host
+
+
+# Seconds for closing a connection, and between two counts of the peers, which read all of /proc/net/tcp.
+CLOSE_TIMEOUT, COUNT_INTERVAL = 0.5, 15.0
+
+
+class ReadinessCheck:
+    """Checks *broker* over one connection, because RabbitMQ logs each new one. The results go to *gauges*.
+
+    The queue is exclusive, so it is not replicated and tests only this broker. RabbitMQ does not store such a queue's
+    messages, which is why the disk is checked separately. A hung disk stops every mirrored queue in the cluster.
+    """
+
+    def __init__(self, broker: Broker, may_change: MayChange, gauges: dict[str, float]) -> None:
+        self._broker = broker
+        self._may_change = may_change
+        self._gauges = gauges
+        self._disk = DiskProbe(broker.env().directory)
+        self._session: amqp.Session | None = None
+        self._count_at = 0.0
+
+    def run(self, deadline: Deadline) -> None:
+        """See :meth:`Daemon.check_readiness`."""
+        if not self._may_change("send a test message"):
+            raise Unverified("Messages are not verified while the resource is unmanaged")
+        self._count_members()
+        # Each step gets time of its own, so that it is not blamed for the slowness of the one before.
+        at_least = deadline.length / 2
+        # A monitor could not exit during a stall that all nodes share, and its timeout would restart every broker.
+        if self._broker.context.action != "monitor":
+            require_working_disk(self._disk, max(deadline.remaining(), at_least))
+        self._send_message(Deadline(deadline.clock, max(deadline.remaining(), at_least)))
+
+    def close(self) -> None:
+        """Close the connection, which deletes the queue."""
+        if self._session is not None:
+            self._session.close(Deadline(self._broker.host.clock, CLOSE_TIMEOUT))
+            self._session = None
+
+    def _count_members(self) -> None:
+        broker, now = self._broker, self._broker.host.clock.monotonic()
+        if now >= self._count_at:
+            links = read_links(broker.host, broker.params.number("distribution_port"), broker.other_peers().values())
+            connected = {link.split()[1].partition(":")[0] for link in links}
+            self._gauges.update(rabbitmq_members=len(broker.peers()), rabbitmq_connected_members=1 + len(connected))
+            self._count_at = now + COUNT_INTERVAL
+
+    def _send_message(self, deadline: Deadline) -> None:
+        broker, path = self._broker, self._broker.params.text("credentials_file")
+        if not path:
+            raise Unverified("Messages are not verified: set parameter credentials_file")
+        try:
+            if self._session is None:
+                queue = f"quorate-probe-{broker.node()}-{os.urandom(6).hex()}"
+                self._session = amqp.Session(broker.host, broker.endpoint(), self._login(path), queue, deadline)
+            self._session.round_trip(deadline)
+        except amqp.Blocked as error:
+            self._gauges["rabbitmq_alarm"] = 1
+            raise OcfError(DEGRADED, error.detail) from None
+        except amqp.Closed as error:
+            self.close()
+            raise _explain(error) from None
+        except HealthCheckError as error:
+            if error.timed_out:
+                raise HealthCheckError(f"No test message was confirmed: {error.detail}", timed_out=True) from None
+            self.close()
+            raise
+        self._gauges["rabbitmq_alarm"] = 0
+
+    def _login(self, path: str) -> Login:
+        try:
+            return read_login(self._broker.host, path)
+        except OcfError as error:
+            raise Unverified(f"Messages are not verified: {error.reason}") from None
+
+
+def _explain(error: amqp.Closed) -> OcfError:
+    if error.code in (amqp.ACCESS_REFUSED, amqp.NOT_ALLOWED):
+        # Clients may have other accounts.
+        return Unverified(f"Messages are not verified: correct the account in credentials_file; {error.detail}")
+    if error.code == amqp.INTERNAL_ERROR and error.method == amqp.OPEN:
+        # RabbitMQ has given up restarting it (rabbit_reader:is_vhost_alive).
+        return LocalFault(f"A virtual host is down on this broker: {error.detail}", BROKEN_SERVICE)
+    return OcfError(DEGRADED, f"The broker refused a test message: {error.detail}")
+
+
+def read_login(host: Host, path: str) -> Login:
+    """Parse a file with the lines ``username = ...``, ``password = ...`` and optionally ``vhost = ...``.
+
+    Raises OcfError, without quoting the file: ERR_PERM if others can read it, ERR_ARGS if it is unusable.
+    """
+    text = read_private(host, path, "credentials_file").decode("utf-8", "replace")
+    values = {}
+    for line in text.splitlines():
+        key, equals, value = line.partition("=")
+        if equals:
+            values[key.strip()] = value.strip()
+    for name in ("username", "password"):
+        if not values.get(name):
+            raise OcfError(ERR_ARGS, f"{path} has no line '{name} = ...' (parameter credentials_file)")
+    return Login(values["username"], values["password"], values.get("vhost", "/"))
+
+
+def tls_handshake(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> None:
+    """Check that *endpoint* answers with AMQP's Connection.Start over TLS. Raises HealthCheckError.
+
+    The certificate is not verified, because it need not be issued for that address.
+    """
+    import ssl
+
+    from quorate.lib.probes.tls import TlsConnection
+
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    with Connection(host, endpoint, deadline) as connection:
+        channel = TlsConnection(connection, context)
+        channel.send(AMQP_HEADER)
+        if channel.receive(1) != b"\x01":
+            raise HealthCheckError(f"{connection.label} answers over TLS, but not with AMQP Connection.Start")

@@ -1,0 +1,95 @@
+"""Cache the results of deep monitors, because each RabbitMQ CLI call costs half a second of CPU.
+
+Every partition starts with a broken *link*, a TCP connection between two brokers, and a new link has a different
+source port. So a healthy ``cluster_status`` remains valid while the links are unchanged.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection
+from typing import TYPE_CHECKING
+
+from quorate.agents.rabbitmq.state import Marker
+from quorate.lib.system.addresses import from_proc
+from quorate.lib.system.port_block import ESTABLISHED, read_tables
+
+if TYPE_CHECKING:
+    from quorate.agents.rabbitmq.server.cluster_status import Status
+    from quorate.lib.system.host import Clock, Host
+
+
+# Seconds between checks of virtual hosts and policies: just under six intervals of the depth-20 monitor.
+FULL_CHECK_INTERVAL = 1790.0
+
+
+class StatusCache:
+    """The results in *marker* that are still valid for the current *links*. Empty until :meth:`load` is called.
+
+    Attributes:
+        status: The last healthy ``cluster_status``, or empty.
+        vhosts: The virtual hosts at the last full check, or None if a full check is due.
+    """
+
+    def __init__(self, marker: Marker, clock: Clock, links: list[str]) -> None:
+        self._marker = marker
+        self._clock = clock
+        self._links = links
+        self._checked_at = 0.0
+        self.status: Status = {}
+        self.vhosts: list[str] | None = None
+
+    def load(self) -> None:
+        try:
+            data = json.loads(self._marker.read())
+            if data["links"] == self._links:
+                self.status, self._checked_at = data["status"], data["checked_at"]
+                if 0 <= self._clock.time() - self._checked_at < FULL_CHECK_INTERVAL:
+                    self.vhosts = data["vhosts"]
+        except (OSError, ValueError, KeyError, TypeError):
+            self.status, self.vhosts = {}, None
+
+    def store_status(self, status: Status) -> None:
+        """Cache a healthy status, and make a full check due."""
+        self.status, self.vhosts, self._checked_at = status, None, 0.0
+        self._save()
+
+    def store_full_check(self, vhosts: list[str]) -> None:
+        """Record that a full check has found no problems."""
+        self.vhosts, self._checked_at = vhosts, self._clock.time()
+        self._save()
+
+    def clear(self) -> None:
+        self.status, self.vhosts = {}, None
+        self._marker.remove()
+
+    def _save(self) -> None:
+        running = self.status.get("running_nodes")
+        addresses = {link.split()[1].partition(":")[0] for link in self._links}
+        # The links must match the running peers. We would not notice the loss of a link that we cannot see, and a
+        # connected peer that is starting or stopping changes the status without changing any link.
+        if not addresses or not isinstance(running, list) or len(addresses) != len(running) - 1:
+            return
+        data = {"links": self._links, "status": self.status, "vhosts": self.vhosts, "checked_at": self._checked_at}
+        try:
+            self._marker.write(json.dumps(data))
+        except OSError:
+            # The next monitor queries the broker again.
+            pass
+
+
+def read_links(host: Host, port: int, addresses: Collection[str]) -> list[str]:
+    """Return the established connections with the IP *addresses* that have the distribution *port* at either end."""
+    return parse_links(read_tables(host), port, addresses)
+
+
+def parse_links(lines: list[str], port: int, addresses: Collection[str]) -> list[str]:
+    """Extract the links from *lines* of ``/proc/net/tcp`` and ``tcp6``, as sorted "LOCAL REMOTE" pairs in hex."""
+    suffix = f":{port:04X}"
+    links = []
+    for fields in (line.split() for line in lines if suffix in line):
+        if len(fields) > 3 and fields[3] == ESTABLISHED:
+            address, remote_port = from_proc(fields[2])
+            if address in addresses and (remote_port == port or fields[1].endswith(suffix)):
+                links.append(f"{fields[1]} {fields[2]}")
+    return sorted(links)

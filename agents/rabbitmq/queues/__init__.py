@@ -1,0 +1,1 @@
+"""The replication of the queues: its policies, its check and its repair."""

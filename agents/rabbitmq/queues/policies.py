@@ -1,0 +1,185 @@
+"""Keep the mirroring policy and the default queue type of the virtual hosts in line with the parameters.
+
+RabbitMQ applies only the matching policy of highest priority to a queue. Ours has a priority far below the default
+of 0, so that the operator's policies win.
+"""
+
+from __future__ import annotations
+
+from quorate.agents.rabbitmq.parameters import UNSET
+from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, version_of
+from quorate.agents.rabbitmq.server.ctl import EX_DATAERR, EX_USAGE, Control, ControlError
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from typing import Literal
+
+    from quorate.agents.rabbitmq.server.broker import Broker, MayChange
+    from quorate.agents.rabbitmq.server.cluster_status import Row
+    from quorate.lib.ocf.params import Params
+
+    Definition = dict[str, object]
+
+NAME = "quorate-mirror"
+PRIORITY = -1_000_000
+
+
+def managed_vhosts(params: Params) -> list[str]:
+    return params.text("vhosts").split()
+
+
+def mirror_definition(mirror: str, count: int, sync: str) -> Definition | None:
+    """Return the definition of our policy, or None if mirroring is disabled."""
+    if mirror == "none":
+        return None
+    definition: Definition = {"ha-mode": mirror, "ha-sync-mode": sync}
+    if mirror == "exactly":
+        definition["ha-params"] = count
+    return definition
+
+
+def required_change(
+    policies: Sequence[Row], pattern: str, definition: Definition | None
+) -> Literal["set", "clear", "keep"]:
+    """Return what to do with our policy, given a virtual host's ``list_policies`` rows."""
+    current = next((row for row in policies if row.get("name") == NAME), None)
+    if definition is None:
+        return "clear" if current else "keep"
+    up_to_date = (
+        current is not None
+        and _definition_of(current) == definition
+        and current.get("pattern") == pattern
+        and current.get("apply-to", "queues") == "queues"
+        and _priority_of(current) == PRIORITY
+    )
+    return "keep" if up_to_date else "set"
+
+
+def overriding_without_mirrors(policies: Sequence[Row]) -> list[str]:
+    """Return the names of the policies that take precedence over ours and do not mirror the queues they match."""
+    return [
+        str(row.get("name"))
+        for row in policies
+        if row.get("name") != NAME
+        and row.get("apply-to", "all") in ("queues", "classic_queues", "all")
+        and _priority_of(row) >= PRIORITY
+        and not (isinstance(definition := _definition_of(row), dict) and "ha-mode" in definition)
+    ]
+
+
+def apply(broker: Broker, may_change: MayChange, version: tuple[int, int] = (0, 0)) -> list[str]:
+    """Update the settings that differ, and return a message for each that cannot be applied.
+
+    *version* is the broker's, if already known. Raises ControlError if a command fails unexpectedly.
+    """
+    problems = []
+    for vhost in managed_vhosts(broker.params):
+        try:
+            _apply_mirroring(broker, may_change, vhost, version)
+        except ControlError as error:
+            if error.status != EX_DATAERR:
+                raise
+            problems.append(f"Virtual host '{vhost}' does not exist (parameter vhosts)")
+    if broker.params.text("default_queue_type") != UNSET:
+        problems += _apply_default_queue_type(broker, may_change)
+    return problems
+
+
+def reapply(params: Params, control: Control, vhost: str) -> None:
+    """Make RabbitMQ re-evaluate the mirrors of our policy's queues. Raises ControlError.
+
+    It does so only when a policy changes, so this adds a key with its default value and removes it again.
+    """
+    if definition := _configured_definition(params):
+        for extra in ({"ha-sync-batch-size": 4096}, {}):
+            _set_policy(control, vhost, params.text("mirror_pattern"), {**definition, **extra})
+
+
+def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version: tuple[int, int]) -> None:
+    control, pattern, mode = broker.control(), broker.params.text("mirror_pattern"), broker.params.text("mirror")
+    definition = _configured_definition(broker.params)
+    if definition is not None and version >= MIRRORING_REMOVED_IN:
+        # The start or reload has already logged a warning.
+        return
+    policies = control.rows("list_policies", "--vhost", vhost)
+    where = "" if vhost == "/" else f" in virtual host {vhost}"
+    if definition is not None and (others := overriding_without_mirrors(policies)):
+        broker.log.warning(
+            f"Classic queues that match policy {', '.join(others)}{where} are not mirrored: it takes precedence over "
+            f"{NAME}. Add ha-mode to its definition to mirror them"
+        )
+    if required_change(policies, pattern, definition) == "keep" or not may_change(f"update policy {NAME}"):
+        return
+    if definition is None:
+        control.text("clear_policy", "--vhost", vhost, NAME)
+        broker.log.info(f"Removed policy {NAME}{where}")
+        return
+    try:
+        _set_policy(control, vhost, pattern, definition)
+    except ControlError as error:
+        if error.status == EX_DATAERR:
+            raise
+        version = version_of(control.mapping("cluster_status"), broker.name())
+        if version < MIRRORING_REMOVED_IN:
+            raise
+        broker.log.warning(
+            f"RabbitMQ {version[0]}.{version[1]} has no mirrored queues, so mirror={mode} has no effect. "
+            "Set mirror=none and use quorum queues for messages that must survive a node failure"
+        )
+        return
+    broker.log.info(f"Set policy {NAME}{where}: ha-mode {mode} for queues matching {pattern}")
+
+
+def _apply_default_queue_type(broker: Broker, may_change: MayChange) -> list[str]:
+    control, desired = broker.control(), broker.params.text("default_queue_type")
+    try:
+        rows = control.rows("list_vhosts", "name", "default_queue_type")
+    except ControlError as error:
+        if error.status != EX_USAGE:
+            raise
+        return ["This RabbitMQ version does not support a default queue type (parameter default_queue_type)"]
+    problems = []
+    for row in rows:
+        vhost, current = str(row.get("name")), str(row.get("default_queue_type"))
+        if current in ("undefined", "None", ""):
+            current = "classic"
+        if vhost not in managed_vhosts(broker.params) or current == desired:
+            continue
+        if not may_change("set the default queue type"):
+            break
+        try:
+            control.text("update_vhost_metadata", vhost, "--default-queue-type", desired)
+        except ControlError as error:
+            if error.status != EX_USAGE:
+                raise
+            problems.append(
+                f"Default queue type of vhost '{vhost}' cannot be changed to {desired} before RabbitMQ 3.11"
+            )
+        else:
+            broker.log.info(f"Set the default queue type of virtual host {vhost} to {desired}")
+    return problems
+
+
+def _configured_definition(params: Params) -> Definition | None:
+    return mirror_definition(params.text("mirror"), params.number("mirror_count"), params.text("mirror_sync"))
+
+
+def _set_policy(control: Control, vhost: str, pattern: str, definition: Definition) -> None:
+    import json
+
+    text = json.dumps(definition, sort_keys=True)
+    control.text("set_policy", "--vhost", vhost, "--apply-to", "queues", f"--priority={PRIORITY}", NAME, pattern, text)
+
+
+def _definition_of(row: Row) -> object:
+    import json
+
+    # Some versions print the definition as a string that contains JSON.
+    definition = row.get("definition")
+    return json.loads(definition) if isinstance(definition, str) else definition
+
+
+def _priority_of(row: Row) -> int:
+    text = str(row.get("priority", 0))
+    return int(text) if text.lstrip("-").isdecimal() else 0

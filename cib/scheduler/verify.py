@@ -1,0 +1,121 @@
+"""Validate a CIB with Pacemaker's RELAX NG schema and ``crm_verify``."""
+
+from __future__ import annotations
+
+import copy
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+from lxml import etree
+
+from quorate.cib.formats.safe_xml import parse_xml
+from quorate.cib.formats.schemas import SCHEMAS, with_required_parts
+from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
+from quorate.cib.scheduler.synthetic_status import set_running_status
+from quorate.lib.errors import Failed, Unavailable
+
+PACKAGE = "pacemaker-cli-utils"
+SBIN = "/usr/sbin"
+"""Where Debian installs crm_verify. It is not in the PATH of an ordinary user."""
+TIMEOUT = 120
+"""Seconds allowed for crm_verify. It takes a second for 100 nodes, and minutes only beyond 1000."""
+
+_ERROR = re.compile(r"^(?:\(\w+\)\s+)?(?:crit|error): (.+)", re.MULTILINE)
+# "Blind faith" is logged whenever fencing is disabled, and crm_verify does not count it.
+_WARNING = re.compile(r"^(?:\(\w+\)\s+)?warning: (?!Blind faith)(.+)", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class Objections:
+    """The distinct messages of crm_verify. It may list no *warnings* while there are *errors*."""
+
+    errors: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def verify(xml: str, name: str = "the CIB") -> None:
+    """Validate the configuration of the CIB *xml*, ignoring its status section. Errors are prefixed with *name*.
+
+    Raises :class:`Failed` if the schema rejects it or crm_verify prints anything, even a warning. Raises
+    :class:`Unavailable` if Pacemaker's tools are not installed.
+    """
+    try:
+        root = parse_xml(xml)
+    except etree.XMLSyntaxError as error:
+        raise Failed(f"{name}: not well-formed XML: {error.msg}") from None
+    _validate_schema(root, name)
+    objections = run_crm_verify(root)
+    if messages := objections.errors + objections.warnings:
+        raise Failed(f"{name}: crm_verify reported: {'; '.join(messages)}")
+
+
+def run_crm_verify(root: etree._Element) -> Objections:
+    """Run crm_verify on a copy of the ``<cib>`` element *root*, as if all nodes were online and had no history.
+
+    Raises :class:`Unavailable` if crm_verify is not installed, or takes more than :data:`TIMEOUT` seconds.
+    """
+    running = with_required_parts(copy.deepcopy(root))
+    # The real status section would cause warnings about offline nodes and past failures.
+    set_running_status(running)
+    xml = translate_newer_syntax(etree.tostring(running, encoding="unicode"))
+    code, output = _run(xml, "-V")
+    if code == 0 and not output:
+        return Objections()
+    if errors := _messages(_ERROR, output):
+        return Objections(errors=errors)
+    # Pacemaker 2.1.5 only counts the warnings with -V. -VV lists them, but also some that it does not count.
+    if warnings := _messages(_WARNING, output) or _messages(_WARNING, _run(xml, "-VV")[1]):
+        return Objections(warnings=warnings)
+    summary = " ".join(output.split())
+    if code == 0:
+        return Objections(warnings=(summary,))
+    return Objections(errors=(summary or f"exit code {code}",))
+
+
+def _messages(pattern: re.Pattern[str], output: str) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(pattern.findall(output)))
+
+
+def _validate_schema(root: etree._Element, name: str) -> None:
+    if root.tag != "cib":
+        raise Failed(f"{name}: is not a CIB: the root element is <{root.tag!s}>")
+    schema = root.get("validate-with", "")
+    path = SCHEMAS / f"{schema}.rng"
+    if not SCHEMAS.is_dir():
+        raise Unavailable(f"Pacemaker's schemas are not in {SCHEMAS}; install them with: apt-get install {PACKAGE}")
+    if "/" in schema or not path.is_file():
+        raise Failed(f"{name}: the installed Pacemaker has no schema {schema!r}")
+    grammar = etree.RelaxNG(etree.parse(str(path)))
+    if not grammar.validate(root):
+        error = grammar.error_log[0]
+        where = f"{name}:{error.line}" if error.line else name
+        raise Failed(f"{where}: not valid under {schema}: {error.message}")
+
+
+def _run(xml: str, verbosity: str) -> tuple[int, str]:
+    """Return the exit code and the output of crm_verify."""
+    program = shutil.which("crm_verify") or shutil.which("crm_verify", path=SBIN)
+    if program is None:
+        raise Unavailable(f"crm_verify is not installed; install it with: apt-get install {PACKAGE}")
+    with tempfile.TemporaryDirectory(prefix="quorate-verify-") as directory:
+        file = Path(directory, "cib.xml")
+        file.write_text(xml, encoding="utf-8")
+        try:
+            result = subprocess.run(
+                [program, verbosity, "--xml-file", str(file)],
+                capture_output=True,
+                text=True,
+                errors="replace",
+                timeout=TIMEOUT,
+                check=False,
+                cwd=directory,
+                env={**os.environ, "LC_ALL": "C"},
+            )
+        except subprocess.TimeoutExpired:
+            raise Unavailable(f"crm_verify timed out after {TIMEOUT} s") from None
+    return result.returncode, (result.stdout + result.stderr).strip()

@@ -1,0 +1,1 @@
+"""Where a CIB comes from: a file in any supported format, or the running cluster."""

@@ -1,0 +1,161 @@
+"""What a node finds out about itself, and that nothing which hangs can hold it up."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from quorate.admin.node.status import observe
+from quorate.admin.node.status.forked import run_forked
+from quorate.admin.node.status.observation import Backend, Observation, Readiness, Records
+from quorate.agents.galera.agent import Galera
+from quorate.lib.ocf.declare import PID_FILE, RUN_DIR
+from quorate.lib.ocf.readiness import Unverified
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import ERR_GENERIC, OcfError
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import Result
+from quorate.lib.system.process import PidRecord
+from tests.support.fake_host import FakeCluster, FakeHost
+
+# pytest may have threads, but the children use none of their locks.
+pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+
+CIB = """<cib><configuration><nodes><node uname="n1"/></nodes><resources>
+<clone id="db-clone"><primitive id="db" class="ocf" provider="quorate" type="galera"/></clone>
+<primitive id="proxy" class="systemd" type="haproxy"/>
+<clone id="dns-clone"><primitive id="dns" class="ocf" provider="quorate" type="dns-alias"><instance_attributes>
+  <nvpair name="name" value="db.example"/><nvpair name="zone" value="example"/><nvpair name="server" value="192.0.2.9"/>
+  <nvpair name="addresses" value="n1=192.0.2.1 n2=192.0.2.2"/></instance_attributes></primitive></clone>
+</resources><constraints><rsc_colocation rsc="dns-clone" with-rsc="db-clone"/></constraints></configuration></cib>"""
+
+
+@pytest.fixture
+def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
+    cluster = FakeCluster(("n1", "n2"))
+    FakeHost("n2", cluster).attributes.set("quorate-db", "non-primary:u")
+    host = FakeHost("n1", cluster)
+    for program, output in {"cibadmin": CIB, "crm_node": "n1", "crm_mon": "<r/>"}.items():
+        host.commands[program] = Result(0, output, "")
+    server = host.add("mariadbd")
+    host.files.make_dir(RUN_DIR, 0o700)
+    host.files.write(PID_FILE.path("db"), PidRecord(server.pid, server.start).encode())
+    monkeypatch.setattr(Galera, "inspect", lambda _: "Synced")
+    return host
+
+
+def observed(host: FakeHost, seconds: float = 60) -> Observation:
+    return Observation.decode("host", observe.observe(host, Deadline(host.clock, seconds)).encode(), "")
+
+
+def test_a_job_that_hangs_or_fails_keeps_its_earlier_result(capfd: pytest.CaptureFixture[str]) -> None:
+    def hang() -> Iterator[str]:
+        os.write(1, b"This must not reach ssh")
+        yield from ("first", "second")
+        signal.pause()
+
+    def fail() -> Iterator[str]:
+        yield "before"
+        raise RuntimeError
+
+    assert run_forked({"hang": hang, "fail": fail, "none": tuple}, 3) == {"hang": "second", "fail": "before"}
+    assert capfd.readouterr() == ("", "")
+
+
+def test_a_node_reports_its_services_proxy_records_and_sentinel(
+    host: FakeHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    statistics = "# pxname,svname,status,weight,scur,check_status\n"
+    statistics += "galera,n1,UP,1,0,L7OK\ngalera,n2,DOWN,1,0,* L4CON\ngalera,n3,UP,0,0,L7OK\n\n"
+    host.serve("/run/haproxy/admin.sock", statistics.encode())
+    sentinel = {
+        "readiness": {"n2": {"db": {"agent": "galera", "state": "not ready", "reason": "A lock", "withdrawn": True}}},
+        "reports": [{"instance": "db", "reason": each, "outcome": each} for each in ("reported", "pending")],
+    }
+    host.serve(f"{RUN_DIR}/sentinel.sock", json.dumps(sentinel).encode() + b"\n")
+    monkeypatch.setattr(observe, "address_records", lambda *_: {"192.0.2.1": 5, "192.0.2.7": 5})
+    found = observed(host)
+    assert (found.error, found.crm_mon, found.checks["db"].replication) == ("", "<r/>", "Synced")
+    problems = {"n1": "", "n2": "DOWN (L4CON)", "n3": "weight 0"}
+    assert found.checks["proxy"].backends == [Backend("galera", "galera", *each) for each in problems.items()]
+    assert found.aliases == {"dns": Records("db.example", ["db"], ["192.0.2.7", "n1"], ["n2"])}
+    assert (found.readiness, found.reported) == (
+        {"n2": {"db": Readiness("not ready", "A lock", True)}},
+        {"db": "reported"},
+    )
+    assert [each.node for each in found.symptoms] == ["n2"]
+
+
+def test_what_does_not_answer_is_an_error_of_its_own(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise OcfError(ERR_GENERIC, "attrd is down")
+
+    monkeypatch.setattr(type(host.attributes), "all", refuse)
+    found = observed(host)
+    assert ("attrd is down" in found.error, list(found.checks), found.readiness) == (True, ["db"], {})
+    assert found.aliases["dns"].error.startswith("Cannot read the records of db.example")
+
+
+def test_a_hung_proxy_with_another_agent_is_noticed(host: FakeHost) -> None:
+    host.serve("/run/haproxy/admin.sock")
+    assert observed(host).checks["proxy"].answers is False
+
+
+@pytest.mark.parametrize("reason", ["", "the cluster is in maintenance mode"])
+def test_nothing_is_written_while_unmanaged(host: FakeHost, reason: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def inspect(agent: Galera) -> str:
+        if not agent.may_change("write"):
+            raise Unverified("unmanaged")
+        return "Synced"
+
+    monkeypatch.setattr(Galera, "inspect", inspect)
+    monkeypatch.setattr(type(host.attributes), "unmanaged_reason", lambda *_: reason)
+    assert observed(host).checks["db"].unverified == bool(reason)
+
+
+@pytest.mark.parametrize(("waited", "late"), [(5, False), (60, True)])
+def test_only_the_agents_own_timeout_is_a_verdict(
+    host: FakeHost, waited: float, late: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def inspect(_: Galera) -> str:
+        host.clock.sleep(waited)
+        raise HealthCheckError("No answer", timed_out=True)
+
+    monkeypatch.setattr(Galera, "inspect", inspect)
+    check = observed(host).checks["db"]
+    assert (check.late, check.answers) == (late, None if late else False)
+
+
+def test_a_check_that_never_returns_is_late(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Galera, "inspect", lambda _: signal.pause())
+    found = observed(host, 3)
+    assert (found.checks["db"].late, found.crm_mon) == (True, "<r/>")
+
+
+def test_jobs_take_turns_if_there_is_time() -> None:
+    def job() -> Iterator[tuple[float, float]]:
+        began = time.monotonic()
+        time.sleep(0.2)
+        yield began, time.monotonic()
+
+    first, second, third = sorted(run_forked(dict.fromkeys("abc", job), 120, spread=90).values())
+    assert third[0] >= min(first[1], second[1])
+
+
+def test_hung_jobs_do_not_take_the_turn_of_another() -> None:
+    def hang() -> Iterator[str]:
+        signal.pause()
+        yield "woken"
+
+    assert run_forked({"a": hang, "b": hang, "c": lambda: iter(["done"])}, 3, spread=0.3) == {"c": "done"}
+
+
+def test_a_node_reports_the_peers_of_its_database(host: FakeHost) -> None:
+    peers = '<instance_attributes><nvpair name="peers" value="n1=192.0.2.1 n2=192.0.2.2"/></instance_attributes>'
+    host.commands["cibadmin"] = Result(0, CIB.replace('"galera"/>', f'"galera">{peers}</primitive>'), "")
+    assert observed(host).peers == {"db": ["n1", "n2"]}

@@ -1,0 +1,103 @@
+"""The play for the hypervisors, run by ansible-core on this machine, in a private mount namespace."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from quorate.admin.workstation.nodeconfig.output import render_to
+from quorate.cib.topology.reader import parse_topology
+from quorate.lab.paths import PROJECT
+
+PLAY = PROJECT / "examples/ansible/hypervisors.yaml"
+ANSIBLE = shutil.which("ansible-playbook", path=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
+TOPOLOGY = """
+nodes: [{name: a, address: 192.0.2.1}]
+fencing: none
+services: {galera: {}, rabbitmq: {}, keystone: {}, placement: {}, nova-conductor: {}, nova-metadata: {},
+  neutron-rpc-server: {}}
+compute: {hosts: [compute1], metadata-redirect: {bridges: [br100]}}
+"""
+# Whatever the play writes to /etc ends up in ./etc, and its programs in ./sbin.
+SANDBOX = """
+mount -t overlay overlay -o "lowerdir=/etc,upperdir=$PWD/etc,workdir=$PWD/work" /etc
+mount --bind sbin /usr/local/sbin
+mount -t tmpfs tmpfs /run
+mount -t tmpfs tmpfs /var/backups
+PATH=/usr/local/sbin:$PATH exec "$@"
+"""
+
+
+def test_guide_shows_the_play() -> None:
+    assert PLAY.read_text() in (PROJECT / "docs/guides/compute.md").read_text()
+
+
+@pytest.mark.root
+@pytest.mark.skipif(ANSIBLE is None, reason="ansible-core is not installed")
+def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> None:
+    site, calls, output = tmp_path / "site", tmp_path / "calls", []
+    render_to(parse_topology(TOPOLOGY), site)
+    for name in ("etc", "work", "sbin"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "etc/group").write_text("root:x:0:\nnova:x:64060:\nneutron:x:64061:\n")
+    (tmp_path / "sbin/systemctl").write_text(f'#!/bin/sh\necho "$*" >> {calls}\n')
+    (tmp_path / "sbin/systemctl").chmod(0o755)
+    (tmp_path / "inventory").write_text(
+        f"[hypervisors]\ncompute1 ansible_connection=local ansible_python_interpreter={sys.executable}\n"
+    )
+
+    def play(*options: str) -> tuple[int, int]:
+        """Return the numbers of changed and of failed tasks."""
+        argv = [str(ANSIBLE), "-vvv", "--diff", "-i", "inventory", str(PLAY), "-e", f"site={site}", *options]
+        done = subprocess.run(
+            ["unshare", "--mount", "sh", "-ec", SANDBOX, "sh", *argv],
+            cwd=tmp_path,
+            env={
+                **os.environ,
+                "LC_ALL": "C.UTF-8",
+                "ANSIBLE_HOME": str(tmp_path),
+                "ANSIBLE_REMOTE_TMP": "/run/ansible",
+            },
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        output.append(done.stdout + done.stderr)
+        recap = re.search(r"compute1 +: ok=\d+ +changed=(\d+) .* failed=(\d+)", done.stdout)
+        assert recap, output[-1][-3000:]
+        return int(recap[1]), int(recap[2])
+
+    nova, password = tmp_path / "etc/nova/nova.conf.d/60-quorate.conf", site / "secrets/amqp-password"
+    assert play("--check") == (1, 0)
+    assert not nova.exists()
+    assert not calls.exists()
+    assert play() == (2, 0)
+    old = password.read_text().strip()
+    assert old in nova.read_text()
+    assert (nova.stat().st_gid, nova.stat().st_mode & 0o777) == (64060, 0o640)
+    assert (tmp_path / "etc/systemd/system/quorate-compute.timer").exists()
+    assert "enable --now" in calls.read_text()
+    assert play() == (0, 0)
+    assert calls.read_text().count("try-restart") == 1
+
+    password.write_text("another-amqp-password")
+    render_to(parse_topology(TOPOLOGY), site)
+    assert play() == (0, 1)
+    assert "has another password" in output[-1]
+    assert play("-e", "options=--replace-passwords") == (2, 0)
+    assert play("-e", "site=/nowhere") == (0, 1)
+
+    stored = (site / "secrets").iterdir()
+    secrets = [old, *(path.read_text().strip() for path in stored if path.name.endswith(("-password", "-secret")))]
+    script = (site / "nodes/all-hypervisors/install.sh").read_text()
+    encoded = re.findall(r"^[A-Za-z0-9+/]{76}$", script, re.MULTILINE)
+    assert len(secrets) > 3
+    assert encoded
+    assert [each for each in (*secrets, *encoded) if each in "".join(output)] == []

@@ -1,0 +1,106 @@
+"""The files and warnings for the services beyond Keystone, nova-api and Horizon."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.cib.topology.reader import parse_topology
+from quorate.lib.errors import Problem
+
+NODES = """
+nodes: [{name: a, address: 192.0.2.1, roles: [api]}, {name: b, address: 192.0.2.2}]
+fencing: none
+"""
+NOVA = """
+services: {galera: {}, rabbitmq: {}, keystone: {}, placement: {}, nova-conductor: {}, nova-metadata: {}, glance-api: {},
+  neutron-rpc-server: {}, heat-engine: {}, nova-novncproxy: {}}
+resources: {memcached: {agent: "ocf:quorate:memcached", clone: {}}}
+frontend: {kind: virtual-ip, addresses: {public: 203.0.113.10, internal: 192.0.2.10}, ports: {glance-api: 9292},
+  certificate: /etc/cloud.pem, names: [cloud.example.org]}
+"""
+FILES = {
+    host: {file.path: file.content.decode("latin-1") for file in files}
+    for host, files in render(parse_topology(NODES + NOVA), Secrets({"metadata-proxy-secret": b"shared"})).files.items()
+}
+NOVA_CONF = "/etc/nova/nova.conf.d/60-quorate.conf"
+
+
+def test_daemon_reads_its_fragment_last_and_answers_pings() -> None:
+    assert "--config-dir=/etc/nova/nova.conf.d" in FILES["a"]["/etc/default/nova-conductor"]
+    assert "rpc_ping_enabled = true" in FILES["a"][NOVA_CONF]
+
+
+def test_standalone_api_leaves_the_front_end_addresses_to_haproxy() -> None:
+    assert "bind_host = 192.0.2.2" in FILES["b"]["/etc/glance/glance-api.conf.d/60-quorate.conf"]
+
+
+def test_glance_requires_a_token() -> None:
+    assert "[paste_deploy]\nflavor = keystone\n" in FILES["a"]["/etc/glance/glance-api.conf.d/60-quorate.conf"]
+
+
+def test_all_nodes_use_one_cache() -> None:
+    for path in (NOVA_CONF, "/etc/keystone/keystone.conf.d/60-quorate.conf"):
+        assert "= 192.0.2.1:11211,192.0.2.2:11211\n" in FILES["a"][path]
+
+
+def test_hypervisors_use_the_certificate_name_and_get_no_database_password() -> None:
+    assert "auth_url = https://cloud.example.org:5001/v3" in FILES[HYPERVISORS][NOVA_CONF]
+    assert not any("mysql" in text for text in FILES[HYPERVISORS].values())
+
+
+def test_users_are_sent_to_the_front_end() -> None:
+    assert "www_authenticate_uri = https://cloud.example.org:5001/v3" in FILES["a"][NOVA_CONF]
+    assert "novncproxy_base_url = https://cloud.example.org:16080/vnc_lite.html" in FILES[HYPERVISORS][NOVA_CONF]
+
+
+def test_all_heat_engines_share_a_generated_key() -> None:
+    fragments = [FILES[node]["/etc/heat/heat.conf.d/60-quorate.conf"] for node in "ab"]
+    (key,) = {text.partition("\nauth_encryption_key = ")[2].partition("\n")[0] for text in fragments}
+    assert len(key) == 32
+
+
+def test_heat_has_an_unscoped_trustee_login() -> None:
+    trustee = FILES["a"]["/etc/heat/heat.conf.d/60-quorate.conf"].partition("[trustee]")[2].partition("\n[")[0]
+    assert ("username = heat" in trustee, "project_name" in trustee) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("frontend", "named"),
+    [
+        ("kind: virtual-ip, addresses: {a: 192.0.2.255/24}", "broadcast address"),
+        ("kind: round-robin, addresses: {a: 192.0.2.9}, haproxy: false, serves: [cinder-volume]", "only one node"),
+        (
+            "kind: local, dns: {server: 192.0.2.53, zone: cloud.org, aliases: {id.cloud.com: keystone}}",
+            "not in the zone",
+        ),
+    ],
+)
+def test_front_end_that_cannot_work_is_refused(frontend: str, named: str) -> None:
+    with pytest.raises(Problem, match=named):
+        parse_topology(f"{NODES}services: {{keystone: {{}}, cinder-volume: {{}}}}\nfrontend: {{{frontend}}}")
+
+
+def test_metadata_api_is_private() -> None:
+    proxy = FILES["a"]["/etc/haproxy/haproxy.cfg"]
+    assert ("192.0.2.10:18775" in proxy, "203.0.113.10:18775" in proxy) == (True, False)
+    for text in (FILES["a"][NOVA_CONF], FILES[HYPERVISORS]["/etc/neutron/agent.conf.d/60-quorate.conf"]):
+        assert "metadata_proxy_shared_secret = shared" in text
+
+
+@pytest.mark.parametrize(
+    ("text", "named"),
+    [
+        ("services: {galera: {}, heat-engine: {}}", "lacks a broker"),
+        ("services: {galera: {}, rabbitmq: {}, nova-scheduler: {}}", "lacks placement"),
+        ("services: {placement: {}}", "lacks a database and Keystone"),
+        (
+            "services: {galera: {}, keystone: {}}\n"
+            "frontend: {kind: virtual-ip, on: [api], addresses: {public: 10.0.0.1}}",
+            "database is offered on the public address",
+        ),
+    ],
+)
+def test_warning(text: str, named: str) -> None:
+    assert named in "".join(render(parse_topology(NODES + text), Secrets({})).warnings)

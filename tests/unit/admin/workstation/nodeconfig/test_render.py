@@ -1,0 +1,161 @@
+"""Which node gets which settings. tests/lab/test_rendered_config.py gives the files to the real services."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT, GALERA_OPTIONS
+from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS
+from quorate.admin.workstation.nodeconfig.render import Rendered, render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.cib.topology.reader import parse_topology
+from quorate.lib.errors import Problem
+
+NODES = (
+    "[{name: a, address: 192.0.2.1, roles: [db]}, {name: b, address: 192.0.2.2, roles: [db]},"
+    " {name: c, address: 192.0.2.3, roles: [api]}]"
+)
+SPLIT = "{galera: {on: [db]}, rabbitmq: {on: [db]}, nova-api: {on: [api]}}"
+HAPROXY = "/etc/haproxy/haproxy.cfg"
+NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
+
+
+def rendered(**sections: str) -> Rendered:
+    sections = {"nodes": NODES, "fencing": "none", "services": SPLIT, "frontend": "{kind: local}"} | sections
+    return render(parse_topology("".join(f"{key}: {text}\n" for key, text in sections.items() if text)), Secrets({}))
+
+
+def files(node: str, **sections: str) -> dict[str, str]:
+    return {file.path: file.content.decode(errors="replace") for file in rendered(**sections).files[node]}
+
+
+def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
+    database, api = files("b"), files("c")
+    assert database.keys() & api.keys() == {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY}
+    assert "gcomm://192.0.2.1:4567,192.0.2.2:4567\n" in database[GALERA_OPTIONS]
+    assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
+    assert re.findall(r"@([\d.]+):5672", api[NOVA]) == ["192.0.2.1", "192.0.2.2"]
+    for each in (database, api):
+        assert re.findall(r"server (\w) \S+:3306.*?(backup)?\n", each[HAPROXY]) == [("a", ""), ("b", "backup")] * 2
+
+
+def test_database_is_on_the_internal_address_only_if_a_client_has_no_proxy() -> None:
+    frontend = "{kind: virtual-ip, addresses: {internal: 192.0.2.10, public: 203.0.113.10}, on: [%s]}"
+    for role, expected in (("members", ["127.0.0.1"]), ("db", ["127.0.0.1", "192.0.2.10"])):
+        assert re.findall(r"bind (\S+):3307", files("a", frontend=frontend % role)[HAPROXY]) == expected
+        assert f"@{expected[-1]}:3307/" in files("c", frontend=frontend % role)[NOVA]
+
+
+def test_listeners_together_cannot_exceed_the_connection_limit() -> None:
+    frontend = "{kind: virtual-ip, addresses: {internal: 192.0.2.10, public: 203.0.113.10}, on: [db]}"
+    proxy = files("a", frontend=frontend, config="{haproxy: {maxconn: 900}}")[HAPROXY]
+    assert re.findall(r"  bind \S+ maxconn (\d+)", proxy) == ["150", "150", "300", "150", "150"]
+    assert proxy.count("  bind ") == 5
+
+
+def test_only_a_service_that_serves_floating_addresses_listens_on_them() -> None:
+    frontend = "{kind: virtual-ip, addresses: {public: 203.0.113.10}, haproxy: false, serves: [keystone]}"
+    node = files("c", frontend=frontend, services="{keystone: {}, nova-api: {}}")
+    assert "-socket 0.0.0.0:5000/" in node["/etc/default/keystone"]
+    assert "-socket 192.0.2.3:8774/" in node["/etc/default/nova-api"]
+
+
+def test_connection_without_failover_causes_a_warning() -> None:
+    assert len(set(rendered(frontend="").warnings) - set(rendered().warnings)) == 1
+    assert not any("fail over" in each for each in rendered().warnings)
+    assert "@192.0.2.1:3306/nova_api" in files("c", frontend="")[NOVA]
+
+
+def test_clients_use_quorum_queues_if_the_broker_does() -> None:
+    services = "{rabbitmq: {parameters: {mirror: none, default_queue_type: quorum}}, nova-api: {}}"
+    assert "rabbit_quorum_queue = true" in files("c", services=services)[NOVA]
+    assert "rabbit_quorum_queue" not in files("c")[NOVA]
+
+
+def test_services_that_share_a_fragment_number_their_queues_separately() -> None:
+    node = files(
+        "c", services="{rabbitmq: {}, keystone: {}, nova-api: {}, nova-metadata: {}}", config="{queues: quorum}"
+    )
+    names = re.findall(r"PROCESSNAME=(\S+)", "".join(node.values()))
+    assert sorted(names) == ["nova-api", "nova-metadata"]
+    assert "use_queue_manager" not in node[NOVA]
+
+
+def test_queues_that_nothing_replicates_cause_a_warning() -> None:
+    services = "{rabbitmq: {parameters: {mirror: none}}, nova-api: {}}"
+    for config, expected in (("", True), ("{queues: quorum}", False)):
+        assert any("mirror=none" in each for each in rendered(services=services, config=config).warnings) == expected
+    with pytest.raises(Problem, match="mirrored or quorum"):
+        rendered(config="{queues: classic}")
+
+
+def test_ndb_gets_durable_commits_and_no_galera_options() -> None:
+    node = files("a", services="{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}, nova-api: {}}")
+    assert GALERA_OPTIONS not in node
+    assert "nova" in node[DURABLE_COMMIT]
+    assert "plugin=quorate_ndb_durable" in node[NOVA]
+    assert CHECKS["ndb-sql"].row in node[HAPROXY]
+
+
+def test_ndb_check_requires_a_ready_data_node() -> None:
+    """The packet formats were captured from MySQL 9.7."""
+    check = CHECKS["ndb-sql"]
+    assert check.login[4 + 32 :] == b"haproxy\0\0caching_sha2_password\0"
+    rows = (b"\x1eNdb_number_of_ready_data_nodes" + value for value in (b"\x010", b"\x013", b"\x0210"))
+    assert [bool(re.search(check.row, row.hex().upper())) for row in rows] == [False, True, True]
+
+
+@pytest.mark.parametrize(("fencing", "expected"), [("none", False), ("[{name: power, agent: fence_xvm}]", True)])
+def test_two_node_quorum_requires_fencing(fencing: str, expected: bool) -> None:
+    nodes = "[{name: a, address: 192.0.2.1}, {name: b, address: 192.0.2.2}]"
+    node = files("a", nodes=nodes, services="{}", fencing=fencing)
+    assert ("two_node: 1" in node["/etc/corosync/corosync.conf"]) == expected
+
+
+def test_https_service_is_never_offered_without_tls() -> None:
+    with pytest.raises(Problem, match="certificate"):
+        rendered(services="{keystone: {parameters: {tls: true}}}", frontend="{kind: virtual-ip, addresses: {a: '::a'}}")
+
+
+def test_remote_nodes_get_only_the_pacemaker_key() -> None:
+    assert list(files("r2", remotes="[{name: 'r[1-2]'}]")) == ["/etc/pacemaker/authkey"]
+
+
+@pytest.mark.parametrize(
+    ("section", "text", "place"),
+    [
+        ("nodes", re.sub(r"name: (.)", r"\g<0>, ring1-address: '::\1'", NODES).replace("::c", "10.0.0.3"), "a and c"),
+        ("services", "{keystone: {parameters: {port: 5001, unit: apache2}}}", "frontend.ports.keystone"),
+        ("services", "{keystone: {parameters: {bind: 127.0.0.1}}}", "services.keystone.parameters.bind"),
+        ("nodes", NODES.replace("name: a", "name: a.example.test"), "nodes: RabbitMQ"),
+        ("nodes", NODES.replace("name: a", "name: a, ring1-address: 10.0.0.1"), "nodes[1]"),
+        ("frontend", "{kind: local, ports: {galera: 3306}}", "frontend.ports.galera"),
+        ("frontend", "{kind: local, ports: {nova-api: 3307}}", "frontend.ports.nova-api"),
+        ("services", "{rabbitmq: {parameters: {credentials_file: /../../../x}}}", "/../../../x"),
+        ("config", "{haproxy: {maxconn: many}}", "config.haproxy.maxconn"),
+        ("config", "{openstack: {nuva: {api: {x: 1}}}}", "nuva"),
+        ("config", "{openstack: {nova: {neutron: {password: sesame}}}}", "config.openstack.nova.neutron"),
+        ("config", "{rabbitmq: {default_pass: sesame}}", "config.rabbitmq"),
+        ("config", "{galera: {wsrep_sst_auth: 'sst:sesame'}}", "config.galera"),
+        ("config", '{galera: {x: "1\\ny"}}', "config.galera.x"),
+    ],
+)
+def test_unworkable_topology_is_refused(section: str, text: str, place: str) -> None:
+    with pytest.raises(Problem, match=re.escape(place)) as refused:
+        rendered(**{section: text})
+    assert "sesame" not in str(refused.value)
+
+
+@pytest.mark.parametrize("services", [SPLIT, "{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}"], ids=["galera", "ndb"])
+def test_readiness_account_is_local_and_may_only_use_its_own_table(services: str) -> None:
+    node = {file.path: file for file in rendered(services=services).files["a"]}
+    login, accounts = node["/etc/quorate/readiness.cnf"], node[ACCOUNTS].content.decode()
+    (password,) = re.findall(r'password = "(.+)"', login.content.decode())
+    assert login.mode == 0o400
+    assert f"'quorate_readiness'@'localhost' IDENTIFIED BY '{password}'" in accounts
+    assert re.findall(r"GRANT (.*) TO 'quorate_readiness'", accounts) == [
+        "SELECT, INSERT, UPDATE ON quorate_readiness.writes"
+    ]
+    assert ("NOT NULL) ENGINE=InnoDB;" in accounts) == (services == SPLIT)
