@@ -392,7 +392,7 @@ def test_a_degraded_monitor_is_no_outage_while_the_sentinel_finds_the_instance_r
 def test_a_rolling_restart_waits_for_a_peer_that_is_ready_but_degraded(monkeypatch: pytest.MonkeyPatch) -> None:
     pacemaker = Pacemaker(Mock(), Mock(), timeout=1e-9)
     monkeypatch.setattr(pacemaker, "report", lambda limit: slow_monitors(Readiness("ready")))
-    monkeypatch.setattr(pacemaker, "status", lambda: Mock(instances=()))
+    monkeypatch.setattr(pacemaker, "status", lambda: Mock(instances=(), nodes=()))
     monkeypatch.setattr(pacemaker, "_reasons", str)
     pacemaker.wait_ready("another resource", lambda row: row.resource == "mq")
     with pytest.raises(Failed, match=r"db on n2: .*The tool timed out"):
