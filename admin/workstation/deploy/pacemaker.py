@@ -389,7 +389,8 @@ def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
     places = {
         (fail_count.resource, fail_count.node)
         for fail_count in status.fail_counts
-        if (2 if fail_count.count == INFINITY else fail_count.count) >= (attempts or fail_count.threshold // 2)
+        if (2 if fail_count.count == INFINITY else fail_count.count)
+        >= (min(attempts, fail_count.threshold) or fail_count.threshold // 2)
     }
     places -= {(instance.resource, instance.node) for instance in status.instances if _has_started(instance)}
     return [

@@ -106,7 +106,9 @@ class Rollout:
             self._pacemaker.forget_failures(resources, node)
         finally:
             self._pacemaker.release()
-        self._pacemaker.wait_started(resources, node, attempts=1)
+        # A bad setting fails every time, but a join can lose a race. For example, while only some members of Galera
+        # 26.4.23 have socket.dynamic, a joiner that is known as both tcp:// and ssl:// can be taken for a duplicate.
+        self._pacemaker.wait_started(resources, node, attempts=2)
         self._pacemaker.wait_node_ready(node, resources)
 
     def reload_proxy(self, node: str) -> None:

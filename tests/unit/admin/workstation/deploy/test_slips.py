@@ -316,6 +316,24 @@ class TestBadChanges:
         workstation.run("deploy --yes")
         assert workstation.machines.events == ["stop galera n3", "start galera n3"]
 
+    def test_start_that_fails_only_once_is_no_bad_change(self, workstation: Workstation) -> None:
+        machines = workstation.machines
+
+        def fail_once(node: str, words: Sequence[str]) -> Result | None:
+            if words[0] != "crm_mon" or machines.events[-1:] != ["start galera n3"]:
+                return None
+            machines.events.append("fail galera n3")
+            del machines["n3"].processes["galera"]
+            machines["n3"].failed.add("galera")
+            status = machines._crm_mon(node, [], "").replace('fail-count="3"', 'fail-count="1"')
+            machines["n3"].failed.clear()
+            machines.intercept = lambda node, words: None
+            return Result(0, status, "")
+
+        machines.intercept = fail_once
+        workstation.run("restart galera --yes")
+        assert "fail galera n3" in machines.events
+
     def test_no_instance_stops_while_a_peer_is_not_ready(self, workstation: Workstation) -> None:
         workstation.machines["n1"].processes["galera"].ready_at = float("inf")
         assert "galera on n1" in workstation.run("deploy --yes --timeout 3", GALERA_SETTING, code=1)
