@@ -97,6 +97,12 @@ HEAVY = {
 }
 
 every_agent = pytest.mark.parametrize("name", NAMES)
+# OpenStack's agents share their code, so `make test` runs only one for each way of serving.
+ALIKE = {agent.name for agent in AGENTS if issubclass(agent, HttpService | RpcService)}
+ALIKE -= {"keystone", "dashboard", "nova-conductor"}
+every_kind_of_agent = pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.slow) if name in ALIKE else name for name in NAMES]
+)
 
 
 @pytest.fixture(scope="session")
@@ -181,7 +187,8 @@ def test_meta_data_needs_nothing(tree: Path, name: str) -> None:
     assert "<version>1.1</version>" in result.stdout
 
 
-@every_agent
+@pytest.mark.root  # some agents use /run/quorate
+@every_kind_of_agent
 @pytest.mark.parametrize("parameters", ["none", "garbage"])
 def test_probe_and_stop_on_a_node_without_the_service(tree: Path, name: str, parameters: str) -> None:
     given = {"OCF_RESOURCE_INSTANCE": instance()}
@@ -203,7 +210,7 @@ def test_manual_monitor_without_parameters(tree: Path, name: str) -> None:
     assert bool(result.stderr) == required
 
 
-@every_agent
+@every_kind_of_agent
 def test_invalid_arguments_print_usage(tree: Path, name: str) -> None:
     for argv in (["dance"], [], ["start", "now"]):
         result = launch(tree, name, *argv)

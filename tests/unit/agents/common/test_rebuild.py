@@ -37,6 +37,7 @@ def directory(request: pytest.FixtureRequest) -> Iterator[str]:
         yield "" if request.param == "beside it" else other
 
 
+@pytest.mark.root
 def test_the_old_data_is_complete_in_its_new_place(replica: rebuild.Replica, directory: str) -> None:
     target = rebuild.destination(RealHost(), replica, directory)
     rebuild.set_aside(RealHost(), replica, target, 30, lambda: None)
@@ -45,6 +46,7 @@ def test_the_old_data_is_complete_in_its_new_place(replica: rebuild.Replica, dir
     assert rebuild.destination(RealHost(), replica, directory) != target
 
 
+@pytest.mark.root
 def test_a_failed_copy_removes_nothing(replica: rebuild.Replica) -> None:
     message = "cp failed .* Delete the incomplete copy /dev/shm/.*/copy.incomplete"
     with tempfile.TemporaryDirectory(dir="/dev/shm") as other, pytest.raises(OcfError, match=message):
