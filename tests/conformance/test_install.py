@@ -352,6 +352,7 @@ def test_meta_data_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) ->
 
 # The probe of an HTTP service must parse its server's configuration.
 @pytest.mark.parametrize("name", [name for name in NAMES if not issubclass(BY_NAME[name], HttpService)])
+@pytest.mark.root
 def test_probe_of_a_stopped_service_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) -> None:
     rc, loaded = spy(
         tree, tmp_path, name, "monitor", OCF_RESOURCE_INSTANCE=instance(), OCF_RESKEY_CRM_meta_interval="0"

@@ -529,6 +529,7 @@ def has_lease(node: Node, instance: str) -> bool:
     return path.exists() and float(path.read_text()) > float(Path("/proc/uptime").read_text().split()[0])
 
 
+@pytest.mark.root
 def test_lease_is_held_only_while_healthy(node: Node, service: Service) -> None:
     node.cluster("a", "b")
     node.start("--instance", "s")
@@ -556,6 +557,7 @@ def test_lease_is_held_only_while_healthy(node: Node, service: Service) -> None:
 
 
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP])
+@pytest.mark.root
 def test_leases_expire_if_the_sentinel_dies_or_hangs(node: Node, service: Service, how: signal.Signals) -> None:
     node.cluster("a")
     daemon = node.start("--instance", "s")
