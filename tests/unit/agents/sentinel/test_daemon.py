@@ -524,9 +524,9 @@ def test_foreign_service_that_replaces_its_process_is_not_reported(node: Node) -
 
 
 def has_lease(node: Node, instance: str) -> bool:
-    """Return whether *instance* has an unexpired lease."""
+    """Return whether *instance* has an unexpired lease. A new file is empty for a moment."""
     path = node.leases / instance
-    return path.exists() and float(path.read_text()) > float(Path("/proc/uptime").read_text().split()[0])
+    return path.exists() and float(path.read_text() or 0) > float(Path("/proc/uptime").read_text().split()[0])
 
 
 @pytest.mark.root
