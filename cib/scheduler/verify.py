@@ -62,6 +62,9 @@ def run_crm_verify(root: etree._Element) -> Objections:
     running = with_required_parts(copy.deepcopy(root))
     # The real status section would cause warnings about offline nodes and past failures.
     set_running_status(running)
+    # A remote node that has never been seen counts as unclean while its connection is unmanaged.
+    for name in running.xpath("configuration/resources/primitive[@provider='pacemaker'][@type='remote']/@id"):
+        etree.SubElement(running.findall("status")[0], "node_state", id=name, uname=name, remote_node="true")
     xml = translate_newer_syntax(etree.tostring(running, encoding="unicode"))
     code, output = _run(xml, "-V")
     if code == 0 and not output:

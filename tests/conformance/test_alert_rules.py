@@ -25,7 +25,7 @@ def test_rules_use_only_metrics_that_the_sentinel_exports() -> None:
         re.findall(r"# TYPE (\w+)", metrics({"watched": [], "stalls": 0, "node": "", "readiness": {}}, {}, {}))
     )
     # The agents name their gauges where they measure them.
-    for path in ("galera/readiness.py", "rabbitmq/amqp_check.py"):
+    for path in ("galera/readiness.py", "rabbitmq/checks/amqp_check.py"):
         source = (FOLDER.parents[1] / "agents" / path).read_text(encoding="utf-8")
         exported |= {f"quorate_{name}" for name in re.findall(r'\b((?:galera|rabbitmq)_\w+)(?:=|"\] =)', source)}
     used = set(re.findall(r"quorate_\w+", (FOLDER / "alerts.yaml").read_text(encoding="utf-8")))

@@ -82,7 +82,7 @@ defaults:
     values: {timeout: 33s}
   - name: freeze
     for: resources
-    when: {from: "2027-01-01T00:00:00", until: "2027-01-02T00:00:00"}
+    when: {from: "2026-01-01T00:00:00", until: "2026-01-02T00:00:00"}
     values: {is-managed: false}
 """
 

@@ -218,6 +218,11 @@ def test_invariants_are_carried(topology: Topology) -> None:
     assert (invariants.undisturbed, invariants.recovery, invariants.progress) == (True, True, False)
 
 
+def test_remote_nodes_are_valid_during_a_freeze() -> None:
+    freeze = RULE_BASED_DEFAULTS.replace("2026-01-02", "2999-01-02")
+    verify(render_cib(build(parse_topology(FULL_TOPOLOGY + freeze))))
+
+
 def test_service_subset_is_valid(topology: Topology) -> None:
     subset = topology.only(["galera"])
     verify(render_cib(build(subset)))
