@@ -103,7 +103,11 @@ def _carried_out(command: Deployment | Rotation | Restart, change: Change, optio
         plan.require_permission(options.allow_outage)
         if plan.steps() and not options.yes:
             _confirm()
-        command.apply(plan)
+        try:
+            command.apply(plan)
+        except KeyboardInterrupt:
+            echo("The change is unfinished. See 'If a run is interrupted' in docs/guides/change.md.", err=True)
+            raise
         yield plan
 
 

@@ -24,6 +24,12 @@ ORDERINGS = {"optional": "Optional", "mandatory": "Mandatory"}
 # Agent actions that are not configured as resource operations.
 _NOT_OPERATIONS = ("meta-data", "validate-all")
 
+_REMOVED_PARAMETERS = {
+    "absent_node_timeout": "quorate-recover starts a service without its absent nodes",
+    "definitions": "RabbitMQ imports definitions itself",
+}
+"""What replaces each parameter that version 0.2.0 had. A similar name would be the wrong suggestion."""
+
 
 def read_services(entry: Entry, nodes: Nodes, ordering: str, defaults: Collection[str]) -> tuple[Service, ...]:
     """Return the services in the order of the agent registry.
@@ -87,6 +93,10 @@ def read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, nod
         objection = secret.objection(key, item.text)
         if objection:
             raise item.place.problem(objection)
+        if key in _REMOVED_PARAMETERS:
+            raise item.place.problem(
+                f"delete the parameter {key!r}, which no longer exists: {_REMOVED_PARAMETERS[key]}"
+            )
         if key not in declared:
             raise item.place.problem(f"{agent.name} has no parameter {key!r}{suggest(key, declared)}")
     pairs = []

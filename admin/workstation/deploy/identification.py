@@ -50,10 +50,11 @@ def require_ours_or_unused(node: str, facts: Facts, site: SiteState) -> None:
     if has_key(facts, site):
         return
     if facts.corosync.is_cluster:
+        contents = "which has another key" if site.corosync_key else "which is missing or has no key"
         raise Problem(
-            f"{node} belongs to a cluster whose Corosync key is not in the site directory {site.path}, so nothing was "
-            "changed. If this is that cluster, name its directory with --site, or see 'Use existing secrets' "
-            "in docs/guides/configure.md"
+            f"{node} belongs to a cluster whose Corosync key is not in the site directory {site.path}, {contents}. "
+            "Nothing was changed. If this is that cluster, name its directory with --site, or see "
+            "'Use existing secrets' in docs/guides/configure.md"
         )
     if facts.data or facts.has_proxy:
         raise Problem(

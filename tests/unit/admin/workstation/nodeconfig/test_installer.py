@@ -112,6 +112,16 @@ def test_unused_heat_gets_a_key_once(tmp_path: Path, first: str) -> None:
     assert install_heat(tmp_path, OTHER, "--dry-run")[0] == 2
 
 
+def test_link_in_place_of_a_repository_is_replaced_and_not_followed(tmp_path: Path) -> None:
+    (tmp_path / "private").mkdir()
+    (tmp_path / "private/5").touch()
+    (tmp_path / "etc/keystone").mkdir(parents=True)
+    (tmp_path / "etc/keystone/fernet-keys").symlink_to(tmp_path / "private")
+    assert install(tmp_path, 1, "--replace-keys").stderr == b""
+    assert indexes(tmp_path) == {"0", "1"}
+    assert os.listdir(tmp_path / "private") == ["5"]
+
+
 def on_this_host(root: Path, files: list[ConfigFile], *runs: str) -> subprocess.CompletedProcess[bytes]:
     """Run the script once with each of the options *runs*, as `quorate deploy` does."""
     for name in ("etc", "work"):
