@@ -154,8 +154,8 @@ class TestCloud:
         assert_clean(machines)
 
     def test_a_harmful_reload_is_undone(self, machines: Machines, client: ApiClient) -> None:
-        # HAProxy accepts this file, but its checks then cannot read an HTTP response.
-        harmful = "config: {corosync: {token: 2000}, haproxy: {tune.http.maxhdr: 1}, "
+        # HAProxy accepts this file, but its checks then cannot read Horizon's response.
+        harmful = "config: {corosync: {token: 2000}, haproxy: {tune.http.maxhdr: 6}, "
         machines.describe(guide_topology().replace("config: {", harmful))
         assert "haproxy.cfg on n3 has been undone" in machines.run("deploy", "--yes", rc=1)
         for node in THREE:
