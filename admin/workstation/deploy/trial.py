@@ -87,9 +87,7 @@ class Trial:
 
         def problems() -> list[str]:
             nonlocal harmful_since
-            # A resource that was failing before can keep Pacemaker busy for ever.
-            has_waited = time.monotonic() - began > min(_TRANSITION_TIMEOUT, self._pacemaker.timeout / 2)
-            is_settled = has_waited or self._pacemaker.settle(SETTLING_TIME)
+            is_settled = self._pacemaker.settle(SETTLING_TIME)
             report = self._pacemaker.report()
             rows = new_problems(self._before, report, self._proxies)
             instances = self._pacemaker.status().instances if rows else ()
@@ -101,7 +99,9 @@ class Trial:
                 harmful_since = time.monotonic()
             elif time.monotonic() - harmful_since >= HARM_TIMEOUT:
                 raise Hopeless(f"{harm[0].label}: {harm[0].cause}")
-            if not rows and not is_settled:
+            # A resource that was failing before can keep Pacemaker busy for ever.
+            has_waited = time.monotonic() - began > min(_TRANSITION_TIMEOUT, self._pacemaker.timeout / 2)
+            if not (rows or is_settled or has_waited):
                 return ["Pacemaker has not finished its transition"]
             return [f"{row.label}: {row.cause}" for row in rows]
 
