@@ -7,6 +7,7 @@ import errno
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -84,7 +85,16 @@ def test_power_loss_keeps_only_synced_writes(disk: disks.Disk) -> None:
         os.fsync(file.fileno())
         file.write(b" and lost")
     disk.drop_unsynced_writes()
-    disk.remount()
+    # A test that runs beside this one may have copied the mount with `unshare`, and holds the disk until it ends.
+    deadline = time.monotonic() + 120
+    while True:
+        try:
+            disk.remount()
+            break
+        except Failed:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.5)
     assert (disk.data / "synced").read_bytes() == b"kept"
 
 
