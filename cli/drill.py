@@ -80,8 +80,8 @@ def connect(hosts: Sequence[str], ssh: str, clouds: Path | None, cloud: str | No
     for host in remote.nodes:
         if addresses_of(host) & cluster.floating_addresses:
             raise Problem(f"--host {host}: this is a floating address, which a fault would move; name a node instead")
-    if strangers := sorted(set(cluster.remote.nodes) - set(cluster.nodes)):
-        raise Problem(f"{cluster} has no node {strangers[0]!r}, or Pacemaker does not answer there; correct --host")
+    if unknown := sorted(set(cluster.remote.nodes) - set(cluster.nodes)):
+        raise Problem(f"{cluster} has no node {unknown[0]!r}, or Pacemaker does not answer there; correct --host")
     if others := [node for node in cluster.nodes if node not in cluster.remote.nodes]:
         return connect([*hosts, *_confirmed_hosts(hosts[0], others)], ssh, clouds, cloud, dashboard)
     return cluster

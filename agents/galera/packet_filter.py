@@ -102,7 +102,7 @@ class PacketFilter:
         """Return the numeric addresses to admit, which all have the first peer's family. Raises OcfError."""
         peers = parse_peers(self._params.text("peers"))
         if not peers:
-            raise OcfError(ERR_ARGS, "Parameter peers is empty, so the packet filter would admit nobody")
+            raise OcfError(ERR_ARGS, "Parameter peers is empty, so the packet filter would reject every member")
         members: list[str] = []
         for host in (*peers.values(), *self._params.text("packet_filter_sources").split()):
             try:

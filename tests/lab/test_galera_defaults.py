@@ -107,7 +107,7 @@ def fail_statements(lab: Lab, node: str, password: str) -> None:
                 cursor.execute(statement)
 
 
-def test_statements_that_fail_on_every_member_evict_nobody(lab: Lab, password: str) -> None:
+def test_statements_that_fail_on_every_member_evict_no_member(lab: Lab, password: str) -> None:
     write(lab, "n1", password, 2)
     with same_membership(lab):
         fail_statements(lab, "n1", password)
@@ -124,7 +124,7 @@ def test_a_member_that_missed_failing_statements_rejoins_by_ist(lab: Lab, passwo
 @pytest.mark.parametrize(
     "command", ["keystone-manage db_sync", "nova-manage api_db sync", "nova-manage db sync --local_cell"]
 )
-def test_openstacks_migrations_evict_nobody(lab: Lab, password: str, command: str) -> None:
+def test_openstacks_migrations_evict_no_member(lab: Lab, password: str, command: str) -> None:
     connection = f"connection = mysql+pymysql://{DATABASE}:{password}@{lab.address('n1')}/{DATABASE}\n"
     config = "/run/migration.conf"
     lab.exec(

@@ -212,7 +212,7 @@ class Change:
             if facts.record != self.facts[node].record:
                 raise Problem(f"another run has changed {node} since the plan was made, so nothing was changed")
         ours = [facts for facts in self.facts.values() if identification.has_key(facts, self._state)]
-        # A cluster that is built anew gets a new identity, so that the site can no longer change the one before it.
+        # A cluster that is rebuilt gets a new identity, so that the site can no longer change the one before it.
         current = self._state.record if ours else None
         agents = current.agents if current else ()
         if installs_agents:

@@ -35,6 +35,7 @@ from quorate.cib.plan import history_workarounds
 from quorate.cib.plan.diff import differences
 from quorate.cib.topology.model import SENTINEL
 from quorate.lib.cluster.parallel import call_each
+from quorate.lib.errors import Failed
 
 _VERIFY_TIMEOUT = 300.0
 _UNCHANGED_VERIFY_TIMEOUT = 60.0
@@ -141,7 +142,15 @@ class Deployment:
                 call_each(install, together)
         if in_turn:
             pacemaker = self._change.running_pacemaker()
-            trial = Trial(pacemaker)
+            try:
+                trial = Trial(pacemaker)
+            except Failed:
+                # The status needs the agents, which may be damaged everywhere. One node may try the new ones.
+                if len(in_turn) < len(plan.running):
+                    raise
+                with self._step(f"installing the agents on {in_turn[0].name}"):
+                    install(in_turn.pop(0))
+                    trial = Trial(pacemaker)
             # A repeated run must not take what the new agents have broken for the normal state.
             for node in plan.running:
                 if markers.RESTART + SENTINEL in node.pending and not node.needs_agents:

@@ -67,7 +67,7 @@ def require_one_release(machines: Mapping[str, Facts]) -> None:
     """Refuse different releases of Debian, whose versions of RabbitMQ and OpenStack cannot share a cluster."""
     if len({facts.system for facts in machines.values()}) > 1:
         systems = ", ".join(f"{node} runs {facts.system.capitalize()}" for node, facts in machines.items())
-        raise Problem(f"{systems}. All nodes need the same release, so nothing was changed. Reinstall the odd one")
+        raise Problem(f"{systems}. All nodes need the same release, so nothing was changed. Use the cluster's release")
 
 
 def is_for_other_nodes(site: SiteState, topology: Topology) -> bool:

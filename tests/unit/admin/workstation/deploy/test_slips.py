@@ -339,6 +339,21 @@ class TestBadChanges:
         assert "galera on n1" in workstation.run("deploy --yes --timeout 3", GALERA_SETTING, code=1)
         assert workstation.machines.events == []
 
+    @pytest.mark.parametrize("is_repair", [True, False])
+    def test_agents_that_give_no_status_can_be_replaced(self, workstation: Workstation, is_repair: bool) -> None:
+        machines = workstation.machines
+
+        def crash(node: str, words: Sequence[str]) -> Result | None:
+            works = is_repair and machines[node].version != "0.1.0"
+            return Result(1, "", "ImportError") if "--observe" in words and not works else None
+
+        for node in THREE:
+            machines[node].agents, machines[node].version = "0" * 64, "0.1.0"
+        machines.intercept = crash
+        for _ in range(2):
+            workstation.run("deploy --yes", code=0 if is_repair else 1)
+        assert [node for node in THREE if machines[node].version != "0.1.0"] == (THREE if is_repair else ["n3"])
+
     def test_broken_agents_stop_at_one_node(self, workstation: Workstation) -> None:
         def crash(node: str, words: Sequence[str]) -> Result | None:
             is_upgraded = workstation.machines[node].version != "0.1.0"
