@@ -19,7 +19,7 @@ from quorate.cli import chaos_report, drill
 from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
 from quorate.lab import faults, layout, paths, workloads
 from quorate.lab.chaos import scenarios, schedule, suite
-from quorate.lab.chaos.scenario import Scenario, with_limits
+from quorate.lab.chaos.scenario import FAILOVER_LIMIT, Scenario, with_limits
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.drill.leftovers import Caretaker
 from quorate.lab.healing import healed_by
@@ -100,9 +100,10 @@ def list_(group: str | None) -> None:
 )
 @click.option(
     "--max-gap",
-    type=click.FloatRange(0),
+    type=click.FloatRange(0, 900),
     metavar="SECONDS",
-    help="Fail a scenario in which a workload goes longer than this without a success.",
+    help="Fail a scenario in which a workload goes longer than this without a success. A fault on one node lasts "
+    f"longer than this.  [default: {FAILOVER_LIMIT:g} for a fault on one node]",
 )
 @click.option(
     "--max-failed",

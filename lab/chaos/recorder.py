@@ -41,6 +41,8 @@ _WATCHDOG_INTERVAL = 0.1
 _MAX_BACKLOG = 1.0
 """Seconds of missed operations that delayed clients catch up on. A longer backlog is dropped."""
 _FINAL_RETRY_DELAY = 0.5
+_ARRIVAL_INTERVAL = 0.3
+"""Seconds for which all workers must have been waiting before another client arrives."""
 
 
 class _Result(NamedTuple):
@@ -68,6 +70,7 @@ class _Running:
     since: float = field(default_factory=time.monotonic)
     lock: threading.Lock = field(default_factory=threading.Lock)
     node: str = ""
+    temporary: bool = False
     interrupted: bool = False
     completed: bool = False
     abandoned: bool = False
@@ -100,11 +103,13 @@ class Recorder:
         self._turns: Counter[str] = Counter()
         self._stopping = threading.Event()
         self._stopped = threading.Event()
-        self._began = 0.0
+        self._began = self._last_arrival = 0.0
         self._workers = itertools.count(1)
         self._running: set[_Running] = set()
         self._follower = workload if isinstance(workload, Follower) else None
         self._last_error = ""
+        self.clients_arrive = False
+        """Whether new clients arrive while all workers wait. Otherwise a gap can last as long as their deadline."""
         self.ops: list[Op] = []
         """The operations completed so far. Append-only, so other threads may read it during the run."""
 
@@ -276,11 +281,11 @@ class Recorder:
         # A daemon thread, so that a client blocked in a library cannot prevent the program from exiting.
         threading.Thread(target=work, args=args, daemon=True, name=f"{self.workload.name}-{name}").start()
 
-    def _start_worker(self) -> None:
+    def _start_worker(self, *, temporary: bool = False) -> None:
         number = next(self._workers)
-        self._thread(self._work, number, name=str(number))
+        self._thread(self._work, number, temporary, name=str(number))
 
-    def _work(self, worker: int) -> None:
+    def _work(self, worker: int, temporary: bool) -> None:
         session: Session | None = None
         try:
             session = self.workload.open()
@@ -290,8 +295,9 @@ class Recorder:
                     if call is None:
                         return
                     running = self._begin(worker, session, call)
+                    running.temporary = temporary
                 # If the watchdog abandoned the operation, it has already replaced this worker.
-                if not self._finish(running, self._record(running)):
+                if not self._finish(running, self._record(running)) or temporary:
                     return
         except Exception as error:
             # A bug in the workload. Record it, or the missing load would look like a run without errors.
@@ -343,6 +349,15 @@ class Recorder:
     def _watchdog(self, ended: threading.Event) -> None:
         while not ended.wait(_WATCHDOG_INTERVAL):
             self._enforce_deadlines(time.monotonic())
+            if self.clients_arrive:
+                self._admit_client(time.monotonic())
+
+    def _admit_client(self, now: float) -> None:
+        waiting = [running.since for running in list(self._running) if not running.temporary]
+        interval = max(_ARRIVAL_INTERVAL, 1 / self.profile.rate if self.profile.rate else 0)
+        if len(waiting) >= self.profile.workers and now - max(self._last_arrival, *waiting) > interval:
+            self._last_arrival = now
+            self._start_worker(temporary=True)
 
     def _enforce_deadlines(self, now: float) -> None:
         """Interrupt the operations that are overdue at *now*, and abandon those that stay blocked."""
@@ -358,5 +373,5 @@ class Recorder:
                 running.abandoned = True
                 # Always `info`, even for a pure call: a blocked consumer may still acknowledge a message.
                 late = _Result(INFO, running.node, None, self._timeout_text())
-                if self._finish(running, late) and not running.final and not self._stopping.is_set():
+                if self._finish(running, late) and not (running.final or running.temporary or self._stopping.is_set()):
                     self._start_worker()

@@ -32,11 +32,13 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.cluster.users import ensure_amqp_user
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.history import History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import events, run_logs
-from quorate.lab.workloads.base import LoadProfile, Workload
+from quorate.lab.workloads.base import Hosted, LoadProfile, Workload
 from quorate.lab.workloads.endpoints import Resolver, resolver
+from quorate.lab.workloads.rpc import RPC, STOCK_RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 from quorate.lib.errors import Failed, Problem, Unavailable, with_notes
 
@@ -108,19 +110,20 @@ class _Run:
 
     def execute(self, loads: Sequence[Workload]) -> None:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
-        with self.progress.step("preparing tables, queues and users"):
-            for workload in loads:
-                workload.prepare(self.cluster)
-        self.recorders = [
-            Recorder(
-                self.log,
-                workload,
-                self.cluster.endpoints(workload.service),
-                self.scenario.profiles.get(workload.name),
-                self._resolver(workload.service),
-            )
-            for workload in loads
-        ]
+        with ExitStack() as hosts:
+            with self.progress.step("preparing tables, queues and users"):
+                self.recorders = [self._prepare(workload, hosts) for workload in loads]
+            self._load_and_verify()
+
+    def _prepare(self, workload: Workload, hosts: ExitStack) -> Recorder:
+        workload.prepare(self.cluster)
+        profile = self.scenario.profiles.get(workload.name)
+        if isinstance(workload, Hosted):
+            return Recorder(self.log, workload, hosts.enter_context(workload.hosts(self.cluster)), profile)
+        endpoints = self.cluster.endpoints(workload.service)
+        return Recorder(self.log, workload, endpoints, profile, self._resolver(workload.service))
+
+    def _load_and_verify(self) -> None:
         failure: Failed | None = None
         try:
             with self.progress.step("load before the fault"):
@@ -216,7 +219,7 @@ class _Run:
             return False
         self.halvings += 1
         for recorder in self.recorders:
-            if recorder.profile.rate > 1:
+            if recorder.profile.rate > 1 and not recorder.profile.fixed:
                 recorder.slow_down(0.5)
         self.progress.detail(f"halving the request rates: {reason}")
         return True
@@ -255,9 +258,13 @@ class _Run:
         if self.scenario.samples_status:
             # In a thread, so that a status that hangs does not prolong the fault.
             threading.Thread(target=self._sample_status, args=(ended,), name="status", daemon=True).start()
+        for recorder in self.recorders:
+            recorder.clients_arrive = self.scenario.fails_over or isinstance(self.scenario.fault, PowerFault)
         try:
             time.sleep(self.scenario.hold)
         finally:
+            for recorder in self.recorders:
+                recorder.clients_arrive = False
             ended.set()
 
     def _sample_status(self, ended: threading.Event) -> None:
@@ -441,8 +448,18 @@ def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ..
         *scenario.checkers,
         *([Audits()] if scenario.audit else []),
         *(checker for workload in loads for checker in workload.checkers()),
-        *(
-            Availability(workload.name, scenario.max_gap, scenario.max_failed, workload.name in scenario.uninterrupted)
-            for workload in loads
-        ),
+        *(_availability(scenario, workload.name) for workload in loads),
+    )
+
+
+def _availability(scenario: Scenario, workload: str) -> Availability:
+    if workload == STOCK_RPC:
+        return Availability(workload, per_node=True)
+    return Availability(
+        workload,
+        scenario.max_gap,
+        scenario.max_failed,
+        uninterrupted=workload in scenario.uninterrupted,
+        fails_over=scenario.fails_over,
+        per_node=workload in (RPC, ProxiedSqlSet.name),
     )

@@ -13,11 +13,19 @@ from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault, unavailable_reason
 from quorate.lab.layout import has_hypervisor
 from quorate.lab.workloads.base import LoadProfile
+from quorate.lab.workloads.rpc import RPC
 
 ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-register")
 SERVER_WORKLOADS = ("servers", "servers-strict")
 MIRRORED = "queue-mirrored"
 """The workload that needs mirrored queues."""
+FAILOVER_LIMIT = 15.0
+"""The default limit in seconds for the gap after a fault on one node: ten, and a margin for a busy host."""
+_BEYOND_THE_LIMIT = 5.0
+"""Seconds by which such a fault outlasts the limit, so that its healing cannot pass for a failover."""
+NODE_CLIENTS = ("ping-keystone", "nova-api", RPC)
+"""Every fault of a whole node has these. The workload ``keystone`` also sends requests past the front end."""
+LIGHT = {"ping-keystone": LoadProfile(rate=4.0, fixed=True)}
 
 
 @dataclass(frozen=True)
@@ -35,6 +43,7 @@ class Scenario:
         max_gap: The most seconds that any workload may go without a success, or None for no limit.
         max_failed: The most requests of any workload that may fail after the fault, or None.
         max_recovery: The most seconds from the healing to full health, or None. Unlike *recovery*, it ends no wait.
+        fails_over: Whether every workload must succeed again while the fault lasts. See :func:`failover`.
         requires_fencing: Whether the cluster must fence the affected nodes.
         samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
         checkers: Further checkers, beside those that the other attributes and the workloads imply.
@@ -57,6 +66,7 @@ class Scenario:
     checkers: tuple[Checker, ...] = ()
     max_failed: int | None = None
     max_recovery: float | None = None
+    fails_over: bool = False
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         """Return why *cluster* cannot run this scenario, or an empty string."""
@@ -67,8 +77,25 @@ class Scenario:
         return unavailable_reason(self.fault, cluster)
 
 
+def failover(scenario: Scenario, *clients: str, limit: float = FAILOVER_LIMIT) -> Scenario:
+    """Add the workloads *clients* to the *scenario* of one node, and require all to work again in *limit* seconds."""
+    return replace(
+        scenario,
+        workloads=tuple(dict.fromkeys((*scenario.workloads, *clients))),
+        profiles={**LIGHT, **scenario.profiles},
+        hold=max(scenario.hold, limit + _BEYOND_THE_LIMIT) if scenario.hold else 0.0,
+        max_gap=limit,
+        fails_over=True,
+    )
+
+
 def with_limits(scenario: Scenario, **limits: Any) -> Scenario:
-    """Apply *limits* such as ``max_gap``. None is no limit, and a stricter one of the scenario stays."""
+    """Apply *limits* such as ``max_gap``. None is no limit.
+
+    A stricter limit of the scenario stays, unless it is only the default for a failover.
+    """
+    if scenario.fails_over and scenario.max_gap == FAILOVER_LIMIT and limits.get("max_gap") is not None:
+        scenario = failover(scenario, limit=limits["max_gap"])
     given = {name: limit for name, limit in limits.items() if limit is not None}
     own = {name: value for name in given if (value := getattr(scenario, name)) is not None}
     return replace(scenario, **{name: min(limit, own.get(name, limit)) for name, limit in given.items()})

@@ -13,16 +13,22 @@ from itertools import combinations
 from quorate.lab import faults
 from quorate.lab.chaos.comparison import COMPARISON
 from quorate.lab.chaos.health import HEALTH
-from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
+from quorate.lab.chaos.scenario import ALL_WORKLOADS, NODE_CLIENTS, Scenario, failover
 from quorate.lab.chaos.smoke import SMOKE
 from quorate.lab.checkers.base import VALID
-from quorate.lab.faults import incidents
+from quorate.lab.faults import incidents, partitions
 from quorate.lab.faults.base import Fault
-from quorate.lab.faults.operations import Ban
+from quorate.lab.faults.daemons import KillDaemon
+from quorate.lab.faults.disk import DiskFull, SlowDisk
+from quorate.lab.faults.memory import OomKill
+from quorate.lab.faults.network import Partition
+from quorate.lab.faults.operations import Ban, Move
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.faults.schedule import Schedule, Step
+from quorate.lab.faults.unready import READ_LOCK, READ_ONLY
 from quorate.lab.services import BASE_SERVICES, SERVICES
+from quorate.lab.workloads.rpc import RPC, STOCK_RPC
 from quorate.lib.errors import Problem
 
 _APIS = ("keystone", "nova-api", "dashboard")
@@ -36,18 +42,20 @@ _NO_HOLD = 0.0
 _HANG_HOLD = 30.0
 """A hung process is only restarted after its monitor (every 10 s) has timed out."""
 _FENCING_HOLD = 20.0
-"""A lost node is fenced after 6 s. Fencing powers it on again."""
+"""A lost node is fenced after about 10 s."""
 _OUTAGE_HOLD = 5.0
 """Long enough for every client to notice a total outage."""
 _DETECTION_HOLD = 5.0
 """The cluster reports itself healthy until it has detected the change."""
 _PARTITION_HOLD = 20.0
-"""The minority is fenced after 6 s and reboots while still partitioned, where it must do no harm."""
+"""The minority is fenced after about 10 s and reboots while still partitioned, where it must do no harm."""
 _EVICTION_HOLD = 25.0
 """Galera suspects a silent peer after 5 s and evicts it after 15 s."""
 _DISK_FULL_HOLD = 25.0
 """Two monitors run while nothing can be written."""
 
+_PLUG_HOLD = 45.0
+"""Long enough for several attempts to fence the node, and for a server to boot."""
 _INCIDENT_HOLD = 90.0
 """Long enough for a failed start to be retried, and for a deep monitor to run."""
 
@@ -68,7 +76,23 @@ def _scenario(
 def _for_fault(
     fault: Fault, workloads: tuple[str, ...], hold: float, recovery: float = _SHORT_RECOVERY, expect: str = VALID
 ) -> Scenario:
-    return Scenario(fault.name, fault.description, fault, workloads, hold, recovery, expect)
+    scenario = Scenario(fault.name, fault.description, fault, workloads, hold, recovery, expect)
+    if not _hits_one_node(fault):
+        return scenario
+    if isinstance(fault, PowerFault | KillDaemon) or (isinstance(fault, Partition) and not fault.spares_corosync):
+        return failover(scenario, *NODE_CLIENTS)
+    return failover(scenario, RPC) if workloads == _QUEUES else failover(scenario)
+
+
+def _hits_one_node(fault: Fault) -> bool:
+    if isinstance(fault, Partition):
+        return fault.shape in (partitions.ISOLATE, partitions.HALVES, partitions.INBOUND, partitions.OUTBOUND)
+    if isinstance(fault, incidents.Incident):
+        return fault in (READ_LOCK, READ_ONLY)
+    if isinstance(fault, KillDaemon | Move | DiskFull | SlowDisk | OomKill):
+        return True
+    which = getattr(fault, "which", None)
+    return which == 1 or (isinstance(which, tuple) and len(which) == 1)
 
 
 SCENARIOS: tuple[Scenario, ...] = (
@@ -104,7 +128,8 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("kill-galera-on-all", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
     _scenario("kill-ndb-data-on-two", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
     _scenario("kill-ndb-data-on-all", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
-    # Nodes. Without quorum there is no fencing, so healing powers the nodes on.
+    # Nodes. Healing powers them on.
+    _scenario("pull-plug", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("power-off", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("power-off-on-two", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("power-off-on-all", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
@@ -121,8 +146,7 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("reboot-on-all", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
     _scenario("reboot-on-all-staggered", ALL_WORKLOADS, _NO_HOLD, _LONG_RECOVERY),
     # The network between the nodes.
-    # With API clients, because the isolated node may have the floating address.
-    _scenario("partition-isolate", ("keystone", "nova-api", *_DATA), _PARTITION_HOLD, _LONG_RECOVERY),
+    _scenario("partition-isolate", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-halves", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-inbound", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
     _scenario("partition-outbound", _DATA, _PARTITION_HOLD, _LONG_RECOVERY),
@@ -147,7 +171,7 @@ SCENARIOS: tuple[Scenario, ...] = (
     # A database server that answers, but cannot write.
     _scenario("read-lock", _DATABASE, _HANG_HOLD),
     _scenario("read-only", _DATABASE, _HANG_HOLD),
-    # The cluster stack and the fence device.
+    # The cluster stack.
     _scenario("kill-corosync", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("kill-pacemakerd", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
     _scenario("kill-pacemaker-based", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
@@ -156,7 +180,6 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("kill-pacemaker-attrd", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
     _scenario("kill-pacemaker-schedulerd", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
     _scenario("kill-pacemaker-controld", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
-    _scenario("lost-fencing", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
     # Operator actions.
     _scenario("rolling-restart", ALL_WORKLOADS, _NO_HOLD, _SHORT_RECOVERY),
     _scenario("move-galera", _DATABASE, _DETECTION_HOLD, _SHORT_RECOVERY),
@@ -169,8 +192,10 @@ SCENARIOS: tuple[Scenario, ...] = (
 
 
 def _with_servers(fault: str, hold: float = _NO_HOLD, *, graceful: bool = False) -> Scenario:
-    scenario = _scenario(fault, ("servers-strict" if graceful else "servers",), hold, _CLOUD_RECOVERY)
-    return replace(scenario, name=f"servers-{fault}", steady_load=10.0)
+    """The servers are the only clients, because they use the APIs, SQL and RPC, and the cloud needs both cores."""
+    workloads = ("servers-strict" if graceful else "servers",)
+    scenario = _scenario(fault, workloads, hold, _CLOUD_RECOVERY)
+    return replace(scenario, name=f"servers-{fault}", workloads=workloads, steady_load=10.0)
 
 
 CLOUD = (
@@ -178,7 +203,7 @@ CLOUD = (
     _with_servers("kill-rabbitmq"),
     _with_servers("kill-galera"),
     _with_servers("kill-ndb-sql"),
-    _with_servers("power-off", _FENCING_HOLD),
+    _with_servers("pull-plug", _PLUG_HOLD),
     _with_servers("rolling-restart", graceful=True),
 )
 """The scenarios that boot servers. They need the profile ``cloud``."""
@@ -204,6 +229,11 @@ _DRILL = (
 _NODE_NUMBERS = (1, 2, 3)
 LOADS = {"rabbitmq": _QUEUES, "galera": _SQL, "ndb-data": _SQL}
 """The stateful services, and the workloads that detect data loss in them."""
+
+PLUGS = tuple(
+    _for_fault(PowerFault("pull-plug", (node,)), ("sql-proxy", STOCK_RPC), _PLUG_HOLD, _LONG_RECOVERY)
+    for node in _NODE_NUMBERS
+)
 
 
 def subsets(service: str) -> tuple[Scenario, ...]:
@@ -314,6 +344,7 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
         "about 15 minutes, one node at a time; the default for your own cluster",
         tuple(scenario for name in _DRILL for scenario in SCENARIOS if scenario.name == name),
     ),
+    "plugs": ("pull the plug of each node in turn, and compare our RPC clients with stock ones", PLUGS),
     "comparison": ("six faults for any set of agents, judged by what the clients see", COMPARISON),
     "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
     "services": (

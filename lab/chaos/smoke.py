@@ -1,26 +1,28 @@
 """The ``smoke`` group: kill each service on one node, then power that node off, while clients read and write.
 
 Required: the cluster recovers from every fault, no acknowledged write is lost, no API read that starts after a kill
-fails, and the powered-off node is fenced. To keep the group short, the cluster is audited only once, at the end.
+fails, the powered-off node is fenced, and all clients work again while it is off. To keep the group short, the cluster
+is audited only once, at the end.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.lab.chaos.scenario import MIRRORED, Scenario
+from quorate.lab.chaos.scenario import MIRRORED, Scenario, failover
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.services import BASE_SERVICES
 from quorate.lab.workloads.base import LoadProfile
+from quorate.lab.workloads.rpc import RPC
 
 _FIRST_NODE = (1,)
 """The worst case, because the database's load balancer prefers this node."""
 _API_READS = ("ping-keystone", "ping-nova-api", "ping-dashboard")
 _API_WRITES = ("keystone", "nova-api")
 _QUEUES = (MIRRORED, "queue-quorum")
-_OWN_WRITES = {"keystone": ("keystone",), "nova-api": ("nova-api",), "rabbitmq": _QUEUES}
+_OWN_WRITES = {"keystone": ("keystone",), "nova-api": ("nova-api",), "rabbitmq": (*_QUEUES, RPC)}
 """The workloads that are expensive to run or to clean up, so that they run only when their own service fails."""
 _PROFILES = {
     **dict.fromkeys((*_API_READS, *_QUEUES, "sql-set"), LoadProfile(rate=5.0)),
@@ -29,10 +31,10 @@ _PROFILES = {
 """Low rates, so that a host with two cores has CPU left for the recovery."""
 
 
-def _scenario(name: str, fault: Fault, writes: tuple[str, ...]) -> Scenario:
+def _scenario(name: str, fault: Fault, writes: tuple[str, ...], hold: float = 0.0) -> Scenario:
     loads = (*_API_READS, *writes, "sql-set")
-    return Scenario(
-        f"smoke-{name}", fault.description, fault, loads, recovery=300.0, profiles=_PROFILES, steady_load=1.0
+    return failover(
+        Scenario(f"smoke-{name}", fault.description, fault, loads, hold, 300.0, profiles=_PROFILES, steady_load=1.0)
     )
 
 
@@ -43,10 +45,8 @@ def _kill(service: str) -> Scenario:
 
 SMOKE = (
     *(_kill(service.name) for service in BASE_SERVICES),
-    # Fencing powers the node on after about 6 s, well before healing would.
     replace(
-        _scenario("power-off", PowerFault("power-off", _FIRST_NODE), (*_API_WRITES, *_QUEUES)),
-        hold=20.0,
+        _scenario("power-off", PowerFault("power-off", _FIRST_NODE), (*_API_WRITES, *_QUEUES, RPC), hold=20.0),
         requires_fencing=True,
     ),
 )

@@ -9,7 +9,7 @@ from itertools import pairwise
 
 from quorate.lab.checkers.base import UNKNOWN, VALID, Verdict, quote, too_slow
 from quorate.lab.checkers.violations import low_traffic_reason
-from quorate.lab.history import FAULT, INFO, INJECTED, OK, RECOVERED, History, Op
+from quorate.lab.history import FAULT, HEALING, INFO, INJECTED, OK, RECOVERED, History, Op
 
 PERCENTILES = (50, 95, 99)
 
@@ -19,7 +19,11 @@ class Availability:
     """Invalid if a limit is exceeded, unknown if there was too little traffic or CPU time, otherwise valid.
 
     *max_gap* limits the longest gap (s) and *max_failed* the failures since the fault; None means no limit. With
-    *uninterrupted*, no operation that starts after the injection may fail.
+    *uninterrupted*, no operation that starts after the injection may fail. With *fails_over*, one of those must
+    succeed before a fault that lasts is healed.
+
+    With *per_node*, the node of an operation is its client's machine. The gap is then that of the worst machine which
+    the fault has not hit, so that clients of a surviving server cannot hide the others.
 
     Metrics:
         downtime: From the start of the first failure since the fault to the end of the last, as in the OpenStack
@@ -33,6 +37,8 @@ class Availability:
     max_gap: float | None = None
     max_failed: int | None = None
     uninterrupted: bool = False
+    fails_over: bool = False
+    per_node: bool = False
 
     @property
     def name(self) -> str:
@@ -52,7 +58,10 @@ class Availability:
         since_fault = [*phases["during"], *phases["after"]]
         failed = [op for op in since_fault if op.outcome != OK]
         late = [op for op in failed if injected is not None and op.began > injected.t]
-        gap, gap_at = _longest_gap(ops, fault.t)
+        clients = self._clients(ops, injected.detail.get("nodes", ()) if injected else ())
+        gaps = {node: _longest_gap(own, fault.t, ops[-1].began) for node, own in clients.items()}
+        gap, gap_at = max(gaps.values())
+        is_stranded = self.fails_over and not all(_works_during_fault(own, history) for own in clients.values())
         seconds = max(op.ended for op in ops) - ops[0].began
         metrics: dict[str, float] = {
             "operations": len(ops),
@@ -65,6 +74,7 @@ class Availability:
             "downtime (s)": round(max(op.ended for op in failed) - failed[0].began, 3) if failed else 0.0,
             "longest gap (s)": round(gap, 3),
             "longest gap from fault (s)": round(gap_at - fault.t, 3),
+            **{f"longest gap of {node} (s)": round(own, 3) for node, (own, _) in gaps.items() if node},
             **_latencies(phases),
             **_per_node(failed),
         }
@@ -75,6 +85,7 @@ class Availability:
         )
         offending = quote(late or failed)
         exceeded = [
+            *(["it did not fail over: clients had no success while the fault lasted"] if is_stranded else []),
             *([f"the longest gap is above {self.max_gap:g} s"] if _above(gap, self.max_gap) else []),
             *([f"more than {self.max_failed} operations failed"] if _above(len(failed), self.max_failed) else []),
             *(["no operation may fail after the injection"] if self.uninterrupted and late else []),
@@ -88,19 +99,31 @@ class Availability:
             return Verdict(self.name, UNKNOWN, reason, metrics, offending)
         return Verdict(self.name, VALID, message, metrics, offending)
 
+    def _clients(self, ops: Sequence[Op], affected: Sequence[str]) -> Mapping[str, Sequence[Op]]:
+        """Group *ops* by the machines that are judged, or else return all under an empty name."""
+        nodes = sorted({op.node for op in ops} - {"", *affected}) if self.per_node else []
+        return {node: [op for op in ops if op.node == node] for node in nodes} or {"": ops}
+
+
+def _works_during_fault(ops: Sequence[Op], history: History) -> bool:
+    injected, healing = history.mark(INJECTED), history.mark(HEALING)
+    if injected is None or healing is None:
+        return True
+    return any(op.outcome == OK and op.began > injected.t and op.ended < healing.t for op in ops)
+
 
 def _above(value: float, limit: float | None) -> bool:
     return limit is not None and value > limit
 
 
-def _longest_gap(ops: Sequence[Op], fault: float) -> tuple[float, float]:
+def _longest_gap(ops: Sequence[Op], fault: float, end: float) -> tuple[float, float]:
     """Return the length and the start of the longest gap between successes, in seconds.
 
-    The last gap ends at the last invocation, so that an operation that hangs after the load has stopped does not count.
+    The last gap ends at *end*, the last invocation, so that an operation that hangs after that does not count.
     """
     successes = sorted(op.ended for op in ops if op.outcome == OK)
     first = max((t for t in successes if t <= fault), default=ops[0].began)
-    times = [first, *(t for t in successes if t > fault), max(ops[-1].began, fault)]
+    times = [first, *(t for t in successes if t > fault), max(end, fault)]
     return max((later - earlier, earlier) for earlier, later in pairwise(sorted(times)))
 
 

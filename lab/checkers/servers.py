@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.violations import Violations, conclude, low_traffic_reason
-from quorate.lab.history import FAIL, FAULT, INJECTED, OK, History, Op
+from quorate.lab.history import FAIL, FAULT, HEALING, INJECTED, OK, History, Op
 
 CREATE, DELETE, LIST, ALLOCATIONS = "create", "delete", "list", "allocations"
 ACTIVE, BUILD, DELETED, ERROR = "ACTIVE", "BUILD", "DELETED", "ERROR"
@@ -21,7 +21,12 @@ _KINDS = {
     "stuck": "servers are stuck in BUILD",
     "undeleted": "deleted servers still exist",
     "leaked": "placement allocations have no server",
+    "late": "fault ended before any new server had booted",
 }
+FAILOVER = 10.0
+"""Seconds after the fault from which new servers must boot."""
+_BOOT = 30.0
+"""Seconds that are enough to request a server and to see it active."""
 
 
 class Server(NamedTuple):
@@ -77,6 +82,10 @@ class ServerChecker:
         for name, count in Counter(server.name for server in servers.seen.values()).items():
             if count > 1:
                 violations.add("duplicated", f"{count} servers are named {name}")
+        if (healing := history.mark(HEALING)) and healing.t - confirmed > FAILOVER + _BOOT:
+            booted = [identifier for identifier, at in servers.active_at.items() if at < healing.t]
+            if not any(servers.requested(identifier) >= began + FAILOVER for identifier in booted):
+                violations.add("late", f"the fault lasted {healing.t - began:.0f} s")
         # A planned operation is confirmed only when it has finished, and servers must boot throughout.
         since = began if self.strict else confirmed
         later = [at for identifier, at in servers.active_at.items() if servers.requested(identifier) > since]

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
+
+from quorate.lib.system.host import Result
 
 DEMO_USER = "demo"
 DEMO_PROJECT = "demo"
@@ -45,6 +47,23 @@ class Endpoint(NamedTuple):
     def target(self, default_port: int) -> tuple[str, int]:
         """Return the address and the port to open a socket to."""
         return ("127.0.0.1", self.forwarded) if self.forwarded else (self.address, self.port or default_port)
+
+
+class RpcHost(NamedTuple):
+    """A machine with oslo.messaging, and with the settings of a service that uses it.
+
+    Attributes:
+        address: Where a program on it may listen for the workload.
+        config: The options with which oslo.config reads those settings.
+        run: Takes a command, ``stdin`` and ``timeout``, like ``Remote.run``. Its user can read the settings.
+        reach: Returns how this host connects to a port on *address*.
+    """
+
+    name: str
+    address: str
+    config: tuple[str, ...]
+    run: Callable[..., Result]
+    reach: Callable[[int], Endpoint]
 
 
 @dataclass(frozen=True)

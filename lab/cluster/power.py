@@ -28,7 +28,7 @@ class Power(Protocol):
         """Return whether *node* is running, and which boot this is."""
 
     def off(self, node: str) -> None:
-        """Cut the power of *node* without a shutdown, and wait until it is off. Idempotent."""
+        """Cut the power of *node*, so that it closes no connection, and wait until it is off. Idempotent."""
 
     def on(self, node: str) -> None:
         """Power on *node* without waiting for it to boot. Idempotent."""
@@ -97,6 +97,15 @@ class Machines(Protocol):
 
     def missing_memory_limit_reason(self, node: str) -> str:
         """Return why :meth:`exhaust_memory` cannot work on the running *node*, or an empty string."""
+
+    def keep_off(self, node: str, *, unplugged: bool = False) -> None:
+        """Keep fencing from powering *node* on, until :meth:`release` or for 30 minutes.
+
+        If it is *unplugged*, fencing it fails, and packets for it vanish without an ARP or ICMP error.
+        """
+
+    def release(self, node: str) -> None:
+        """Undo :meth:`keep_off`, without powering *node* on. Idempotent."""
 
     def switch_fence_device(self, *, on: bool) -> None:
         """Start or stop the fence device, and verify that it has stopped."""

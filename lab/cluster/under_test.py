@@ -10,7 +10,7 @@ from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster import lock
-from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, Endpoint, Login
+from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, Endpoint, Login, RpcHost
 from quorate.lab.cluster.power import Machines, Power
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.services import Owner, Service, service
@@ -117,6 +117,10 @@ class ClusterUnderTest(Cluster):
     def amqp_login(self) -> tuple[str, str]:
         """Return the workloads' user in the broker, and its password."""
         return AMQP_USER, self.secrets.amqp_password
+
+    def rpc_hosts(self, *, stock: bool = False) -> AbstractContextManager[Sequence[RpcHost]]:
+        """Provide the machines for the RPC workload. With *stock*, they have oslo.messaging's default settings."""
+        raise Unavailable(f"{self} has no machine for RPC clients")
 
     def process_owner(self, name: str) -> Owner | None:
         """Return what tells the processes of *name* (a service, ``corosync`` or ``pacemaker``) from their namesakes.

@@ -32,14 +32,14 @@ from quorate.lab.cluster import cloud, health, iptables
 from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER
 from quorate.lab.cluster.config import FENCING_SECRET, server_files, with_lab_settings
 from quorate.lab.cluster.secrets import SITE, Secrets
-from quorate.lab.docker import archive, containers, disks, engine, state, systemd
+from quorate.lab.docker import archive, containers, disks, engine, fence_gateway, rpc_hosts, state, systemd
 from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.state import Record
 from quorate.lab.images import layers, mysql_cluster
 from quorate.lab.layout import DNS, HYPERVISOR, read_topology
 from quorate.lib.errors import Problem, Unavailable
 
-_GATEWAY_SOURCE = Path(containers.__file__).with_name("fence_gateway.py")
+_GATEWAY_SOURCE = Path(fence_gateway.__file__)
 
 MEMBERSHIP_TIMEOUT = 60.0
 """Seconds to wait for the nodes to form a cluster."""
@@ -147,7 +147,11 @@ def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare
     """Return whether the existing lab is complete and matches the current release, image and addresses."""
     if record is None or record.release != release or not (record.provisioned or bare):
         return False
-    existing = containers.of_lab(lab.client, lab.name)
+    existing = [
+        container
+        for container in containers.of_lab(lab.client, lab.name)
+        if container.labels.get(engine.ROLE_LABEL) not in (rpc_hosts.ROLE, fence_gateway.CABLE)
+    ]
     if sorted(container.id or "" for container in existing) != sorted(record.containers):
         return False
     if any(container.labels.get(containers.IMAGE_TAG_LABEL) != layer for container in existing):
@@ -265,6 +269,8 @@ def _refresh(lab: Lab, record: Record, progress: Progress) -> None:
     gateway = lab.client.containers.get(lab.layout.gateway_container)
     if gateway.status != "running":
         gateway.start()
+    for node in lab.nodes:
+        lab.require_machines().release(node)
     for name in lab.layout.servers:
         lab.power.on(name)
     off = [node for node in lab.nodes if node not in lab.running()]

@@ -167,6 +167,10 @@ def create_gateway(client: docker.DockerClient, layout: Layout, image: str, laye
         labels={engine.ROLE_LABEL: "gateway", IMAGE_TAG_LABEL: layer},
         init=True,
         mem_limit=GATEWAY_MEMORY,
+        # For scripts/outlet.sh. A client can keep the gateway in its ARP table after the node has returned.
+        cap_add=["NET_ADMIN"],
+        sysctls={"net.ipv4.ip_forward": "1"},
+        tmpfs={"/run": "mode=755,size=1m"},
         volumes={path: {"bind": "/var/run/docker.sock", "mode": "rw"}},
         # Otherwise fencing would be unavailable after a restart of the Docker engine.
         restart_policy={"Name": "unless-stopped"},

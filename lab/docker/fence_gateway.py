@@ -3,6 +3,8 @@
 It runs in its own container as ``gateway.py LAB SECRET_FILE [PORT]`` and uses only the standard library. It sends a
 nonce, reads ``SIGNATURE ACTION NODE``, and replies ``OK …`` or ``ERROR …``. The signature is HMAC-SHA256(secret, "NONCE
 ACTION NODE"). The actions are on, off, reboot, status and list, for this lab's nodes only.
+
+It behaves like a BMC: switching takes seconds, and a node that loses its power sends no FIN or RST.
 """
 
 from __future__ import annotations
@@ -25,6 +27,14 @@ ENGINE_SOCKET = "/var/run/docker.sock"
 NODE_ACTIONS = ("on", "off", "reboot", "status")
 TIMEOUT = 10.0
 """Seconds allowed for a request, and for a killed node to stop."""
+SWITCHING_DELAY = 2.0
+"""Seconds before the power goes off, and again before that is confirmed, like the ``power_wait`` of fence_ipmilan."""
+OUTLETS = Path("/run/outlets")
+"""Has a file for each node with its outlet's state, and the Unix time at which that becomes NORMAL again."""
+NORMAL, HELD, UNPLUGGED = "normal", "held", "unplugged"
+"""A node that is held can be fenced, but does not boot. If it is unplugged, its BMC does not answer either."""
+CABLE = "cable"
+"""The role of the container that takes a node's link down."""
 
 
 class Refused(Exception):
@@ -40,11 +50,12 @@ class EngineConnection(http.client.HTTPConnection):
         self.sock.connect(ENGINE_SOCKET)
 
 
-def call_engine(method: str, path: str) -> tuple[int, Any]:
+def call_engine(method: str, path: str, request: object = None) -> tuple[int, Any]:
     """Call the Docker API and return the HTTP status and the decoded JSON body."""
     connection = EngineConnection("engine")
     try:
-        connection.request(method, path)
+        content = None if request is None else json.dumps(request)
+        connection.request(method, path, content, {"Content-Type": "application/json"})
         response = connection.getresponse()
         body = response.read()
         return response.status, json.loads(body) if body else None
@@ -54,10 +65,32 @@ def call_engine(method: str, path: str) -> tuple[int, Any]:
         connection.close()
 
 
+def cable_cutter(lab: str, container: str, image: str) -> dict[str, Any]:
+    """Return the Docker API's description of a container that takes down the link of *container*, and exits.
+
+    Unlike a command in the node itself, this also works if the node is frozen. The next boot has a new link.
+    """
+    return {
+        "Image": image,
+        "Cmd": ["ip", "link", "set", "eth0", "down"],
+        "Labels": {"quorate.lab": lab, "quorate.role": CABLE},
+        "HostConfig": {"NetworkMode": f"container:{container}", "CapAdd": ["NET_ADMIN"]},
+    }
+
+
+def outlet(node: str) -> str:
+    """Return the state of the outlet of *node*."""
+    try:
+        state, until = (OUTLETS / node).read_text(encoding="ascii").split()
+    except FileNotFoundError:
+        return NORMAL
+    return state if time.time() < int(until) else NORMAL
+
+
 class Switch:
     """Power control for the nodes of lab *name*. *engine* calls the Docker API."""
 
-    def __init__(self, name: str, engine: Callable[[str, str], tuple[int, Any]] = call_engine) -> None:
+    def __init__(self, name: str, engine: Callable[..., tuple[int, Any]] = call_engine) -> None:
         self.name = name
         self._engine = engine
 
@@ -71,40 +104,68 @@ class Switch:
         if node not in nodes:
             raise Refused(f"{node!r} is not a node of the lab {self.name!r}")
         container, power = nodes[node]
+        self._wait(lambda: outlet(node) != UNPLUGGED, f"the BMC of {node!r} does not answer")
         if action == "status":
             return power
         if action in ("off", "reboot"):
+            time.sleep(SWITCHING_DELAY)
             self._off(node, container)
-        if action in ("on", "reboot"):
+            time.sleep(SWITCHING_DELAY)
+        if action in ("on", "reboot") and outlet(node) == NORMAL:
             self._post(f"/containers/{container}/start", 204, 304)
         return action
 
     def _off(self, node: str, container: str) -> None:
-        self._post(f"/containers/{container}/kill", 204, 409)  # 409: it is off already
-        deadline = time.monotonic() + TIMEOUT
-        while self._nodes()[node][1] != "off":
-            if time.monotonic() > deadline:
-                raise Refused(f"{node!r} is still running {TIMEOUT:.0f} s after it was killed")
-            time.sleep(0.02)
+        def is_off() -> bool:
+            return self._nodes()[node][1] == "off"
 
-    def _post(self, path: str, *accepted_statuses: int) -> None:
-        status, response = self._engine("POST", path)
+        if is_off():
+            return
+        description = cable_cutter(self.name, container, self._containers("gateway")[0]["ImageID"])
+        cutter = self._post("/containers/create", 201, request=description)["Id"]
+        try:
+            self._post(f"/containers/{cutter}/start", 204)
+            if self._post(f"/containers/{cutter}/wait", 200)["StatusCode"]:
+                raise Refused(f"cannot take down the link of {node!r}")
+            self._post(f"/containers/{container}/kill", 204)
+        except Refused:
+            if not is_off():
+                raise
+        finally:
+            self._engine("DELETE", f"/containers/{cutter}?force=1")
+        self._wait(is_off, f"{node!r} is still running {TIMEOUT:.0f} s after it was killed")
+
+    @staticmethod
+    def _wait(condition: Callable[[], bool], failure: str) -> None:
+        deadline = time.monotonic() + TIMEOUT
+        while not condition():
+            if time.monotonic() > deadline:
+                raise Refused(failure)
+            time.sleep(0.05)
+
+    def _post(self, path: str, *accepted_statuses: int, request: object = None) -> Any:
+        status, response = self._engine("POST", path, request)
         if status not in accepted_statuses:
             raise Refused(f"Docker returned HTTP {status}: {(response or {}).get('message', '')}")
+        return response
 
-    def _nodes(self) -> dict[str, tuple[str, str]]:
-        """Map each node name to its container id and power state. Labels determine which nodes belong to the lab."""
-        wanted = {"label": [f"quorate.lab={self.name}", "quorate.role=node"]}
+    def _containers(self, role: str) -> Any:
+        """List the containers with *role*. Labels determine which belong to the lab."""
+        wanted = {"label": [f"quorate.lab={self.name}", f"quorate.role={role}"]}
         query = urllib.parse.urlencode({"all": 1, "filters": json.dumps(wanted)})
         status, containers = self._engine("GET", f"/containers/json?{query}")
         if status != 200:
             raise Refused(f"Docker returned HTTP {status} instead of a list of containers")
+        return containers
+
+    def _nodes(self) -> dict[str, tuple[str, str]]:
+        """Map each node name to its container id and power state."""
         return {
             entry["Labels"]["quorate.node"]: (
                 entry["Id"],
                 "on" if entry["State"] in ("running", "paused", "restarting") else "off",
             )
-            for entry in containers
+            for entry in self._containers("node")
         }
 
 

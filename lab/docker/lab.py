@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -10,9 +11,10 @@ from typing import TYPE_CHECKING
 import docker
 
 from quorate.cib.topology.model import Topology
+from quorate.lab.cluster.clients import RpcHost
 from quorate.lab.cluster.secrets import CA_FILE, load_or_generate
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.docker import containers, state
+from quorate.lab.docker import containers, rpc_hosts, state
 from quorate.lab.docker.machines import DockerMachines
 from quorate.lab.docker.remote import DockerRemote
 from quorate.lab.layout import layout_of, read_topology, state_dir
@@ -70,6 +72,9 @@ class Lab(ClusterUnderTest):
     def container(self, node: str) -> Container:
         """Return the container of *node*. Raises Failed if it does not exist."""
         return self._docker.container(node)
+
+    def rpc_hosts(self, *, stock: bool = False) -> AbstractContextManager[Sequence[RpcHost]]:
+        return rpc_hosts.running(self, stock=stock)
 
     def _running(self) -> Iterator[str]:
         """Yield the nodes that are powered on and not paused. Asking Docker is faster than running a command."""

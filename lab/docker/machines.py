@@ -5,7 +5,6 @@ from __future__ import annotations
 import socket
 from collections.abc import Collection, Iterator
 from contextlib import AbstractContextManager, suppress
-from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 import docker
@@ -13,16 +12,21 @@ import docker.errors
 
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING, BootState
 from quorate.lab.docker import containers, disks, engine, fence_gateway, limits, other_work
+from quorate.lab.docker import exec as docker_exec
 from quorate.lab.docker.archive import regular_files
 from quorate.lab.layout import GATEWAY, Layout
 from quorate.lab.services import Service
 from quorate.lib.errors import Failed
+from quorate.lib.scripts import read_script
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
 
 _EXIT_TIMEOUT = 10.0
 """Seconds to wait for a killed container to exit."""
+_OUTLET = read_script(__name__, "outlet.sh")
+_OUTLET_LIFETIME = 1800
+"""Seconds after which fencing can power a node on again, if this program has died."""
 _KILLED = 137
 """The exit code after SIGKILL."""
 _NO_THROTTLE = "a slow disk requires root, a local Docker engine, and the cgroup controller blkio or io"
@@ -69,12 +73,25 @@ class DockerMachines:
         return BootState(status, str(container.attrs["State"]["StartedAt"]))
 
     def off(self, node: str) -> None:
+        """Take the link down first, because the kernel would close the connections of the killed processes."""
+        if self.state(node).status == OFF:
+            return
+        container, api = self.container(node), self._client.api
+        image = self.container(GATEWAY).attrs["Image"]
         with engine.errors(f"node {node} cannot be powered off"):
+            description = fence_gateway.cable_cutter(self._layout.name, str(container.id), image)
+            cutter = api.create_container_from_config(description)["Id"]
             try:
-                self.container(node).kill()
-            except docker.errors.APIError as error:
-                if error.status_code != HTTPStatus.CONFLICT:  # it is off already
+                api.start(cutter)
+                if api.wait(cutter, timeout=_EXIT_TIMEOUT)["StatusCode"]:
+                    raise Failed(f"cannot take down the link of node {node}")
+                container.kill()
+            except (Failed, docker.errors.APIError):
+                # Fencing may have been faster.
+                if self.state(node).status != OFF:
                     raise
+            finally:
+                api.remove_container(cutter, force=True)
 
     def on(self, node: str) -> None:
         with engine.errors(f"node {node} cannot be powered on"):
@@ -167,6 +184,21 @@ class DockerMachines:
         if not (pid := int(container.attrs["State"]["Pid"])):
             raise Failed(f"node {node} is powered off")
         return pid, str(container.id)
+
+    def keep_off(self, node: str, *, unplugged: bool = False) -> None:
+        self._set_outlet(node, fence_gateway.UNPLUGGED if unplugged else fence_gateway.HELD)
+
+    def release(self, node: str) -> None:
+        self._set_outlet(node, fence_gateway.NORMAL)
+
+    def _set_outlet(self, node: str, state: str) -> None:
+        if self.state(GATEWAY).status != RUNNING and state != fence_gateway.UNPLUGGED:
+            return  # it powers nothing on, and starts with normal outlets
+        arguments = [state, str(fence_gateway.OUTLETS), node, self._layout.address(node), str(_OUTLET_LIFETIME)]
+        argv = ["sh", "-c", _OUTLET, "outlet", *arguments]
+        result = docker_exec.run(self._client, self._layout.gateway_container, argv, timeout=30)
+        if result.rc:
+            raise Failed(f"cannot switch the outlet of node {node}: {result.last_line()}")
 
     def switch_fence_device(self, *, on: bool) -> None:
         with engine.errors(f"cannot {'start' if on else 'stop'} the fencing gateway"):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.disk import DiskFull, HungDisk, SlowDisk
-from quorate.lab.faults.fencing import LostFencing
 from quorate.lab.faults.firewall import Port
 from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.memory import OomKill
@@ -32,6 +31,7 @@ FAULTS: tuple[Fault, ...] = (
     Signal("KILL", "galera", ALL),
     Signal("KILL", "ndb-data", 2),
     Signal("KILL", "ndb-data", ALL),
+    PowerFault("pull-plug"),
     PowerFault("power-off"),
     PowerFault("power-off", 2),
     PowerFault("power-off", ALL),
@@ -75,7 +75,6 @@ FAULTS: tuple[Fault, ...] = (
     KillDaemon("pacemaker-attrd"),
     KillDaemon("pacemaker-schedulerd", dc=True),
     KillDaemon("pacemaker-controld"),
-    LostFencing(),
     RollingRestart(),
     Move("galera"),
     Ban("rabbitmq"),

@@ -14,19 +14,21 @@ from typing import TYPE_CHECKING
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING, BootState
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
-from quorate.lab.healing import healed_by
+from quorate.lab.healing import healed_by, retry
 from quorate.lib.errors import Failed, Unavailable
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
 KINDS = {
-    "power-off": "power off {nodes}{apart}, until fencing or healing restores power",
+    "power-off": "power off {nodes}{apart} silently, until the fault is healed",
+    "pull-plug": "pull the plug of {nodes}{apart}: fencing fails too, and clients get no ARP or ICMP error",
     "power-loss": "cut the power of {nodes}{apart}, losing all writes that were not synced",
     "pause": "freeze all processes on {nodes}{apart}",
     "reset": "hard-reset {nodes}{apart}",
     "reboot": "cleanly reboot {nodes}{apart}",
 }
+_STAYS_OFF = ("power-off", "pull-plug")
 _STATE_CHANGE_TIMEOUT = 10.0
 """Seconds to wait for a node to stop, pause or start."""
 _SHUTDOWN_TIMEOUT = 180
@@ -64,9 +66,8 @@ class PowerFault:
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         nodes = list(helpers.choose(cluster, rng, self.which))
         rng.shuffle(nodes)
-        healing = [
-            partial(step, cluster, node) for node in nodes for step in (helpers.unfreeze, helpers.power_on_if_off)
-        ]
+        steps = (self._release, helpers.unfreeze, helpers.power_on_if_off)
+        healing = [partial(step, cluster, node) for step in steps for node in nodes]
         with healed_by(*healing):
             with ThreadPoolExecutor(len(nodes)) as pool:
                 results = list(
@@ -76,6 +77,10 @@ class PowerFault:
             yield Injected(
                 tuple(nodes), "; ".join(f"{node}: {state}" for node, state in states.items()), {"states": states}
             )
+
+    def _release(self, cluster: ClusterUnderTest, node: str) -> None:
+        if cluster.machines and self.kind in _STAYS_OFF:
+            retry(partial(cluster.machines.release, node))
 
     def _inject_after(self, cluster: ClusterUnderTest, node: str, delay: float) -> str:
         """Apply the fault to *node* after *delay* seconds, and return a description of the result."""
@@ -113,6 +118,9 @@ class PowerFault:
             helpers.freeze(cluster, node)
             cluster.require_machines().cut_power(node)
             return "powered off, unsynced writes dropped"
+        # A real cluster has fenced the node in order to power it off, and has no reason to reboot it.
+        if cluster.machines and self.kind in _STAYS_OFF:
+            cluster.machines.keep_off(node, unplugged=self.kind == "pull-plug")
         cluster.power.off(node)
         helpers.wait_until(f"node {node} powered off", went_down, _STATE_CHANGE_TIMEOUT)
         if self.kind == "reset":

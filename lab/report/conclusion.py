@@ -10,8 +10,9 @@ from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.logs.events import FAILED, FENCING
 from quorate.lab.report.formatting import count, listed, seconds
 from quorate.lab.report.model import Entry, Report, Weakness
+from quorate.lab.workloads.rpc import STOCK_RPC
 
-_SERVICES = {"queue": "rabbitmq", "sql": "galera"}
+_SERVICES = {"queue": "rabbitmq", "rpc": "rabbitmq", "sql": "galera"}
 """The service of the workloads whose names begin like this. The others are named after their service."""
 _VIOLATIONS = {
     "rabbitmq": "The queue had no synchronised replica, or a broker confirmed messages while it was cut off. Check "
@@ -47,9 +48,12 @@ def conclusion(report: Report) -> str:
     checked = count(sum(entry.written for entry in entries if entry.value != UNKNOWN), "acknowledged write")
     if any(entry.lost is not None and entry.value != UNKNOWN for entry in entries):
         sentences.append(f"Of {checked} that were checked, it lost {sum(entry.lost or 0 for entry in entries):,}.")
-    if gaps := [(stats.gap, stats.workload, entry.name) for entry in entries for stats in entry.workloads]:
-        gap, workload, name = max(gaps)
+    gaps = [(stats.gap, stats.workload, entry.name) for entry in entries for stats in entry.workloads]
+    if judged := [(gap, workload, name) for gap, workload, name in gaps if workload != STOCK_RPC]:
+        gap, workload, name = max(judged)
         sentences.append(f"Clients went without a success for at most {seconds(gap)} ({workload} during {name}).")
+    if stock := [gap for gap, workload, _ in gaps if workload == STOCK_RPC]:
+        sentences.append(f"RPC clients with stock settings went without one for up to {seconds(max(stock))}.")
     if report.skipped:
         sentences.append(f"This does not cover the {count(len(report.skipped), 'skipped scenario')}.")
     return "\n".join(sentences)
@@ -94,6 +98,8 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
 
 
 def _failed_fencing(entry: Entry) -> list[str]:
+    if entry.fault.startswith("pull-plug"):
+        return []  # that is part of the fault
     return [event.text for event in entry.events if event.kind == FAILED and event.text.startswith(FENCING)]
 
 

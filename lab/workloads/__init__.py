@@ -11,6 +11,7 @@ from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lab.workloads.queue import queue_mirrored, queue_quorum
+from quorate.lab.workloads.rpc import Rpc
 from quorate.lab.workloads.servers import Servers
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lab.workloads.sql_set import ProxiedSqlSet, SqlSet
@@ -22,6 +23,8 @@ WORKLOADS: tuple[Callable[[], Workload], ...] = (
     Dashboard,
     queue_mirrored,
     queue_quorum,
+    Rpc,
+    partial(Rpc, stock=True),
     SqlSet,
     ProxiedSqlSet,
     SqlRegister,

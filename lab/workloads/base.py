@@ -6,7 +6,8 @@ Recording is left to :mod:`quorate.lab.chaos.recorder`.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
@@ -23,6 +24,10 @@ CONNECT_TIMEOUT = 1.0
 
 class Refused(Exception):
     """The node is unreachable or not ready. Nothing was executed, so another node can be tried."""
+
+
+class NoConnection(Refused):
+    """Not even a TCP connection was established."""
 
 
 class Rejected(Exception):
@@ -54,12 +59,13 @@ class Call:
 class LoadProfile:
     """A total of *rate* operations per second (0: unlimited), shared by *workers* threads.
 
-    *deadline* is the timeout of one operation in seconds.
+    *deadline* is the timeout of one operation in seconds. A *fixed* rate is not lowered on a busy host.
     """
 
     rate: float
     workers: int = 6
     deadline: float = 10.0
+    fixed: bool = False
 
 
 class Session(Protocol):
@@ -90,6 +96,14 @@ class Follower(Protocol):
 
     def ended(self, op: Op) -> None:
         """Handle a completed operation. Must not block. Never called concurrently with :meth:`Workload.ops`."""
+
+
+@runtime_checkable
+class Hosted(Protocol):
+    """A workload whose clients run on other machines."""
+
+    def hosts(self, cluster: ClusterUnderTest) -> AbstractContextManager[Sequence[Endpoint]]:
+        """Run the clients during the block, and provide where they take requests. Raises Failed."""
 
 
 class Workload(Protocol):

@@ -6,18 +6,18 @@ import socket
 
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.services import tls_context
-from quorate.lab.workloads.base import CONNECT_TIMEOUT, Refused
+from quorate.lab.workloads.base import CONNECT_TIMEOUT, NoConnection, Refused
 
 HANDSHAKE_TIMEOUT = 3.0
 """Seconds to wait for the protocol handshake after the TCP connection is established."""
 
 
 def connect(endpoint: Endpoint, port: int, timeout: float) -> socket.socket:
-    """Connect to *endpoint*, by default to *port*. Raises :class:`Refused` if that fails."""
+    """Connect to *endpoint*, by default to *port*. Raises :class:`NoConnection` if that fails."""
     try:
         sock = socket.create_connection(endpoint.target(port), max(0.05, min(CONNECT_TIMEOUT, timeout)))
     except OSError as error:
-        raise Refused(str(error)) from None
+        raise NoConnection(str(error)) from None
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return sock
 

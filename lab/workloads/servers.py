@@ -29,6 +29,8 @@ SETTLE_TIMEOUT = 90.0
 _SETTLE_INTERVAL = 2.0
 _MAX_BUILDING = 2
 """No server is created while this many are building, so that the backlog of an outage cannot overload the host."""
+_MAX_WAITING = 4
+"""After this many turns without a new server, one is created anyway: the others may have died with a controller."""
 
 
 class Servers:
@@ -73,8 +75,10 @@ class Servers:
         return ServerSession(self)
 
     def ops(self) -> Iterator[Call]:
+        last = 0
         for number in itertools.count():
-            if self._building < _MAX_BUILDING:
+            if self._building < _MAX_BUILDING or number - last >= _MAX_WAITING:
+                last = number
                 yield Call(CREATE, f"{PREFIX}{number}")
             yield Call(LIST)
             while self._active:

@@ -10,7 +10,7 @@ import pymysql
 
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.cluster.clients import Endpoint
-from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected
+from quorate.lab.workloads.base import Call, LoadProfile, NoConnection, Refused, Rejected
 from quorate.lab.workloads.sql import PORT, SYNC_READS, ConnectionPool, make_database
 from quorate.lib.scripts import read_script
 
@@ -74,7 +74,7 @@ class ProxiedSqlSet(SqlSet):
     name = "sql-proxy"
     description = "insert unique rows through each node's HAProxy; every acknowledged row must end up on every node"
     # With this many workers, the clients of a hung HAProxy do not hold up those of the other nodes.
-    profile = LoadProfile(rate=9, workers=12)
+    profile = LoadProfile(rate=9, workers=12, fixed=True)
     database = PROXIED_TABLE.partition(".")[0]
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
@@ -85,10 +85,6 @@ class ProxiedSqlSet(SqlSet):
 
     def open(self) -> SqlSetSession:
         return ProxiedSession(ConnectionPool(self._database, self._password, port=_RELAY_PORT), super().open())
-
-    def ops(self) -> Iterator[Call]:
-        for call, node in zip(super().ops(), itertools.cycle(self._nodes or ("",))):
-            yield Call(call.f, call.value, node, pinned=True)
 
 
 class SqlSetSession:
@@ -126,6 +122,9 @@ class ProxiedSession(SqlSetSession):
             return self._direct.invoke(call, endpoint, timeout)
         try:
             return super().invoke(call, endpoint, timeout)
+        except NoConnection:
+            # The relay stands for the service, which has failed with its node.
+            raise
         except Refused as refusal:
             # A service has no other proxy to try, so the failure belongs to this node.
             raise Rejected(str(refusal)) from None

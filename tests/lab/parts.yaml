@@ -108,7 +108,7 @@ migration:
   - test_migration.py
 
 servers:
-  - cloud/test_clients.py::test_servers_boot_during_a_fault[servers-power-off]
+  - cloud/test_clients.py::test_servers_boot_during_a_fault[servers-pull-plug]
 
 # ---- make soak ----
 

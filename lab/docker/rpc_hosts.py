@@ -1,0 +1,96 @@
+"""Temporary containers that stand in for hypervisors. They have the rendered proxy and oslo.messaging settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+
+import docker.errors
+
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig.openstack import hypervisor_messaging
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.admin.workstation.nodeconfig.tls import ca_file
+from quorate.lab.cluster.clients import Endpoint, RpcHost
+from quorate.lab.cluster.config import host_files, with_lab_settings
+from quorate.lab.docker import archive, engine
+from quorate.lab.docker import exec as docker_exec
+from quorate.lab.services import client_port, service
+from quorate.lib.cluster.parallel import call_each
+
+if TYPE_CHECKING:
+    from quorate.lab.docker.lab import Lab
+
+NAMES = ("hv1", "hv2", "hv3")
+"""The proxy chooses a broker by the host name. Each of these prefers another one of three."""
+ROLE = "client"
+_PROXY_CONFIG = "/etc/quorate/amqp-proxy.cfg"
+_OSLO_CONFIG = "/etc/quorate/rpc.conf"
+_LIFETIME = "4h"
+_FAILOVER_OPTIONS = ("kombu_", "heartbeat_", "rabbit_interval_", "rabbit_retry_")
+
+
+@contextmanager
+def running(lab: Lab, *, stock: bool) -> Iterator[Sequence[RpcHost]]:
+    """Yield the hosts, and remove them afterwards. A lab with another agent for RabbitMQ always has *stock* clients."""
+    containers = {name: lab.layout.container(f"stock-{name}" if stock else name) for name in NAMES}
+    stock = stock or not any(declared.name == "rabbitmq" for declared in lab.topology.services)
+    files = _files(lab, stock=stock)
+    command = ["sleep", _LIFETIME] if stock else ["timeout", _LIFETIME, "haproxy", "-f", _PROXY_CONFIG]
+    try:
+        yield list(call_each(lambda name: _start(lab, name, containers[name], command, files), NAMES).values())
+    finally:
+        call_each(partial(_remove, lab), list(containers.values()))
+
+
+def _files(lab: Lab, *, stock: bool) -> list[File]:
+    topology, secrets = with_lab_settings(lab.topology), Secrets(lab.secrets.files)
+    sections = hypervisor_messaging(Site(topology), secrets)
+    files = []
+    if stock:
+        user, password = lab.amqp_login()
+        port = client_port(service("rabbitmq").port, lab.ca_file)
+        brokers = ",".join(f"{user}:{quote(password, safe='')}@{lab.address(node)}:{port}" for node in lab.nodes)
+        options = sections["oslo_messaging_rabbit"].items()
+        kept = {name: value for name, value in options if not name.startswith(_FAILOVER_OPTIONS)}
+        kept.pop("ssl_enforce_hostname_verification", None)
+        sections = {"DEFAULT": {"transport_url": f"rabbit://{brokers}/"}, "oslo_messaging_rabbit": kept}
+    else:
+        files += [file for file in host_files(render(topology, secrets), HYPERVISORS) if file.path == _PROXY_CONFIG]
+    if lab.ca_file:
+        authority = ca_file(secrets)
+        files.append(File(authority.path, authority.content))
+    return [*files, File(_OSLO_CONFIG, render_template("oslo.conf", sections=sections), mode=0o600)]
+
+
+def _start(lab: Lab, name: str, container_name: str, command: list[str], files: Sequence[File]) -> RpcHost:
+    _remove(lab, container_name)
+    with engine.errors(f"cannot start the RPC client {name}"):
+        container = lab.client.containers.create(
+            lab.container(lab.nodes[0]).attrs["Image"],
+            command,
+            name=container_name,
+            hostname=name,
+            network=lab.layout.network,
+            labels={engine.LAB_LABEL: lab.name, engine.ROLE_LABEL: ROLE, engine.NODE_LABEL: container_name},
+            init=True,
+        )
+        archive.put_files(container, files, archive.Accounts({"root": 0}, {"root": 0}))
+        container.start()
+        container.reload()
+    address = container.attrs["NetworkSettings"]["Networks"][lab.layout.network]["IPAddress"]
+    run = partial(docker_exec.run, lab.client, container_name)
+    return RpcHost(name, address, ("--config-file", _OSLO_CONFIG), run, lambda port: Endpoint(name, address, port=port))
+
+
+def _remove(lab: Lab, container_name: str) -> None:
+    with engine.errors(f"cannot remove {container_name}"), suppress(docker.errors.NotFound):
+        container = lab.client.containers.get(container_name)
+        if container.labels.get(engine.ROLE_LABEL) == ROLE:
+            container.remove(force=True)

@@ -1,0 +1,147 @@
+"""An RPC server and client with the installed oslo.messaging, and the settings of an OpenStack service on this machine.
+
+Standard input is the job, as JSON. The program prints the port on which it takes requests, and becomes a daemon. For
+each connection, it sends a line break, reads one request and sends one reply, both as a line of JSON. It ends after
+the request ``stop``, or when it has had no request for IDLE_TIMEOUT seconds.
+"""
+
+import contextlib
+import hmac
+import json
+import logging
+import os
+import socket
+import sys
+import time
+
+IDLE_TIMEOUT = 600
+CLEANUP_TIMEOUT = 20
+# Nova's rpc_response_timeout. A shorter one would also limit the socket, and reveal a dead broker sooner.
+CALL_TIMEOUT = 60
+PAUSE = 0.1
+
+
+class Endpoint:
+    """The methods that the RPC server offers."""
+
+    def __init__(self):
+        self.received = {"cast": [], "fanout": []}
+
+    def note(self, context, kind, number):
+        self.received[kind].append(number)
+
+    def echo(self, context, number):
+        return number
+
+
+class Service:
+    """Like nova-compute, it has a connection for consuming, one for replies, and a pool for sending."""
+
+    def __init__(self, job):
+        import oslo_messaging as messaging
+        from oslo_config import cfg
+
+        # Without its own arguments, oslo.config would look for files in the home directory too.
+        cfg.CONF(job["config"], default_config_files=[], default_config_dirs=[])
+        self._transport = messaging.get_rpc_transport(cfg.CONF)
+        # With stable names, this program could take the reply queue of the service whose settings it reads.
+        with contextlib.suppress(cfg.NoSuchOptError):
+            cfg.CONF.set_override("use_queue_manager", False, "oslo_messaging_rabbit")
+            self._transport = messaging.get_rpc_transport(cfg.CONF)
+        self._topic, self._name = job["topic"], job["name"]
+        self.endpoint = Endpoint()
+        target = messaging.Target(self._topic, self._topic)
+        self._server = messaging.get_rpc_server(self._transport, target(server=self._name), [self.endpoint])
+        self._client = messaging.RPCClient(self._transport, target, timeout=CALL_TIMEOUT)
+        self._server.start()
+
+    def exchange(self, number, peer, done):
+        """Send a cast, a fanout and a call, and append to *done* each that has succeeded."""
+        self._client.prepare(server=peer).cast({}, "note", kind="cast", number=number)
+        done.append("cast")
+        self._client.prepare(fanout=True).cast({}, "note", kind="fanout", number=number)
+        done.append("fanout")
+        if self._client.prepare(server=peer).call({}, "echo", number=number) != number:
+            raise ValueError("the reply belongs to another call")
+        done.append("call")
+
+    def remove(self):
+        """Delete the queues and exchanges. oslo.messaging has no public way to do that."""
+        driver = self._transport._driver
+        queues = [consumer.queue_name for consumer in self._server.listener._poll_style_listener.conn._consumers]
+        # A consumer declares its queue again when that is deleted.
+        type(driver._get_connection().connection).consume = lambda *_, **__: time.sleep(CLEANUP_TIMEOUT)
+        time.sleep(1 + PAUSE)
+        channel = driver._get_connection().channel
+        for queue in filter(None, [*queues, driver._reply_q]):
+            channel.queue_delete(queue)
+        for exchange in (self._topic, f"{self._topic}_fanout"):
+            channel.exchange_delete(exchange)
+
+
+class Host:
+    """Answers the workload's requests."""
+
+    def __init__(self, job, eventlet):
+        self._token = job["token"].encode()
+        self._eventlet = eventlet
+        self._starting = eventlet.spawn(Service, job)
+        self._idle_timer = eventlet.spawn_after(IDLE_TIMEOUT, self.stop)
+
+    def serve(self, connection):
+        with contextlib.suppress(OSError, ValueError), connection, connection.makefile("rb") as stream:
+            connection.settimeout(10)
+            connection.sendall(b"\n")
+            token, _, request = stream.readline(1000).partition(b" ")
+            if hmac.compare_digest(token, self._token):
+                self._idle_timer.cancel()
+                self._idle_timer = self._eventlet.spawn_after(IDLE_TIMEOUT, self.stop)
+                connection.sendall(json.dumps(self._answer(**json.loads(request))).encode() + b"\n")
+
+    def _answer(self, action, seconds, number=0, peer=""):
+        if action == "stop":
+            self.stop()
+        done = []
+        try:
+            with self._eventlet.Timeout(seconds, TimeoutError()):
+                service = self._starting.wait()
+                if action == "exchange":
+                    # The exchange goes on after our timeout, as a service's would.
+                    self._eventlet.spawn(service.exchange, number, peer, done).wait()
+                    return {"done": done}
+                return {"received": service.endpoint.received}
+        except Exception as error:
+            # The text of an error can include the transport URL with its password.
+            return {"done": done, "error": type(error).__name__}
+
+    def stop(self):
+        try:
+            with self._eventlet.Timeout(CLEANUP_TIMEOUT):
+                self._starting.wait().remove()
+        finally:
+            os._exit(0)
+
+
+def main():
+    job = json.load(sys.stdin)
+    listener = socket.create_server((job["address"], 0))
+    print(listener.getsockname()[1], flush=True)
+    os.environ["EVENTLET_NO_GREENDNS"] = "yes"
+    import eventlet
+
+    if os.fork():
+        os._exit(0)
+    os.setsid()
+    null = os.open(os.devnull, os.O_RDWR)
+    for descriptor in range(3):
+        os.dup2(null, descriptor)
+    logging.disable()
+    # As nova-compute and Neutron's agents do.
+    eventlet.monkey_patch()
+    host, listener = Host(job, eventlet), eventlet.greenio.GreenSocket(listener)
+    while True:
+        eventlet.spawn(host.serve, listener.accept()[0])
+
+
+if __name__ == "__main__":
+    main()
