@@ -159,7 +159,8 @@ PORTS = Record(
     {
         agent.name: Key(_COUNT)
         for agent in SERVICE_AGENTS
-        if agent.name in ("galera", "ndb-sql") or any(parameter.name == "probe_path" for parameter in agent.parameters)
+        if agent.name in ("galera", "ndb-sql", "rabbitmq")
+        or any(parameter.name == "probe_path" for parameter in agent.parameters)
     },
     "proxied service",
 )

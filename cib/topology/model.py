@@ -19,7 +19,7 @@ from quorate.lib.errors import Problem
 
 SERVICE_NAMES = tuple(agent.name for agent in SERVICE_AGENTS)
 SENTINEL = Sentinel.name
-PROXY_PORTS = {"galera": 3307, "ndb-sql": 3307, "keystone": 5001, "nova-api": 8773, "dashboard": 8080}
+PROXY_PORTS = {"galera": 3307, "ndb-sql": 3307, "rabbitmq": 572, "keystone": 5001, "nova-api": 8773, "dashboard": 8080}
 """HAProxy's default ports. The services' own ports are taken, because Debian's units listen on every address."""
 
 TLS_MODES = ("sst", "replication", "all", "transition", "none")

@@ -1,6 +1,6 @@
 # Defaults for the `config` section of every lab topology. None of them concerns high availability: they fit three nodes
 # on two cores, and suit the workloads.
-haproxy: {maxconn: 2000, nbthread: 1}
+haproxy: {maxconn: 3000, nbthread: 1}
 memcached: {memory-limit: 64, threads: 1}
 
 galera:

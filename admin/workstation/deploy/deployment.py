@@ -367,7 +367,7 @@ class Deployment:
 
     def _remove_nodes(self, plan: Plan) -> None:
         """Do all that depends on the leaving nodes now: once Pacemaker forgets them, the next run cannot know them."""
-        self._updates.update_cells(without=plan.adding)
+        self._updates.update_cells()
         for name in plan.leaving:
             with self._step(f"removing {name}"):
                 self._rollout.remove(name)

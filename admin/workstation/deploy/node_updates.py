@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from contextlib import AbstractContextManager, nullcontext
 
 from quorate.admin.workstation.deploy import configuration, markers
@@ -12,7 +11,7 @@ from quorate.admin.workstation.deploy.configuration_files import ConfigurationFi
 from quorate.admin.workstation.deploy.identity import Identity
 from quorate.admin.workstation.deploy.plan import NodePlan, Plan
 from quorate.admin.workstation.deploy.rollout import Rollout
-from quorate.admin.workstation.deploy.schemas import CELL_BROKERS, Schemas
+from quorate.admin.workstation.deploy.schemas import Schemas
 from quorate.admin.workstation.deploy.trial import Trial
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS
 from quorate.cib.topology.model import SENTINEL
@@ -51,13 +50,11 @@ class NodeUpdates:
                 if self._has("keystone"):
                     self.identity.add_users(self.identity.service_users())
                 # The cells of a cluster that was built by hand contain the old passwords.
-                self.update_cells(without=plan.adding)
+                self.update_cells()
         nodes = {node.name: node for node in plan.running if node.files or node.restarts}
         if not plan.restarts_corosync:
             for name in self.rollout.order(nodes):
                 self._update(nodes[name], plan)
-        if self._brokers(without=plan.adding) < self._brokers():
-            self.update_cells()
 
     def _update(self, node: NodePlan, plan: Plan) -> None:
         live = self._pacemaker.cib()
@@ -104,17 +101,11 @@ class NodeUpdates:
         subject = f"{', '.join(paths) or 'HAProxy'} on {node.name}"
         return Trial(self._pacemaker, [node.name]).undone_by(undo, subject)
 
-    def update_cells(self, without: Collection[str] = ()) -> None:
-        """Make Nova's cells, if there are any, follow its configuration, leaving out the brokers *without*."""
+    def update_cells(self) -> None:
+        """Make Nova's cells, if there are any, follow its configuration."""
         if any(self._has(service.name) for service in self._change.site.services.values() if service.project == "nova"):
             with self._step("updating Nova's cells"):
-                self.schemas.update_cells(self._brokers(without))
-
-    def _brokers(self, without: Collection[str] = ()) -> int:
-        """Return how many brokers a cell may list. That must not exceed the configuration of a node that is older."""
-        services = self._change.site.services
-        hosts = services["rabbitmq"].hosts if "rabbitmq" in services else {}
-        return max(1, min(len(hosts.keys() - set(without)), CELL_BROKERS))
+                self.schemas.update_cells()
 
     def _has(self, service: str) -> bool:
         return service in self._change.site.services and bool(

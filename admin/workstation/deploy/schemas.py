@@ -14,11 +14,10 @@ from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Site
 from quorate.lib.cluster.parallel import call_each
 
-CELL_BROKERS = 3
-"""The most brokers that a cell lists. A template must not name more than the configuration of any node has."""
 # Nova fills these in from its own configuration, so the cells follow a change of the passwords.
 # See https://docs.openstack.org/nova/latest/admin/cells.html#template-urls-in-cell-mappings.
-_LOGIN = "{{username{0}}}:{{password{0}}}@{{hostname{0}}}:{{port{0}}}"
+# This also reproduces a URL with several hosts, in which Nova takes all up to the last "@" for the login.
+_SERVER = "{scheme}://{username}:{password}@{hostname}:{port}"
 _CELL_DATABASES = {"cell0": "nova_cell0", "cell1": "{path}"}
 
 
@@ -54,13 +53,13 @@ class Schemas:
             self._wait_for_proxy(node)
         _for_each(lambda project: self._migrate(project, self._node(project), {}), names)
 
-    def update_cells(self, brokers: int) -> None:
-        """Make the cells cell0 and cell1 follow Nova's configuration, of which they use the first *brokers*."""
+    def update_cells(self) -> None:
+        """Make the cells cell0 and cell1 follow Nova's configuration. Raises Failed."""
         node = self._node("nova")
         listed = self._manage("nova", node, ["nova-manage cell_v2 list_cells"], {})
         # Without that option, cell0 would get the configured URL, which Nova refuses as a duplicate of cell1's.
         commands = [
-            f"nova-manage cell_v2 update_cell --cell_uuid {uuid} {self._cell_options(name, brokers)}"
+            f"nova-manage cell_v2 update_cell --cell_uuid {uuid} {self._cell_options(name)}"
             + (" --transport-url none:///" if name == "cell0" else "")
             for name, uuid in re.findall(r"\| +(cell[01]) +\| +([0-9a-f-]{36}) ", listed)
         ]
@@ -95,20 +94,18 @@ class Schemas:
             commands.append(f"keystone-manage bootstrap --bootstrap-region-id {projects.REGION} {options}")
             env = {**env, "OS_BOOTSTRAP_PASSWORD": self._secrets.password(identity.ADMIN_PASSWORD)}
         if project == "nova":
-            brokers = len(self._site.services["rabbitmq"].hosts) if "rabbitmq" in self._site.services else 1
             commands += [
-                f"nova-manage cell_v2 map_cell0 {self._cell_options('cell0', brokers)}",
+                f"nova-manage cell_v2 map_cell0 {self._cell_options('cell0')}",
                 "nova-manage cell_v2 list_cells | grep -q ' cell1 ' || "
-                f"nova-manage cell_v2 create_cell --name cell1 {self._cell_options('cell1', brokers)}",
+                f"nova-manage cell_v2 create_cell --name cell1 {self._cell_options('cell1')}",
                 "nova-manage db sync",
             ]
         self._manage(project, node, commands, env)
 
-    def _cell_options(self, name: str, brokers: int) -> str:
-        options = ["--database_connection", f"{{scheme}}://{_LOGIN.format('')}/{_CELL_DATABASES[name]}?{{query}}"]
+    def _cell_options(self, name: str) -> str:
+        options = ["--database_connection", f"{_SERVER}/{_CELL_DATABASES[name]}?{{query}}"]
         if name != "cell0":
-            numbers = range(1, min(brokers, CELL_BROKERS) + 1) if brokers > 1 else [""]
-            options += ["--transport-url", f"{{scheme}}://{','.join(map(_LOGIN.format, numbers))}/{{path}}"]
+            options += ["--transport-url", f"{_SERVER}/{{path}}"]
         return shlex.join(options)
 
     def _manage(self, project: str, node: str, commands: list[str], env: Mapping[str, str]) -> str:

@@ -1,10 +1,10 @@
-"""haproxy.cfg: one active database server, and load-balanced HTTP services."""
+"""haproxy.cfg: one active database server, the brokers, and load-balanced HTTP services."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.admin.workstation.nodeconfig import tls
+from quorate.admin.workstation.nodeconfig import amqp_proxy, tls
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS, majority_check
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
@@ -15,6 +15,15 @@ from quorate.lib.system.addresses import excludes
 
 _UPLOADS = ("glance-api", "dashboard")
 """The services that receive images, which can take any time."""
+_GLOBAL = {
+    "maxconn": "12000",
+    "user": "haproxy",
+    "group": "haproxy",
+    # AMQP connections never end, so each reload would leave a worker that the sentinel cannot steer.
+    "hard-stop-after": "1h",
+}
+_BROKER_PARTS = 8
+"""The hypervisors' short checks get one of this many parts of the brokers' share of maxconn, and AMQP gets the rest."""
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -39,7 +48,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     )
     if remote_clients and site.database and ("public", site.internal_address) in site.frontend.addresses:
         site.warnings.add("frontend: the database is offered on the public address; add one named 'internal'")
-    settings = {"maxconn": "8000", "user": "haproxy", "group": "haproxy"} | site.config.options("haproxy")
+    settings = _GLOBAL | site.config.options("haproxy")
     database_address = site.internal_address if remote_clients else None
     # Only Neutron's agents use the metadata API.
     addresses = {
@@ -50,6 +59,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     }
     listeners = {
         "database": 0 if site.database is None else 2 if database_address else 1,
+        "broker": _BROKER_PARTS if site.manages_brokers else 0,
         "loopback": sum(bool(service.project) for service in http),
         "front_end": sum(map(len, addresses.values())),
     }
@@ -65,6 +75,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         majority=majority_check(galera_members) if galera_members > 1 else None,
         database_address=database_address,
         addresses=addresses,
+        amqp=amqp_proxy.brokers(site) if site.manages_brokers else None,
+        broker_parts=_BROKER_PARTS,
         uploads=_UPLOADS,
         http_services=http,
     )

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from urllib.parse import quote
 
-from quorate.admin.workstation.nodeconfig import database, memcached, rabbitmq, tls
+from quorate.admin.workstation.nodeconfig import amqp_proxy, database, memcached, rabbitmq, tls
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Host, Location, Site
@@ -97,9 +97,7 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
     if site.tls_everywhere and site.services.keys() & {"nova-conductor", "neutron-rpc-server"}:
         yield tls.ca_file(secrets)
     if "nova-conductor" in site.services:
-        sections = _hypervisor_messaging(site, secrets) | _client_sections(
-            site, "nova", site.external_endpoint, secrets
-        )
+        sections = hypervisor_messaging(site, secrets) | _client_sections(site, "nova", site.external_endpoint, secrets)
         if console := site.services.get("nova-novncproxy"):
             # Nova hands this URL to the user's browser.
             sections["vnc"] = {"novncproxy_base_url": f"{site.external_endpoint(console).url}/vnc_lite.html"}
@@ -109,7 +107,7 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
         )
         yield ConfigFile("/etc/default/nova-compute", render_template("daemon.default", directory=directory))
     if "neutron-rpc-server" in site.services:
-        sections = _hypervisor_messaging(site, secrets)
+        sections = hypervisor_messaging(site, secrets)
         if "nova-metadata" in site.services:
             sections.setdefault("DEFAULT", {}).update(_metadata_secret(secrets))
             if site.tls_everywhere and (metadata := site.external_endpoint(site.services["nova-metadata"])).tls:
@@ -156,7 +154,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
         # Links in responses must have the scheme that the client used, not the one that HAProxy used.
         sections["oslo_middleware"]["enable_proxy_headers_parsing"] = "true"
     if project not in _WITHOUT_BROKER:
-        sections.update(_messaging_sections(site, secrets))
+        sections.update(_messaging_sections(site, host, secrets))
         sections["DEFAULT"]["my_ip"] = host.address
     if project == "keystone":
         sections.update(_keystone_sections(site, secrets))
@@ -233,12 +231,16 @@ def _warn_about_dependencies(site: Site, service: Deployed) -> None:
         )
 
 
-def _messaging_sections(site: Site, secrets: Secrets) -> Sections:
+def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Sections:
     broker = site.services.get("rabbitmq")
     if broker is None:
         return {}
     # By default, a client waits for a broker on a powered-off node for more than a minute.
     options = {"kombu_reconnect_delay": "0.5", "heartbeat_timeout_threshold": "15", "rabbit_interval_max": "5"}
+    servers = amqp_proxy.servers_for(site, client)
+    if len(servers) == 1:
+        # Kombu sleeps whenever it has tried all hosts of the URL. This makes it 1 s the first time, and then 2 s.
+        options |= {"rabbit_retry_backoff": "1", "rabbit_interval_max": "1"}
     if rabbitmq.uses_quorum_queues(site, secrets):
         options |= _QUORUM_QUEUES
     elif broker.parameters["mirror"] == "none" and len(broker.hosts) > 1:
@@ -247,14 +249,18 @@ def _messaging_sections(site: Site, secrets: Secrets) -> Sections:
         )
     if site.tls_everywhere:
         options |= {"ssl": "true", "ssl_ca_file": CA_FILE}
-        if tls.can_verify_brokers(site, secrets):
+        if tls.can_verify_brokers(site, servers, secrets):
             options["ssl_enforce_hostname_verification"] = "true"
-    url = rabbitmq.transport_url(site, broker, secrets)
+    url = rabbitmq.transport_url(broker, servers, secrets)
     return {"DEFAULT": {"transport_url": url}, "oslo_messaging_rabbit": options}
 
 
-def _hypervisor_messaging(site: Site, secrets: Secrets) -> Sections:
-    sections = _messaging_sections(site, secrets)
+def hypervisor_messaging(site: Site, secrets: Secrets) -> Sections:
+    """Return a hypervisor's oslo.messaging options by section, with the password, or none if there is no broker.
+
+    They need the proxy from :func:`.amqp_proxy.hypervisor_files`, if that yields one. Raises Problem for a bad secret.
+    """
+    sections = _messaging_sections(site, None, secrets)
     if rabbitmq.uses_quorum_queues(site, secrets):
         # Each daemon of a hypervisor is a program of its own, so the default processname is unique there.
         sections["oslo_messaging_rabbit"]["use_queue_manager"] = "true"

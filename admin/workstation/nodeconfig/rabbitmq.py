@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from urllib.parse import quote
 
 from quorate.admin.workstation.nodeconfig import tls
@@ -15,7 +15,7 @@ from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Host, 
 from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN
 from quorate.lib.errors import Problem
-from quorate.lib.system.addresses import bracketed, numeric
+from quorate.lib.system.addresses import numeric
 
 AMQP_USER = "openstack"
 _LOGIN = "/etc/quorate/rabbitmq.login"
@@ -72,12 +72,11 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     yield ConfigFile(cookie, secrets.password("erlang-cookie").encode(), user, user, 0o400, key_store=cookie)
 
 
-def transport_url(site: Site, broker: Deployed, secrets: Secrets) -> str:
-    """Return the oslo.messaging URL, with the password. It lists every broker, because clients fail over themselves."""
+def transport_url(broker: Deployed, servers: Sequence[str], secrets: Secrets) -> str:
+    """Return the oslo.messaging URL, with the password, that reaches *broker* at *servers* (``ADDRESS:PORT``)."""
     account, password = login(secrets)
     prefix = f"{account}:{quote(password, safe='')}"
-    port = broker.parameters["tls_port" if site.tls_everywhere else "port"]
-    hosts = ",".join(f"{prefix}@{bracketed(host.address)}:{port}" for host in broker.hosts.values())
+    hosts = ",".join(f"{prefix}@{server}" for server in servers)
     vhost = services_vhost(broker)
     return f"rabbit://{hosts}/{'' if vhost == '/' else quote(vhost, safe='')}"
 

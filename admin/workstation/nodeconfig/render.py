@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from quorate.admin.workstation.nodeconfig import (
+    amqp_proxy,
     compute,
     corosync,
     database,
@@ -65,7 +66,7 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
     }
     for name, own in compute.files(site).items():
         files.setdefault(name, []).extend(own)
-    if clients := list(openstack.hypervisor_files(site, secrets)):
+    if clients := [*amqp_proxy.hypervisor_files(site), *openstack.hypervisor_files(site, secrets)]:
         files.setdefault(HYPERVISORS, []).extend(clients)
     for name, own in files.items():
         _check_paths(name, [file.path for file in own])

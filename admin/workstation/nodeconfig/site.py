@@ -113,6 +113,7 @@ class Site:
     :attr:`proxied` holds HAProxy's port for each service behind it, and :attr:`warnings` collects the connections that
     :meth:`endpoint` could not make highly available. :attr:`cache_hosts` run a clone of memcached.
     :attr:`certificate` is the file with which HAProxy serves the front end addresses, or empty for plain HTTP.
+    :attr:`manages_brokers` is true if RabbitMQ runs under Quorate's agent. Only then do its clients get a proxy.
     """
 
     def __init__(self, topology: Topology) -> None:
@@ -126,6 +127,7 @@ class Site:
         self.certificate = self.frontend.certificate or rendered
         self.services = self._deploy()
         self.database = next((self.services[name] for name in DATABASES if name in self.services), None)
+        self.manages_brokers = any(service.name == "rabbitmq" for service in topology.services)
         self.proxy_hosts = self._place("frontend", self.frontend.proxy) if self.frontend.proxy else {}
         self.proxied = self._proxy_ports() if self.proxy_hosts else {}
         self.cache_hosts = self._cache_hosts()
@@ -214,8 +216,9 @@ class Site:
     def _proxy_ports(self) -> dict[str, int]:
         ports: dict[str, int] = {}
         for name, service in self.services.items():
+            is_back_end = service is self.database or (name == "rabbitmq" and self.manages_brokers)
             # No service is a client of the dashboard, so it needs a proxy only on client-facing addresses.
-            if service is self.database or (service.is_http and (service.project or self.frontend.addresses)):
+            if is_back_end or (service.is_http and (service.project or self.frontend.addresses)):
                 port = self.frontend.proxy_port(name, service.port)
                 users = [other for other, taken in ports.items() if taken == port]
                 users += [

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from quorate.admin.workstation.nodeconfig.certificates import Authority, Identity
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
@@ -144,23 +144,23 @@ def identity(site: Site, host: Host, secrets: Secrets) -> Identity:
         names += [*dict(frontend.addresses).values(), *frontend.names, *(frontend.dns.names if frontend.dns else ())]
     # See can_verify_brokers().
     broker = site.on(host, "rabbitmq")
-    peers = [peer.address for peer in broker.hosts.values()] if broker else []
+    peers = [LOOPBACK, *(peer.address for peer in broker.hosts.values())] if broker else []
     return Authority(secrets, _SERVICES, mutual=False).identity(host.name, list(filter(None, names)), optional=peers)
 
 
-def can_verify_brokers(site: Site, secrets: Secrets) -> bool:
-    """Return whether oslo.messaging can verify the brokers' names and still fail over. If not, add a warning.
+def can_verify_brokers(site: Site, servers: Sequence[str], secrets: Secrets) -> bool:
+    """Return whether a client of *servers* (``ADDRESS:PORT``) can verify every broker's name. If not, add a warning.
 
-    Kombu 5.2 and 5.5 expect the name of the first broker that a connection has tried from every later one, because
-    ``establish_connection`` in ``kombu/transport/pyamqp.py`` overwrites ``server_hostname``. So the certificate of each
-    broker needs the addresses of all.
+    The client of a proxy expects the proxy's address. Without a proxy, each certificate needs the addresses of all
+    brokers: Kombu 5.2 and 5.5 expect the name of the first broker that a connection has tried from every later one,
+    because ``establish_connection`` in ``kombu/transport/pyamqp.py`` overwrites ``server_hostname``.
     """
     hosts = site.services["rabbitmq"].hosts.values()
-    addresses = [host.address for host in hosts]
+    addresses = [split_port(server)[0] for server in servers]
     lacking = [f"{host.name}.crt" for host in hosts if not identity(site, host, secrets).is_valid_for(addresses)]
     if lacking:
         site.warnings.add(
             f"tls: the services verify the brokers' CA, but not their names; for that, renew {', '.join(lacking)} in "
-            f"{_SERVICES} with the addresses of all brokers ({', '.join(addresses)})"
+            f"{_SERVICES} with the subject alternative names {', '.join(addresses)}"
         )
     return not lacking

@@ -76,7 +76,7 @@ def test_reported_topology_is_generated_without_a_warning(name: str, expected: s
         ("kind: local, addresses: {a: 192.0.2.10}", "addresses"),
         ("kind: local, haproxy: false", "kind"),
         ("kind: local, ports: {keystone: 65536}", "ports.keystone"),
-        ("kind: local, ports: {rabbitmq: 5673}", "ports.rabbitmq"),
+        ("kind: local, ports: {sentinel: 5673}", "ports.sentinel"),
     ],
 )
 def test_invalid_front_end_is_refused(keys: str, place: str) -> None:

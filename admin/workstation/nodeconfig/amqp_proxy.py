@@ -1,0 +1,68 @@
+"""The local proxies through which the services reach RabbitMQ, because oslo.messaging does not leave a silent broker.
+
+A controller uses its own HAProxy, and a hypervisor runs one for this purpose. ``templates/amqp.cfg.j2`` has the rules.
+The ports are below 1024, so that no other account can listen there while the proxy is down, and receive the password.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Host, Site
+from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.lib.system.addresses import bracketed
+
+CONFIGURATION = "/etc/quorate/amqp-proxy.cfg"
+UNIT = "quorate-amqp-proxy.service"
+HYPERVISOR_PORT = 573
+"""It differs from the port on a controller, so that one host can run both proxies."""
+READINESS_PORT = 574
+
+
+class Brokers(NamedTuple):
+    """The brokers as *servers* (``ADDRESS:PORT`` by node name).
+
+    On *readiness_port*, the HAProxy of each broker's node says whether to use that broker. It is 0 if there is only
+    one broker, or if one has no HAProxy.
+    """
+
+    servers: Mapping[str, str]
+    readiness_port: int
+
+
+def brokers(site: Site) -> Brokers:
+    """Return the brokers of *site*, which must have the service ``rabbitmq``."""
+    broker = site.services["rabbitmq"]
+    port = broker.parameters["tls_port" if site.tls_everywhere else "port"]
+    servers = {name: f"{bracketed(host.address)}:{port}" for name, host in broker.hosts.items()}
+    reports_readiness = len(servers) > 1 and servers.keys() <= site.proxy_hosts.keys()
+    return Brokers(servers, READINESS_PORT if reports_readiness else 0)
+
+
+def servers_for(site: Site, client: Host | None) -> list[str]:
+    """Return each ``ADDRESS:PORT`` for the ``transport_url`` of *client*. None stands for a hypervisor.
+
+    That is its local proxy, or else all brokers. Adds a warning to *site* if only the lack of HAProxy is the cause.
+    """
+    direct = list(brokers(site).servers.values())
+    if not site.manages_brokers:
+        return direct
+    if client is None:
+        return [f"{LOOPBACK}:{HYPERVISOR_PORT}"]
+    if client.name in site.proxy_hosts:
+        return [f"{LOOPBACK}:{site.proxied['rabbitmq']}"]
+    if len(direct) > 1:
+        site.warnings.add("frontend: services on a node without HAProxy can wait minutes for a powered-off broker")
+    return direct
+
+
+def hypervisor_files(site: Site) -> Iterator[ConfigFile]:
+    """Yield the configuration and the unit of the hypervisors' proxy, if Quorate's agent manages the brokers."""
+    if not site.manages_brokers:
+        return
+    content = render_template("amqp-proxy.cfg", amqp=brokers(site), bind=f"{LOOPBACK}:{HYPERVISOR_PORT}")
+    warning = render_template("amqp-proxy.sh", unit=UNIT, configuration=CONFIGURATION).decode()
+    yield ConfigFile(CONFIGURATION, content, precondition=warning)
+    yield ConfigFile(f"/etc/systemd/system/{UNIT}", render_template("amqp-proxy.service", configuration=CONFIGURATION))
