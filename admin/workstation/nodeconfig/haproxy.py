@@ -16,7 +16,7 @@ from quorate.lib.system.addresses import excludes
 _UPLOADS = ("glance-api", "dashboard")
 """The services that receive images, which can take any time."""
 _GLOBAL = {
-    "maxconn": "12000",
+    "maxconn": "8000",
     "user": "haproxy",
     "group": "haproxy",
     # AMQP connections never end, so each reload would leave a worker that the sentinel cannot steer.
