@@ -10,4 +10,3 @@ RUN apt-get -q update && apt-get -q -y install nova-conductor nova-scheduler nov
  && find /var/log/nova /var/log/placement /var/log/glance /var/log/neutron -type f -delete \
  && sed -i 's/^processes = .*/processes = 1/' /etc/*/*-uwsgi.ini \
  && apt-get clean && rm -rf /var/lib/apt/lists/*
-COPY files/ /
