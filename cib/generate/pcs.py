@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from lxml import etree
 
@@ -110,6 +110,7 @@ class _PcsRenderer:
             # Without --future, the words after `meta` would be the primitive's.
             old, new = [*_pairs(clone.meta), *options], [*_meta(clone.meta), *options, "--future"]
             lines = _by_version(create, [*args, "clone", clone.id], old, new)
+        lines += _operation_parameters(primitive)
         if primitive.utilization:
             lines.append(_pcs("resource utilization", primitive.id, *_pairs(primitive.utilization)))
         return lines
@@ -226,10 +227,29 @@ def _meta(pairs: Pairs) -> list[str]:
 
 
 def _operation(primitive: Primitive, operation: Operation) -> list[str]:
-    identifier = f"{primitive.id}-{operation.name}-{operation.interval}"
     times = [f"interval={operation.interval}", f"timeout={operation.timeout}"]
-    pairs = _pairs([*operation.attributes, *operation.parameters])
-    return [operation.name, f"id={identifier}", *times, *pairs]
+    pairs = _pairs([*operation.attributes, *(operation.parameters if _pcs_accepts_parameters(operation) else ())])
+    return [operation.name, f"id={_operation_id(primitive, operation)}", *times, *pairs]
+
+
+def _operation_id(primitive: Primitive, operation: Operation) -> str:
+    return f"{primitive.id}-{operation.name}-{operation.interval}"
+
+
+def _pcs_accepts_parameters(operation: Operation) -> bool:
+    return all(name == "OCF_CHECK_LEVEL" for name, _ in operation.parameters)
+
+
+def _operation_parameters(primitive: Primitive) -> Iterator[str]:
+    """Yield a command for each operation that has parameters which pcs cannot set."""
+    for operation in primitive.operations:
+        if not _pcs_accepts_parameters(operation):
+            element = etree.Element("op", id=_operation_id(primitive, operation))
+            set_id = f"{element.get('id')}-instance_attributes"
+            pairs = etree.SubElement(element, "instance_attributes", id=set_id)
+            for name, value in operation.parameters:
+                etree.SubElement(pairs, "nvpair", id=f"{set_id}-{name}", name=name, value=value)
+            yield shlex.join(["cibadmin", "--modify", "--xml-text", etree.tostring(element, encoding="unicode")])
 
 
 def _target(level: Level) -> str:

@@ -141,6 +141,7 @@ RESOURCE_META: Mapping[str, Kind] = {
     "migration-threshold": SCORE,
     "multiple-active": one_of("block", "stop_only", "stop_start", "stop_unexpected"),
     "priority": SCORE,
+    "requires": one_of("nothing", "quorum", "fencing", "unfencing"),
     "resource-stickiness": SCORE,
     "target-role": one_of("Started", "Stopped", "Promoted", "Unpromoted"),
 }

@@ -98,6 +98,10 @@ def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Or
             # orders are asymmetrical, because their inverses would form a loop when an instance restarts.
             yield Order(identifier, kind, top_ids[name], top, "start", "start", symmetrical=False)
             yield Order(f"{identifier}-stop", kind, top_ids[name], top, "start", "stop", symmetrical=False)
+        elif resource.starts_at_once:
+            # A start order would wait for an instance that is due to start on any node, and that waits for fencing.
+            identifier = f"{resource.name}-stops-before-{name}"
+            yield Order(identifier, kind, top, top_ids[name], "stop", "stop", symmetrical=False)
         else:
             actions = ("promote", "start") if role else ("", "")
             yield Order(identifier, kind, top_ids[name], top, *actions)

@@ -28,10 +28,12 @@ _HOME_NODE_SCORE = "200"
 """Location score of a round-robin address for its own node. It exceeds the default stickiness, to allow failback."""
 
 _ADDRESS_KEYS = {"ip": "address", "cidr_netmask": "prefix", "nic": "interface"}
-_ADDRESS_OPERATIONS = (
-    Operation("monitor", "10s", "20s"),
-    Operation("start", "0s", "20s"),
-    Operation("stop", "0s", "20s"),
+_ADDRESS_META = (
+    # Pacemaker begins actions in the order of their resources' priority, and runs only a few at once on each node.
+    # An action that is still queued when the transition is aborted has to wait until the fencing attempt has ended.
+    ("priority", "1"),
+    # The address holds no data, and a node without power cannot be fenced through its own BMC.
+    ("requires", "quorum"),
 )
 
 
@@ -100,7 +102,7 @@ def _read_ports(entry: Entry) -> tuple[tuple[str, int], ...]:
 def _address_resources(
     items: dict[str, Entry], kind: str, nodes: Nodes, placement: Placement, needs: Pairs
 ) -> dict[str, Resource]:
-    """Return a resource for each of ``addresses``, colocated with and ordered after the clones in *needs*."""
+    """Return a resource for each of ``addresses``, colocated with the clones in *needs*."""
     given = items["addresses"].mapping()
     if not given:
         raise items["addresses"].place.problem("must list at least one address")
@@ -120,20 +122,46 @@ def _address_resources(
         identifier = f"{'alias' if home else 'vip'}-{name}"
         if not valid_id(identifier):
             raise item.place.problem(f"{name!r} may contain only letters, digits, '_', '-' and '.'")
-        primitive = Primitive(
-            id=identifier,
-            standard="ocf",
-            provider="heartbeat",
-            type="IPaddr2",
-            parameters=with_address_defaults(ADDRESS_AGENT, tuple(parameters.items())),
-            operations=_ADDRESS_OPERATIONS,
-        )
-        preferred = Placement(placement.on, home)
-        # The order is optional, so that restarting an instance on another node does not restart the address.
         resources[name] = Resource(
-            identifier, (primitive,), False, (), None, preferred, needs, "Optional", needs, fails_back=bool(home)
+            name=identifier,
+            primitives=(_address_primitive(identifier, parameters),),
+            grouped=False,
+            meta=(),
+            clone=None,
+            placement=Placement(placement.on, home),
+            after=needs,
+            # Restarting an instance on another node must not restart the address.
+            ordering="Optional",
+            colocated_with=needs,
+            fails_back=bool(home),
+            starts_at_once=not home,
         )
     return resources
+
+
+def _address_primitive(identifier: str, parameters: dict[str, str]) -> Primitive:
+    """Return an IPaddr2 resource that can take its address from a node that has not been fenced and still has it."""
+    refresh: Pairs = ()
+    if ":" in parameters["ip"]:
+        # Duplicate address detection would fail the start while that node's kernel answers.
+        parameters = {"nodad": "true"} | parameters
+    elif "arp_count_refresh" not in parameters:
+        # Each monitor corrects the clients' ARP caches. As a parameter of the resource, this would also make the probe
+        # on a returning node announce its outdated address, and adding it would restart the resource.
+        refresh = (("arp_count_refresh", "3"),)
+    return Primitive(
+        id=identifier,
+        standard="ocf",
+        provider="heartbeat",
+        type="IPaddr2",
+        parameters=with_address_defaults(ADDRESS_AGENT, tuple(parameters.items())),
+        meta=_ADDRESS_META,
+        operations=(
+            Operation("monitor", "5s", "20s", parameters=refresh),
+            Operation("start", "0s", "20s"),
+            Operation("stop", "0s", "20s"),
+        ),
+    )
 
 
 def _numbered(given: dict[str, Entry]) -> Iterator[tuple[str, str, Entry]]:

@@ -96,7 +96,8 @@ class Resource:
 
     *before* names services that start after this resource. *ordering* is the ``kind`` of these order constraints.
     *fails_back* marks an address that returns to its preferred node. It keeps running on its current node until the
-    services in *after* have started.
+    services in *after* have started. *starts_at_once* marks an address that does not wait for them, and only stops
+    before them.
 
     Those in *waits_for* start first if they start in the same transition. *alias_of* is the service or resource to
     which this DNS alias leads.
@@ -113,6 +114,7 @@ class Resource:
     colocated_with: tuple[tuple[str, str], ...]
     before: tuple[str, ...] = ()
     fails_back: bool = False
+    starts_at_once: bool = False
     waits_for: tuple[str, ...] = ()
     alias_of: str = ""
 

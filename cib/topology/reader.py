@@ -163,6 +163,8 @@ def _default_orders(
         if resource.name not in stated:
             ids.update(f"{name}-then-{resource.name}" for name in (*dict(resource.after), *resource.waits_for))
             ids.update(f"{resource.name}-then-{name}" for name in resource.before)
+            if resource.starts_at_once:
+                ids.update(f"{resource.name}-stops-before-{name}" for name, _ in resource.after)
     return ids
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
+from quorate.cib.query.addresses import front_end_addresses
 from quorate.cib.query.fencing import WATCHDOG, Level
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.values import boolean
@@ -223,8 +224,11 @@ def fencing_startup_off(context: Context) -> Iterator[Violation]:
 )
 def fencing_not_required(context: Context) -> Iterator[Violation]:
     cib = context.cib
+    addresses = {primitive.id for primitive in front_end_addresses(cib)}
     for primitive in cib.services if cib.fencing_enabled else ():
         pair = primitive.meta.get("requires")
+        if pair is not None and pair.value.lower() == "quorum" and primitive.id in addresses:
+            continue
         cloned = any(cib.container_by_id[name].kind != "group" for name in primitive.containers)
         if pair is not None and pair.value.lower() in ("nothing", "quorum") and not cloned:
             connection = primitive.agent == "ocf:pacemaker:remote"

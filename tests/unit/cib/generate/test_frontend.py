@@ -43,7 +43,7 @@ def test_each_address_has_its_own_prefix_and_interface() -> None:
     assert [dict(each.primitives[0].parameters) for each in parse_topology(text).resources[:3]] == [
         {"ip": "203.0.113.10", "cidr_netmask": "28", "nic": "eth0"},
         {"ip": "192.0.2.10", "cidr_netmask": "24", "nic": "eth0"},
-        {"ip": "fd00::10", "cidr_netmask": "64", "nic": "eth2", "preferred_lft": "0"},
+        {"ip": "fd00::10", "cidr_netmask": "64", "nic": "eth2", "nodad": "true", "preferred_lft": "0"},
     ]
 
 
