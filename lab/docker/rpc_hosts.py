@@ -27,8 +27,8 @@ from quorate.lib.cluster.parallel import call_each
 if TYPE_CHECKING:
     from quorate.lab.docker.lab import Lab
 
-NAMES = ("hv1", "hv2", "hv3")
-"""The proxy chooses a broker by the host name. Each of these prefers another one of three."""
+NAMES = ("hv1", "hv2", "hv54")
+"""The proxy chooses a broker by the host name. With HAProxy 2.6 and 3.0, each of these prefers another of three."""
 ROLE = "client"
 _PROXY_CONFIG = "/etc/quorate/amqp-proxy.cfg"
 _OSLO_CONFIG = "/etc/quorate/rpc.conf"

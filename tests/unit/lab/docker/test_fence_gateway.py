@@ -33,19 +33,25 @@ class FakeEngine:
         }
         self.requests: list[str] = []
 
-    def __call__(self, method: str, path: str) -> tuple[int, Any]:
+    def __call__(self, method: str, path: str, request: Any = None) -> tuple[int, Any]:
         parts = urllib.parse.urlsplit(path)
         if method == "GET":
             wanted: list[str] = json.loads(urllib.parse.parse_qs(parts.query)["filters"][0])["label"]
             described = [
                 {
                     "Id": key,
+                    "ImageID": "image",
                     "State": each["state"],
                     "Labels": {f"quorate.{name}": each[name] for name in ("lab", "role", "node")},
                 }
                 for key, each in self.containers.items()
             ]
             return 200, [each for each in described if set(wanted) <= {f"{k}={v}" for k, v in each["Labels"].items()}]
+        if path == "/containers/create":
+            self.requests.append(f"cut {request['HostConfig']['NetworkMode']}")
+            return 201, {"Id": "cutter"}
+        if path.startswith("/containers/cutter"):
+            return (200, {"StatusCode": 0}) if path.endswith("/wait") else (204, None)
         _, _, container, verb = parts.path.split("/")
         self.requests.append(f"{verb} {container}")
         running = self.containers[container]["state"] == "running"
@@ -56,7 +62,9 @@ class FakeEngine:
 
 
 @pytest.fixture
-def engine() -> FakeEngine:
+def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> FakeEngine:
+    monkeypatch.setattr(fence_gateway, "SWITCHING_DELAY", 0)
+    monkeypatch.setattr(fence_gateway, "OUTLETS", tmp_path)
     return FakeEngine()
 
 
@@ -69,9 +77,27 @@ def signed(request: str, nonce: str = "nonce", secret: bytes = SECRET) -> str:
     return f"{hmac.new(secret, f'{nonce} {request}'.encode(), 'sha256').hexdigest()} {request}\n"
 
 
-def test_reboot_is_kill_then_start(engine: FakeEngine, switch: fence_gateway.Switch) -> None:
+def test_reboot_cuts_the_link_before_the_kill(engine: FakeEngine, switch: fence_gateway.Switch) -> None:
     assert fence_gateway.handle_request(signed("reboot n1"), "nonce", SECRET, switch) == "OK reboot"
-    assert engine.requests == ["kill id-n1", "start id-n1"]
+    assert engine.requests == ["cut container:id-n1", "kill id-n1", "start id-n1"]
+
+
+@pytest.mark.parametrize(
+    ("outlet", "reply", "state"),
+    [
+        ("held 9999999999", "OK reboot", "exited"),
+        ("unplugged 9999999999", "ERROR the BMC of 'n2' does not answer", "exited"),
+        ("unplugged 1", "OK reboot", "running"),
+    ],
+)
+def test_fencing_does_not_end_a_power_failure(
+    engine: FakeEngine, monkeypatch: pytest.MonkeyPatch, outlet: str, reply: str, state: str
+) -> None:
+    monkeypatch.setattr(fence_gateway, "TIMEOUT", 0.05)
+    (fence_gateway.OUTLETS / "n2").write_text(outlet)
+    switch = fence_gateway.Switch("alpha", engine)
+    assert fence_gateway.handle_request(signed("reboot n2"), "nonce", SECRET, switch) == reply
+    assert engine.containers["id-n2"]["state"] == state
 
 
 def test_off_is_idempotent(engine: FakeEngine, switch: fence_gateway.Switch) -> None:
@@ -119,8 +145,8 @@ def test_bad_signature_is_refused_without_details(engine: FakeEngine, switch: fe
 def test_node_that_survives_the_kill_is_reported(monkeypatch: pytest.MonkeyPatch, engine: FakeEngine) -> None:
     monkeypatch.setattr(fence_gateway, "TIMEOUT", 0.05)
 
-    def ignore_kill(method: str, path: str) -> tuple[int, Any]:
-        return (204, None) if method == "POST" else engine(method, path)
+    def ignore_kill(method: str, path: str, request: Any = None) -> tuple[int, Any]:
+        return (204, None) if path.endswith("/kill") else engine(method, path, request)
 
     with pytest.raises(fence_gateway.Refused, match="still running"):
         fence_gateway.Switch("alpha", ignore_kill).handle("off", "n1")
@@ -164,7 +190,7 @@ def test_agent_actions_reach_the_gateway(
     assert fence.run({**options, "action": "status", "plug": "n2"}) == 2
     assert fence.run({**options, "action": "reboot"}) == 0
     assert fence.run({**options, "action": "monitor", "plug": ""}) == 0
-    assert engine.requests == ["kill id-n1", "start id-n1"]
+    assert engine.requests == ["cut container:id-n1", "kill id-n1", "start id-n1"]
     capsys.readouterr()
     assert fence.run({**options, "action": "list", "plug": ""}) == 0
     assert capsys.readouterr().out == "n1,\nn2,\n"

@@ -51,8 +51,12 @@ def test_missing_container_is_off_and_cannot_be_powered_on(lab: Lab, client: Mag
 
 
 def test_power_off_is_idempotent_but_reports_a_refusal(lab: Lab, client: MagicMock) -> None:
-    client.containers.get().kill.side_effect = [refusal(409), refusal(500)]
+    node = client.containers.get.return_value = container("n1", "exited")
+    node.attrs["Image"] = "image"
+    node.kill.side_effect = refusal(500)
+    client.api.wait.return_value = {"StatusCode": 0}
     lab.power.off("n1")
+    node.status = "running"
     with pytest.raises(Failed, match="node n1 cannot be powered off: no"):
         lab.power.off("n1")
 
