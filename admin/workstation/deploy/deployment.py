@@ -213,6 +213,9 @@ class Deployment:
         has_outage = bool(plan.outages) or plan.restarts_corosync
         if not plan.outages:
             self._pacemaker.release()
+        if plan.switches_to_proxy and not plan.has_begun_outage:
+            # A cell from version 0.2.0 has {hostname2}, which Nova cannot fill in from a URL with one host.
+            self._updates.update_cells()
         if plan.cib and not has_outage:
             # Once nodes have left, a restart would leave only a minority of the old peers running.
             self._avoid_needless_restarts()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager, nullcontext
+from dataclasses import replace
 
 from quorate.admin.workstation.deploy import configuration, markers
 from quorate.admin.workstation.deploy.accounts import Accounts
@@ -56,7 +57,21 @@ class NodeUpdates:
             for name in self.rollout.order(nodes):
                 self._update(nodes[name], plan)
 
+    def _update_proxy_first(self, node: NodePlan, plan: Plan) -> NodePlan:
+        """Try the new haproxy.cfg by itself, and return the rest of the plan of *node*.
+
+        If that file were undone after the services have restarted, they would lose their only way to a broker.
+        """
+        paths = tuple(file.path for file in self._files.changing(node) if file.read_by == ("haproxy",))
+        proxy = NodePlan(node.name, files=paths, restarts=frozenset({"haproxy"}))
+        with self._step(f"adding the brokers to HAProxy on {node.name}"), self._trial_of_reloads(proxy, plan):
+            self._files.install(proxy)
+            self.rollout.reload_proxy(node.name)
+        return replace(node, files=tuple(path for path in node.files if path not in paths))
+
     def _update(self, node: NodePlan, plan: Plan) -> None:
+        if node.switches_to_proxy and "haproxy" in node.restarts and not plan.outages:
+            node = self._update_proxy_first(node, plan)
         live = self._pacemaker.cib()
         # What was stopped on all nodes has read the new files already.
         services = {name for name in node.restarts if configuration.primitive_of(live, name) not in plan.outages}

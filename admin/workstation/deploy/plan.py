@@ -15,7 +15,7 @@ from quorate.admin.workstation.deploy import markers, projects
 from quorate.admin.workstation.deploy.survey import CorosyncConf, Facts, fingerprint, is_repository
 from quorate.admin.workstation.nodeconfig import database
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
-from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Site
 from quorate.cib.topology.model import SENTINEL, Node, Topology
 from quorate.lib.errors import Problem
 from quorate.lib.untrusted import printable
@@ -44,6 +44,7 @@ class NodePlan:
         replaces_keys: One of the *files* is a key.
         pending: Its markers.
         is_complete: It is to get all its rendered files. Otherwise, nothing but *files* is looked at.
+        switches_to_proxy: Its services list the brokers, and are to reach them through its HAProxy instead.
     """
 
     name: str
@@ -57,6 +58,7 @@ class NodePlan:
     replaces_keys: bool = False
     pending: frozenset[str] = frozenset()
     is_complete: bool = False
+    switches_to_proxy: bool = False
 
 
 @dataclass(frozen=True)
@@ -123,6 +125,11 @@ class Plan:
         return any(name.startswith(markers.STOP_EVERYWHERE) for node in self.nodes for name in node.pending)
 
     @property
+    def switches_to_proxy(self) -> bool:
+        """Whether the services of any node begin to reach the brokers through HAProxy."""
+        return any(node.switches_to_proxy for node in self.nodes)
+
+    @property
     def has_work(self) -> bool:
         """Whether there is more to do than to record the site."""
         return bool(self._work())
@@ -147,6 +154,8 @@ class Plan:
             yield f"Install this version of quorate-agents on {names}."
         for paths, names in _grouped({node.name: node.corrections for node in self.nodes}):
             yield f"Correct on {names}: {', '.join(paths)}."
+        if self.switches_to_proxy:
+            yield "Lead the services to RabbitMQ through HAProxy. Nova's cell0 and cell1 will follow its configuration."
         yield from (f"Remove {name} from the cluster. Its data stays on its disks." for name in self.leaving)
         for cause, names in _grouped({name: (cause,) for name, cause in self.outages.items()}):
             yield f"OUTAGE: stop {names} on all nodes at once, because {cause[0]}."
@@ -244,7 +253,14 @@ def plan_node(
         replaces_keys=any(file.key_store for file in changed),
         pending=facts.pending,
         is_complete=True,
+        switches_to_proxy=is_member and any(_switches_to_proxy(site, file, facts) for file in changed),
     )
+
+
+def _switches_to_proxy(site: Site, file: ConfigFile, facts: Facts) -> bool:
+    if "rabbitmq" not in site.proxied or "lists_brokers" not in facts.options.get(file.path, {}):
+        return False
+    return f"@{LOOPBACK}:{site.proxied['rabbitmq']}/".encode() in file.content
 
 
 def _differs(file: ConfigFile, files: Sequence[ConfigFile], facts: Facts) -> bool:

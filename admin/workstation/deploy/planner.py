@@ -38,7 +38,7 @@ from quorate.admin.workstation.deploy.plan import (
 from quorate.admin.workstation.deploy.rollout import restart_outages
 from quorate.admin.workstation.deploy.site_directory import DEPLOYED_CIB
 from quorate.admin.workstation.deploy.survey import CorosyncConf, Questions
-from quorate.admin.workstation.nodeconfig import corosync, rabbitmq
+from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, rabbitmq
 from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT, KEY_REPOSITORIES
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, require_deployable
 from quorate.admin.workstation.nodeconfig.secrets import NODE_IDS
@@ -169,6 +169,8 @@ class Planner:
         for facts in self._change.members.values():
             if facts.corosync.nodes.keys() != set(self._cluster.nodes):
                 raise Problem("nodes: the cluster is down, so its members cannot change. Start it, and try again")
+        if plan.switches_to_proxy and not plan.has_begun_outage:
+            raise Problem("the cluster is down, so Nova's cells cannot follow transport_url. Start it, and try again")
         check_change(None, self.wanted, self._allowed)
         if self._change.members:
             return plan
@@ -204,6 +206,11 @@ class Planner:
         if {TLS, MOVE}.intersection(plan.outages.values()) and HYPERVISORS in self._files.rendered.files:
             path = f"{self._change.directory.path}/nodes/{HYPERVISORS}"
             warnings.append(f"after this change, hypervisors and other clients need the new settings, as in {path}")
+        if plan.switches_to_proxy:
+            warnings.append(
+                f"after this change, let the hypervisors reach TCP port {amqp_proxy.READINESS_PORT} of the brokers' "
+                "nodes, and give them their own proxy; see 'How the services reach the brokers' in the RabbitMQ guide"
+            )
         if plan.has_work:
             staying = configuration.with_members(before, (), plan.leaving)
             final = self.target(configuration.with_members(staying, plan.adding, ()))

@@ -55,7 +55,8 @@ class Schemas:
 
     def update_cells(self) -> None:
         """Make the cells cell0 and cell1 follow Nova's configuration. Raises Failed."""
-        node = self._node("nova")
+        online = (member.name for member in self._pacemaker.status().nodes if member.online and not member.standby)
+        node = next((name for name in online if name in self._service("nova").hosts), self._node("nova"))
         listed = self._manage("nova", node, ["nova-manage cell_v2 list_cells"], {})
         # Without that option, cell0 would get the configured URL, which Nova refuses as a duplicate of cell1's.
         commands = [

@@ -68,6 +68,7 @@ class Questions:
     """What to look for on a machine, besides what every survey reports.
 
     *options* are the paths of oslo.config files. Of those, the type of the queues and the lifetime of tokens are read.
+    The answer also has ``lists_brokers = true`` if ``transport_url`` has several hosts.
     """
 
     files: Sequence[ConfigFile] = ()

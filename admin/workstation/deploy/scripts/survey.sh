@@ -32,7 +32,11 @@ answer() {
         package=*) installed_version "$subject" ;;
         program=*) command -v "$subject" ;;
         file=*) [ -f "$subject" ] && echo "$(digest "$subject") $(stat -c '%U %G %a' "$subject")" ;;
-        options=*) roots_content "$subject" | grep -aE '^(\[|rabbit_\w*(queue|fanout) |expiration|allow_expired_window)' ;;
+        options=*)
+            roots_content "$subject" | grep -aE '^(\[|rabbit_\w*(queue|fanout) |expiration|allow_expired_window)'
+            # The URL itself has a password.
+            roots_content "$subject" | sed -n 's/^transport_url *=.*,.*/lists_brokers = true/p'
+            ;;
         keys=*) keys "${subject%%:*}" "${subject#*:}" ;;
     esac
 }

@@ -35,6 +35,7 @@ READS = {
     "galera": "/etc/mysql/",
     "rabbitmq": "/etc/rabbitmq/",
     "keystone": "/etc/keystone/keystone.conf.d/",
+    "nova-api": "/etc/nova/nova.conf.d/",
     "haproxy": "/etc/haproxy/",
 }
 START_TIME = 30
@@ -342,7 +343,9 @@ class Machines:
         if subject not in machine.files:
             return b""
         content, access = machine.files[subject]
-        return content if kind == "options" else f"{hashlib.sha256(content).hexdigest()} {access}".encode()
+        if kind == "options":
+            return re.sub(rb"(?m)^transport_url = .*,.*", b"lists_brokers = true", content)
+        return f"{hashlib.sha256(content).hexdigest()} {access}".encode()
 
     def _sh(self, node: str, arguments: list[str], stdin: str) -> Result | None:
         """Interpret install.sh. The other short scripts only upload the package and list firewall rules."""

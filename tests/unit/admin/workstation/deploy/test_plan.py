@@ -88,7 +88,7 @@ def test_second_run_has_nothing_to_do() -> None:
         ({"config": "{openstack: {keystone: {token: {expiration: 600}}}}"}, {"keystone"}),
         ({"config": "{openstack: {nova: {DEFAULT: {debug: true}}}}"}, NOVA),
         ({"config": "{corosync: {token: 3000}}"}, set()),
-        ({"nodes": nodes(1, 2, 3, 4, 5)}, {"galera", "rabbitmq", "haproxy", *NOVA}),
+        ({"nodes": nodes(1, 2, 3, 4, 5)}, {"galera", "rabbitmq", "haproxy"}),
     ],
 )
 def test_changed_setting_restarts_only_its_readers(sections: dict[str, str], restarts: set[str]) -> None:

@@ -95,6 +95,9 @@ def test_keys_and_the_type_of_the_queues_are_found(node: Shell, tmp_path: Path) 
         facts = survey(node, "n1", questions)
         assert queues.changed_files(facts, [old, new]) == [new]
     assert facts.keys == {"fernet-keys": {"1": key}}
+    assert "lists_brokers" not in facts.options[str(path)]
+    path.write_text("transport_url = rabbit://u:p@192.0.2.1:5672,u:p@192.0.2.2:5672/\n")
+    assert survey(node, "n1", questions).options[str(path)] == {"lists_brokers": "true"}
 
 
 def test_long_step_survives_its_timeout(node: Shell, tmp_path: Path) -> None:
