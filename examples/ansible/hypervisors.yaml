@@ -10,7 +10,45 @@
   vars:
     nodes: "{{ site }}/nodes"
     own: "{{ nodes }}/{{ inventory_hostname }}"
+    shared: "{{ nodes }}/all-hypervisors/files"
   tasks:
+    # The services get their new transport_url only once the proxy works.
+    - name: Run the proxy to RabbitMQ
+      when: (shared ~ '/etc/quorate/amqp-proxy.cfg') is file
+      block:
+        # Debian's own haproxy.service has no listener, and is left alone.
+        - name: Install HAProxy
+          ansible.builtin.shell:
+            cmd: apt-get -q update && DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l apt-get -q -y install haproxy
+            creates: /usr/sbin/haproxy
+
+        - name: Install the proxy's files
+          ansible.builtin.copy:
+            src: "{{ shared }}{{ item }}"
+            dest: "{{ item | dirname }}/"
+            mode: "0644"
+            directory_mode: "0755"
+          loop: [/etc/quorate/amqp-proxy.cfg, /etc/systemd/system/quorate-amqp-proxy.service]
+          register: proxy
+
+        - name: Start the proxy
+          ansible.builtin.shell: >-
+            systemctl daemon-reload && systemctl enable quorate-amqp-proxy.service &&
+            systemctl {{ 'restart' if proxy is changed else 'start' }} quorate-amqp-proxy.service
+          changed_when: false
+
+        # A broker that expects TLS answers too, with an alert.
+        - name: Require an answer from a broker through the proxy
+          ansible.builtin.shell:
+            cmd: exec 3<>/dev/tcp/127.0.0.1/573 && printf 'AMQP\0\0\11\1' >&3 && read -r -N 1 -t 5 -u 3
+            executable: /bin/bash
+          when: not ansible_check_mode
+          register: answer
+          until: answer is succeeded
+          retries: 3
+          delay: 2
+          changed_when: false
+
     # The scripts contain secrets but print none. Unlike a module's arguments, a script's text is never logged.
     - name: Install the files for all hypervisors, and those of this one
       ansible.builtin.script:

@@ -1,4 +1,4 @@
-"""The play for the hypervisors, run by ansible-core on this machine, in a private mount namespace."""
+"""The play for the hypervisors, run by ansible-core on this machine, in private namespaces, with a real HAProxy."""
 
 from __future__ import annotations
 
@@ -30,7 +30,14 @@ mount -t overlay overlay -o "lowerdir=/etc,upperdir=$PWD/etc,workdir=$PWD/work" 
 mount --bind sbin /usr/local/sbin
 mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /var/backups
-PATH=/usr/local/sbin:$PATH exec "$@"
+ip link set lo up
+ip address add 192.0.2.1/32 dev lo
+[ -e no-broker ] || haproxy -D -f broker.cfg > /dev/null 2>&1
+PATH=/usr/local/sbin:$PATH "$@"
+"""
+SYSTEMCTL = """#!/bin/sh
+echo "$*" >> {calls}
+case "$*" in *start\\ quorate-amqp-proxy.service) haproxy -D -f /etc/quorate/amqp-proxy.cfg > /dev/null 2>&1 ;; esac
 """
 
 
@@ -39,15 +46,17 @@ def test_guide_shows_the_play() -> None:
 
 
 @pytest.mark.root
-@pytest.mark.skipif(ANSIBLE is None, reason="ansible-core is not installed")
+@pytest.mark.skipif(not all((ANSIBLE, shutil.which("haproxy"))), reason="needs ansible-core and haproxy")
 def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> None:
     site, calls, output = tmp_path / "site", tmp_path / "calls", []
     render_to(parse_topology(TOPOLOGY), site)
     for name in ("etc", "work", "sbin"):
         (tmp_path / name).mkdir()
     (tmp_path / "etc/group").write_text("root:x:0:\nnova:x:64060:\nneutron:x:64061:\n")
-    (tmp_path / "sbin/systemctl").write_text(f'#!/bin/sh\necho "$*" >> {calls}\n')
+    (tmp_path / "sbin/systemctl").write_text(SYSTEMCTL.format(calls=calls))
     (tmp_path / "sbin/systemctl").chmod(0o755)
+    # Its error page stands in for a broker's greeting.
+    (tmp_path / "broker.cfg").write_text("global\n maxconn 9\nfrontend broker\n mode http\n bind :5672\n")
     (tmp_path / "inventory").write_text(
         f"[hypervisors]\ncompute1 ansible_connection=local ansible_python_interpreter={sys.executable}\n"
     )
@@ -56,7 +65,7 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
         """Return the numbers of changed and of failed tasks."""
         argv = [str(ANSIBLE), "-vvv", "--diff", "-i", "inventory", str(PLAY), "-e", f"site={site}", *options]
         done = subprocess.run(
-            ["unshare", "--mount", "sh", "-ec", SANDBOX, "sh", *argv],
+            ["unshare", "--mount", "--net", "--pid", "--fork", "--mount-proc", "sh", "-ec", SANDBOX, "sh", *argv],
             cwd=tmp_path,
             env={
                 **os.environ,
@@ -75,17 +84,23 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
         return int(recap[1]), int(recap[2])
 
     nova, password = tmp_path / "etc/nova/nova.conf.d/60-quorate.conf", site / "secrets/amqp-password"
-    assert play("--check") == (1, 0)
+    assert play("--check") == (2, 0)
     assert not nova.exists()
     assert not calls.exists()
+    (tmp_path / "no-broker").touch()
+    assert play() == (1, 1)
+    assert not nova.exists()
+    assert "try-restart" not in calls.read_text()
+    (tmp_path / "no-broker").unlink()
     assert play() == (2, 0)
     old = password.read_text().strip()
-    assert old in nova.read_text()
+    assert f"{old}@127.0.0.1:573/" in nova.read_text()
     assert (nova.stat().st_gid, nova.stat().st_mode & 0o777) == (64060, 0o640)
     assert (tmp_path / "etc/systemd/system/quorate-compute.timer").exists()
     assert "enable --now" in calls.read_text()
     assert play() == (0, 0)
     assert calls.read_text().count("try-restart") == 1
+    assert calls.read_text().count("restart quorate-amqp-proxy") == 1
 
     password.write_text("another-amqp-password")
     render_to(parse_topology(TOPOLOGY), site)
