@@ -6,8 +6,9 @@
 #       --name heartbeat --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
 #   quorate chaos compare out/quorate out/heartbeat
 #
-# Nodes, fencing, cluster options and the service configuration match polling.yaml, so only the agents differ.
-# Their settings follow their documentation and TripleO: ordered clones for Galera and RabbitMQ, notifications for
+# Nodes, fencing, cluster options and the service configuration match polling.yaml, except that the services connect to
+# the brokers directly, as OpenStack's HA guide advises. The agents' settings
+# follow their documentation and TripleO: ordered clones for Galera and RabbitMQ, notifications for
 # RabbitMQ, and at least the timeouts that their metadata advises. Two settings are changed in their favor: monitors run
 # every 10 s, and a failed promote is recovered instead of blocked.
 cluster:

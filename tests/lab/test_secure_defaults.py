@@ -8,7 +8,7 @@ import pytest
 
 from quorate.admin.workstation.cluster import File
 from quorate.admin.workstation.nodeconfig.installer import install_script
-from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import archive
@@ -24,7 +24,7 @@ services: {galera: {}, rabbitmq: {}, keystone: {}, nova-api: {}, nova-metadata: 
 resources: {memcached: {agent: "systemd:memcached", clone: {}}}
 frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}}
 config:
-  haproxy: {maxconn: 180}
+  haproxy: {maxconn: 240}
   rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}
   galera: {wsrep_provider_options: gcache.size=16M}
 """)
@@ -195,6 +195,23 @@ def test_only_haproxy_listens_on_the_public_address(systemd_sandbox: Sandbox) ->
     found = [each.rpartition(":") for each in sockets]
     assert {port for address, _, port in found if address == "192.0.2.1"} == ports
     assert {address for address, _, port in found if port in ports} == {"192.0.2.1", "127.0.0.1"}
+
+
+def test_the_hypervisors_proxy_runs_unprivileged_beside_haproxy(systemd_sandbox: Sandbox) -> None:
+    node = systemd_sandbox
+    script = install_script(HYPERVISORS, render(TOPOLOGY, Secrets(install(node))).files[HYPERVISORS]).decode()
+    install_proxy = f"sh -c {shlex.quote(script)} sh --any-host 2>&1"
+    assert "quorate-amqp-proxy.service is not running" in node.sh(install_proxy)
+    # Docker lets every account use the low ports.
+    node.sh("unshare --mount sh -c 'mount -t proc proc /mnt; echo 1024 > /mnt/sys/net/ipv4/ip_unprivileged_port_start'")
+    node.sh("systemd-run socat TCP-LISTEN:5672,fork 'EXEC:echo broker'")
+    node.sh("systemctl start haproxy && systemctl enable --now quorate-amqp-proxy")
+    assert node.sh(install_proxy) == ""
+    assert node.sh("ps -o user= -p $(systemctl show -P MainPID quorate-amqp-proxy)").strip() == "haproxy"
+    answers = "timeout 20 sh -c 'until socat -u TCP:127.0.0.1:573 - | grep broker; do sleep 1; done'"
+    node.sh(answers)
+    node.sh("systemctl stop haproxy && systemctl kill -s KILL quorate-amqp-proxy && sleep 1")
+    node.sh(answers)
 
 
 def test_clients_without_an_account_cannot_block_the_proxy(systemd_sandbox: Sandbox) -> None:

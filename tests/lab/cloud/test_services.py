@@ -24,7 +24,7 @@ pytestmark = pytest.mark.timeout(2700)
 
 ADDED = [each for each in SERVICES if each not in BASE_SERVICES]
 DAEMONS = [each for each in ADDED if issubclass(registry.load(each.name), RpcService)]
-NO_BROKER = "OUTPUT -p tcp --dport 5672 -m cgroup --path system.slice/nova-conductor.service -j DROP"
+NO_BROKER = "OUTPUT -p tcp --dport 572 -m cgroup --path system.slice/nova-conductor.service -j DROP"
 
 
 def node_of(lab: Lab, target: Service) -> str:

@@ -89,8 +89,10 @@ def test_services_connect_to_the_database_through_haproxy() -> None:
     assert b":3306" not in FILES[NOVA].content
 
 
-def test_nova_transport_url_lists_every_broker() -> None:
-    text = FILES[NOVA].content.decode()
+def test_the_stock_setup_lists_every_broker_in_transport_url() -> None:
+    (text,) = (
+        file.content.decode() for file in node_files(read_topology(paths.HEARTBEAT_TOPOLOGY)) if file.path == NOVA
+    )
     line = next(line for line in text.splitlines() if line.startswith("transport_url"))
     assert [f"@{node.address}:5672" in line for node in NODES] == [True] * 3
 
@@ -100,7 +102,9 @@ def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
     # Only the ocf:quorate topologies have DNS aliases.
     topology = dataclasses.replace(read_topology(path), frontend=TOPOLOGY.frontend, resources=TOPOLOGY.resources)
     assert {"haproxy", "memcached"} <= {each.name for each in read_topology(path).resources}
-    assert node_files(topology) == tuple(FILES.values())
+    different = {file.path for file in set(node_files(topology)) ^ set(FILES.values())}
+    # Only they reach the brokers through HAProxy.
+    assert different == ({NOVA, "/etc/haproxy/haproxy.cfg"} if path == paths.HEARTBEAT_TOPOLOGY else set())
 
 
 def test_archive_uses_the_uids_and_gids_of_the_image() -> None:

@@ -36,7 +36,7 @@ def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
     assert database.keys() & api.keys() == {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY}
     assert "gcomm://192.0.2.1:4567,192.0.2.2:4567\n" in database[GALERA_OPTIONS]
     assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
-    assert re.findall(r"@([\d.]+):5672", api[NOVA]) == ["192.0.2.1", "192.0.2.2"]
+    assert re.findall(r"server \w ([\d.]+):5672", api[HAPROXY]) == ["192.0.2.1", "192.0.2.2"]
     for each in (database, api):
         assert re.findall(r"server (\w) \S+:3306.*?(backup)?\n", each[HAPROXY]) == [("a", ""), ("b", "backup")] * 2
 
@@ -50,9 +50,9 @@ def test_database_is_on_the_internal_address_only_if_a_client_has_no_proxy() -> 
 
 def test_listeners_together_cannot_exceed_the_connection_limit() -> None:
     frontend = "{kind: virtual-ip, addresses: {internal: 192.0.2.10, public: 203.0.113.10}, on: [db]}"
-    proxy = files("a", frontend=frontend, config="{haproxy: {maxconn: 900}}")[HAPROXY]
-    assert re.findall(r"  bind \S+ maxconn (\d+)", proxy) == ["150", "150", "300", "150", "150"]
-    assert proxy.count("  bind ") == 5
+    proxy = files("a", frontend=frontend, config="{haproxy: {maxconn: 1200}}")[HAPROXY]
+    assert re.findall(r"  bind \S+ maxconn (\d+)", proxy) == ["150", "150", "259", "37", "300", "150", "150"]
+    assert proxy.count("  bind ") == 7
 
 
 def test_only_a_service_that_serves_floating_addresses_listens_on_them() -> None:
@@ -63,7 +63,7 @@ def test_only_a_service_that_serves_floating_addresses_listens_on_them() -> None
 
 
 def test_connection_without_failover_causes_a_warning() -> None:
-    assert len(set(rendered(frontend="").warnings) - set(rendered().warnings)) == 1
+    assert len(set(rendered(frontend="").warnings) - set(rendered().warnings)) == 2
     assert not any("fail over" in each for each in rendered().warnings)
     assert "@192.0.2.1:3306/nova_api" in files("c", frontend="")[NOVA]
 

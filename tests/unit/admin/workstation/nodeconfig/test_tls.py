@@ -185,7 +185,8 @@ def test_all_changes_both_ends_of_each_connection() -> None:
     database, api = files("a", tls="all"), files("c", tls="all")
     assert "ALTER USER 'nova'@'%' REQUIRE SSL" in database[ACCOUNTS]
     assert re.findall(r"listeners.tcp.* = (.*)", database["/etc/rabbitmq/conf.d/60-quorate.conf"]) == ["127.0.0.1:5672"]
-    assert "@192.0.2.1:5671," in api[NOVA]
+    assert "server a 192.0.2.1:5671 " in api[HAPROXY]
+    assert "ssl_enforce_hostname_verification = true" in api[NOVA]
     assert "--https-socket 192.0.2.3:8774," in api["/etc/default/nova-api"]
     assert f"ssl verify required ca-file {CA_FILE}" in api[HAPROXY]
 
