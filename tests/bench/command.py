@@ -189,7 +189,7 @@ _AMQP = amqp_settings.Settings()
     "--client-settings",
     type=click.Choice(["rendered", "stock"]),
     default=_AMQP.client_settings,
-    help="Use the options that Quorate rendered for the lab's Nova, or the defaults of oslo.messaging.",
+    help="Use the rendered options and local proxy, or the defaults of oslo.messaging and direct connections.",
 )
 @click.option(
     "--client-option",
@@ -199,13 +199,7 @@ _AMQP = amqp_settings.Settings()
     help="Override an option in [oslo_messaging_rabbit]. Repeatable.",
 )
 @click.option("--kill", default="", metavar="NODE", show_default=False, help="Kill the broker on NODE.")
-@click.option("--power-off", default="", metavar="NODE", show_default=False, help="Power off NODE.")
-@click.option(
-    "--fence-action",
-    type=click.Choice(["off", "reboot"]),
-    default=_AMQP.fence_action,
-    help="With --power-off: keep the node off until all hypervisors answer, or let fencing restart it.",
-)
+@click.option("--power-off", default="", metavar="NODE", show_default=False, help="Pull the plug of NODE.")
 @click.option("--rounds", default=_AMQP.rounds, help="Number of times to inject each fault.")
 @click.option("--interval", default=_AMQP.interval, help="Seconds between a hypervisor's periodic RPC calls.")
 @click.option("--before", default=_AMQP.before, help="Seconds of steady load before the first fault.")
@@ -218,8 +212,8 @@ def bench_amqp_scale(session: Session, hypervisors: int, real: int | None, **opt
     A round ends when all hypervisors answer and the broker has rejoined. Clients do not return to that broker, so a
     later fault for the same NODE hits the node with the most connections instead.
 
-    Exits with 1 if a hypervisor or a broker does not recover. Exits with 4 if the result is unknown, because the
-    benchmark itself failed, was too slow or was interrupted.
+    Exits with 1 if a hypervisor or a broker does not recover, or a confirmed cast to one hypervisor is lost. Exits
+    with 4 if the result is unknown, because the benchmark itself failed, was too slow or was interrupted.
 
     \b
     Examples:

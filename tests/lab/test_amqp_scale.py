@@ -12,7 +12,6 @@ SMALL = Settings(hypervisors=30, real=10, kill="n2", power_off="n3", interval=3.
 
 
 def test_real_and_simulated_hypervisors_answer_again_after_each_fault(lab: Lab) -> None:
-    fence_action = brokers.fence_action(lab)
     try:
         with run.measured(lab, SMALL, Progress()) as report:
             assert report.unknown == []
@@ -21,9 +20,9 @@ def test_real_and_simulated_hypervisors_answer_again_after_each_fault(lab: Lab) 
         for result in report.rounds:
             assert result.connections > 0
             assert {kind: each.answered for kind, each in result.recovery.items()} == {"simulated": 20, "real": 10}
+            assert result.casts.confirmed > 0
             assert result.rejoined_s is not None
         assert {item.node for item in report.brokers} == set(lab.nodes)
         assert not brokers.has_vhost(lab)
-        assert brokers.fence_action(lab) == fence_action
     finally:
         health.wait_serving(lab)

@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
-import configparser
+import random
+import socket
+import threading
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from quorate.admin.node.rabbitmq.ctl import TIMEOUT, Ctl, Row, strings, text
-from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT
+from quorate.admin.workstation.nodeconfig.openstack import hypervisor_messaging
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.lab.cluster.config import with_lab_settings
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults import helpers
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Processes
 from quorate.lab.services import service
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 from quorate.lib.version import version_tuple
+from tests.bench.amqp_scale.connection import Login
 from tests.bench.amqp_scale.oslo import Oslo
 from tests.bench.amqp_scale.settings import KILL, Settings
 
@@ -24,22 +32,23 @@ VHOST = "amqp-scale"
 _SETUP_TIMEOUT = 300.0
 """Seconds allowed for rabbitmqctl before the run. Deleting a leftover vhost with thousands of queues is slow."""
 _IPV4 = Path("/proc/sys/net/ipv4")
-_FENCE_ACTION = ("crm_attribute", "--type", "crm_config", "--name", "stonith-action")
 
 
 def client_settings(lab: Lab, settings: Settings) -> Oslo:
     """Return the lab's version of oslo.messaging, with the options that the clients are to use."""
     node, options = lab.nodes[0], {}
     if settings.client_settings == "rendered":
-        config = configparser.ConfigParser(interpolation=None, default_section="")
-        config.read_string(lab.exec(node, ["cat", f"/etc/nova/nova.conf.d/{FRAGMENT}"]).out)
-        options = dict(config["oslo_messaging_rabbit"])
-        if "rabbit_transient_quorum_queue" in options:
-            # A hypervisor has this in its fragment, but a controller in its environment.
-            options["use_queue_manager"] = "true"
+        sections = hypervisor_messaging(Site(with_lab_settings(lab.topology)), Secrets(lab.secrets.files))
+        options = dict(sections["oslo_messaging_rabbit"])
     options.update(option.partition("=")[::2] for option in settings.client_options)
     version = lab.exec(node, ["dpkg-query", "-W", "-f=${source:Upstream-Version}", "python3-oslo.messaging"]).out
     return Oslo(version_tuple(version)[0], options)
+
+
+def rendered_proxy(lab: Lab) -> str:
+    """Return the HAProxy configuration that a hypervisor of *lab* gets."""
+    files = render(with_lab_settings(lab.topology), Secrets(lab.secrets.files)).files[HYPERVISORS]
+    return next(file.content for file in files if file.path == "/etc/quorate/amqp-proxy.cfg").decode()
 
 
 def python_command(lab: Lab) -> list[str]:
@@ -81,34 +90,37 @@ def has_vhost(lab: Lab) -> bool:
     return VHOST in [text(row, "name") for row in control(lab).rows("list_vhosts", "name")]
 
 
-def fence_action(lab: Lab) -> str:
-    """Return the cluster option ``stonith-action``, or "" if it is not set."""
-    result = lab.exec(lab.nodes[0], [*_FENCE_ACTION, "--query", "--quiet"], check=False)
-    return "" if result.rc else result.out.strip()
-
-
-def set_fence_action(lab: Lab, action: str) -> None:
-    """Set ``stonith-action``, or delete it if *action* is empty."""
-    node = lab.health().dc or lab.any_node()
-    lab.exec(node, [*_FENCE_ACTION, f"--update={action}" if action else "--delete"])
-
-
-def inject(lab: Lab, fault: str, node: str) -> float:
-    """Kill the broker on *node*, or power off *node*. Return the monotonic time at which that happened."""
+@contextmanager
+def injected(lab: Lab, fault: str, node: str) -> Iterator[float]:
+    """Kill the broker on *node*, or pull its plug until the block ends. Yield the monotonic time of the fault."""
     if fault == KILL:
         broker = service("rabbitmq")
-        moment = Processes(broker.user, broker.commands).send_signal(lab, node, "KILL").sent
+        sent = Processes(broker.user, broker.commands).send_signal(lab, node, "KILL").sent
+        # Containers share the host's wall clock.
+        yield time.monotonic() - (time.time() - sent)
     else:
-        # The host's kernel closes the sockets of a killed container, which would tell every peer at once.
-        moment = float(lab.exec(node, ["sh", "-c", "date +%s.%N && ip link set eth0 down"]).out)
-        lab.power.off(node)
-    # Containers share the host's wall clock.
-    return time.monotonic() - (time.time() - moment)
+        with ExitStack() as plug:
+            # The injection takes seconds, and the node falls silent somewhere in between.
+            with _signs_of_life(lab.address(node)) as moments:
+                plug.enter_context(PowerFault("pull-plug", (node,)).inject(lab, random.Random()))
+            yield moments[-1]
 
 
-def power_on(lab: Lab) -> None:
-    for node in lab.nodes:
-        helpers.power_on_if_off(lab, node)
+@contextmanager
+def _signs_of_life(address: str) -> Iterator[list[float]]:
+    """Yield a list of monotonic times: now, and then whenever the broker at *address* accepts a connection."""
+    moments, done = [time.monotonic()], threading.Event()
+
+    def watch() -> None:
+        while not done.wait(0.1):
+            with suppress(OSError), socket.create_connection((address, Login.port), 0.5):
+                moments.append(time.monotonic())
+
+    threading.Thread(target=watch, daemon=True).start()
+    try:
+        yield moments
+    finally:
+        done.set()
 
 
 def rejoined(lab: Lab) -> bool:

@@ -17,9 +17,11 @@ from typing import Any
 from pika import frame, spec
 
 from tests.bench.amqp_scale.oslo import Exchange, Oslo, Queue
+from tests.bench.amqp_scale.proxy import Proxies
 
 CONNECT_TIMEOUT = 5.0
 """kombu's limit in seconds for each step of connecting. oslo.messaging has no option for it."""
+CANCELLED = "the broker cancelled a consumer"
 _CAPABILITIES = {"authentication_failure_close": True, "consumer_cancel_notify": True}
 _LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.EADDRNOTAVAIL)
 """These are failures of the benchmark, not of the broker."""
@@ -39,13 +41,20 @@ class ChannelClosed(ConnectionLost):
 
 @dataclass(frozen=True)
 class Login:
-    """The address of each broker by node, and the credentials."""
+    """The address of each broker by node, the credentials, and the *proxies* unless the clients connect directly."""
 
     brokers: dict[str, str]
     user: str
     password: str = field(repr=False)
     vhost: str
     port: int = 5672
+    proxies: Proxies | None = None
+
+    def endpoints(self, host: str) -> dict[str, tuple[str, int]]:
+        """Return the addresses and ports in the ``transport_url`` of *host*, by a name for messages."""
+        if self.proxies:
+            return {"the proxy": (self.proxies.address, self.proxies.ports[host])}
+        return {node: (address, self.port) for node, address in self.brokers.items()}
 
 
 class Connection(asyncio.Protocol):
@@ -64,14 +73,14 @@ class Connection(asyncio.Protocol):
         self._exchanges: set[Exchange] = set()
         self._sent_at = self._received_at = time.monotonic()
 
-    async def open(self, login: Login, node: str) -> None:
-        """Connect to the broker on *node* and log in. Call :meth:`close` even if this fails."""
+    async def open(self, login: Login, endpoint: tuple[str, int]) -> None:
+        """Connect to *endpoint* and log in. Call :meth:`close` even if this fails."""
         loop = asyncio.get_running_loop()
         wanted = int(self._oslo.number("heartbeat_timeout_threshold"))
         start = spec.Connection.StartOk({"capabilities": _CAPABILITIES}, "PLAIN", f"\0{login.user}\0{login.password}")
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
-                await loop.create_connection(lambda: self, login.brokers[node], login.port)
+                await loop.create_connection(lambda: self, *endpoint)
             await self._round_trip(frame.ProtocolHeader(), timeout=CONNECT_TIMEOUT)
             tune = await self._round_trip(frame.Method(0, start), timeout=CONNECT_TIMEOUT)
             heartbeat = min(wanted, tune.heartbeat or wanted)
@@ -105,7 +114,7 @@ class Connection(asyncio.Protocol):
     async def publish(self, exchange: Exchange | None, key: str, body: bytes, ttl: float = 0) -> bool:
         """Publish a message that expires after *ttl* seconds, and wait until the broker confirms or rejects it.
 
-        Without *exchange* it is a reply, which is mandatory. Return False if it came back for lack of a queue.
+        Without *exchange* it is a reply, which is mandatory. Return False if it was rejected, or found no queue.
         """
         if not self._confirming:
             await self._request(spec.Confirm.Select())
@@ -116,8 +125,8 @@ class Connection(asyncio.Protocol):
         method = spec.Basic.Publish(0, exchange.name if exchange else "", key, mandatory=not exchange)
         expiration = f"{1000 * ttl:.0f}" if ttl else None
         properties = spec.BasicProperties("application/json", "utf-8", {}, delivery_mode=2, expiration=expiration)
-        await self._round_trip(frame.Method(1, method), frame.Header(1, len(body), properties), frame.Body(1, body))
-        return not self._returned
+        frames = frame.Method(1, method), frame.Header(1, len(body), properties), frame.Body(1, body)
+        return isinstance(await self._round_trip(*frames), spec.Basic.Ack) and not self._returned
 
     def close(self, reason: str) -> None:
         """Close the socket without a handshake. Idempotent."""
@@ -160,7 +169,7 @@ class Connection(asyncio.Protocol):
             case spec.Basic.Return():
                 self._returned = True
             case spec.Basic.Cancel():
-                self.close("the broker cancelled a consumer")
+                self.close(CANCELLED)
             case spec.Channel.Close() if self._reply and not self._reply.done():
                 self._write(frame.Method(1, spec.Channel.CloseOk()))  # type: ignore[no-untyped-call]
                 self._resolve(ChannelClosed(method.reply_text))

@@ -37,7 +37,8 @@ class EventLog:
 
     Attributes:
         answers: For each hypervisor, when each answered probe was sent and when its answer arrived.
-        fanouts: For each fanout cast, the hypervisors that received it.
+        casts: By the token of a cast, the hypervisors that received it.
+        cancelled: How often a broker cancelled a simulated consumer, as it does when it deletes the queue.
         errors: The clients' connection errors. These are expected.
         defects: Errors of the benchmark itself.
         lag: For each load generator, the most seconds by which a timer was late.
@@ -45,7 +46,8 @@ class EventLog:
 
     def __init__(self) -> None:
         self.answers: dict[int, list[tuple[float, float]]] = defaultdict(list)
-        self.fanouts: dict[str, set[int]] = defaultdict(set)
+        self.casts: dict[str, set[int]] = defaultdict(set)
+        self.cancelled = 0
         self.errors: Counter[str] = Counter()
         self.defects: Counter[str] = Counter()
         self.lag: dict[str, float] = {}

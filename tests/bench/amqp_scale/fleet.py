@@ -16,8 +16,9 @@ from typing import Any
 from urllib.parse import quote
 
 from quorate.lib.errors import Problem
+from tests.bench.amqp_scale.casts import Casts
 from tests.bench.amqp_scale.oslo import encode
-from tests.bench.amqp_scale.service import Conductor, Context, Hypervisor
+from tests.bench.amqp_scale.service import Conductor, Context, Hypervisor, Link
 
 _TICK = 0.2
 _EXIT_TIMEOUT = 15.0
@@ -36,7 +37,10 @@ class Fleet:
         self._context = context
         self._python = python
         self._real_input: asyncio.StreamWriter | None = None
-        self._conductors = [Conductor(context, number) for number in range(settings.conductors)]
+        self._conductors = [Conductor(context, host) for host in settings.controllers]
+        # These have connections of their own, so that an unconfirmed cast delays no probe.
+        self._cast_links = [Link(context, host) for host in settings.controllers]
+        self._fanout_link = Link(context, settings.controllers[0])
         self._hypervisors = [Hypervisor(context, number) for number in range(settings.simulated)]
         self.groups = {"simulated": range(settings.simulated)}
         asyncio.get_running_loop().set_exception_handler(self._on_loop_error)
@@ -45,12 +49,21 @@ class Fleet:
             self.groups["real"] = range(settings.simulated, settings.hypervisors)
             context.spawn(self._run_real_services())
 
-    def connections(self) -> Counter[str]:
-        """Count by node the connections that the simulated hypervisors believe to be up."""
-        return Counter(link.node for each in self._hypervisors for link in each.links if link.up.is_set())
+    def open_links(self) -> list[Link]:
+        """Return the connections that the simulated hypervisors believe to be up."""
+        return [link for hypervisor in self._hypervisors for link in hypervisor.links if link.up.is_set()]
+
+    async def connections(self) -> Counter[str]:
+        """Count by node the connections of all proxies, or else the direct ones of the simulated hypervisors."""
+        if proxies := self._context.login.proxies:
+            return await asyncio.to_thread(proxies.connections)
+        return Counter(link.node for link in self.open_links())
 
     def connected(self) -> bool:
-        return self.connections().total() == 3 * len(self._hypervisors)
+        return len(self.open_links()) == 3 * len(self._hypervisors)
+
+    def start_casts(self, *, fanout: bool) -> Casts:
+        return Casts(self._context, [self._fanout_link] if fanout else self._cast_links, fanout=fanout)
 
     def start_load(self) -> None:
         """End the ramp-up. From now on the hypervisors probe, and may all reconnect at once."""
@@ -70,7 +83,7 @@ class Fleet:
         context, token = self._context, secrets.token_hex(8)
         body = encode({"method": "announce", "args": {"token": token}})
         context.spawn(self._conductors[0].send(context.oslo.fanout_exchange("compute"), "", body))
-        return context.events.fanouts[token]
+        return context.events.casts[token]
 
     async def stop(self) -> None:
         """Cancel all tasks, which closes the connections and ends the real services."""
@@ -93,11 +106,13 @@ class Fleet:
         """Run ``real_services.py``. It gets the password on standard input, and ends when that is closed."""
         settings, login, events = self._context.settings, self._context.login, self._context.events
         account = f"{login.user}:{quote(login.password, safe='')}"
-        hosts = ",".join(f"{account}@{address}:{login.port}" for address in login.brokers.values())
+        urls = {}
+        for number in self.groups["real"]:
+            hosts = ",".join(f"{account}@{address}:{port}" for address, port in login.endpoints(f"hv{number}").values())
+            urls[number] = f"rabbit://{hosts}/{login.vhost}"
         job = {
-            "url": f"rabbit://{hosts}/{login.vhost}",
+            "urls": urls,
             "options": self._context.oslo.options,
-            "numbers": list(self.groups["real"]),
             "interval": settings.interval,
             "resolution": settings.resolution,
         }
@@ -116,8 +131,8 @@ class Fleet:
                 match json.loads(line) if line.startswith('["') else None:
                     case ["answer", number, sent, arrived]:
                         events.answers[number].append((sent, arrived))
-                    case ["fanout", number, token]:
-                        events.fanouts[token].add(number)
+                    case ["cast", number, token]:
+                        events.casts[token].add(number)
                     case ["lag", seconds]:
                         events.lagged("real", seconds)
                     case ["error", message]:

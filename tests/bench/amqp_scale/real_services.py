@@ -52,7 +52,7 @@ class Hypervisor:
         with tempfile.NamedTemporaryFile("w") as file:
             print("[oslo_messaging_rabbit]", *map("=".join, options.items()), sep="\n", file=file, flush=True)
             conf([], default_config_files=[file.name], default_config_dirs=[])
-        transport = messaging.get_rpc_transport(conf, job["url"])
+        transport = messaging.get_rpc_transport(conf, job["urls"][str(number)])
         target = messaging.Target("nova", "compute", server=f"hv{number}")
         self._server = messaging.get_rpc_server(transport, target, [self], executor="threading")
         self._client = messaging.RPCClient(transport, messaging.Target("nova", "conductor"), timeout=job["resolution"])
@@ -61,7 +61,7 @@ class Hypervisor:
         return arguments
 
     def announce(self, context: object, token: str) -> None:
-        emit("fanout", self._number, token)
+        emit("cast", self._number, token)
 
     def run(self, turn: float) -> None:
         interval, resolution = self._job["interval"], self._job["resolution"]
@@ -98,7 +98,7 @@ def main() -> None:
     _, open_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (open_files, open_files))
     job = json.loads(sys.stdin.readline())
-    hypervisors = {number: Hypervisor(job, number) for number in job["numbers"]}
+    hypervisors = {number: Hypervisor(job, number) for number in map(int, job["urls"])}
     deliver = ReplyWaiters.put
 
     def observe(waiters: object, msg_id: str, reply: dict[str, Any]) -> None:

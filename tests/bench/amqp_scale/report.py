@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from tests.bench.amqp_scale.casts import Deliveries
 from tests.bench.amqp_scale.counters import Recovery
 from tests.bench.amqp_scale.oslo import Oslo
 from tests.bench.amqp_scale.settings import Settings
@@ -18,15 +19,25 @@ class Round:
     """The results of one fault.
 
     Attributes:
-        connections: How many connections the simulated hypervisors had to the failed broker.
+        connections: How many connections the failed broker had, as ``Fleet.connections`` counts them.
         recovery: By kind of hypervisor, ``simulated`` or ``real``.
         rejoined_s: Seconds until the broker was back. They count from the power-on if the node was kept off.
+        reconnected_s: Seconds until the simulated hypervisors had all their connections and consumers again.
+        casts: The casts to single hypervisors, from the fault until the broker was back.
+        fanouts: The fanout casts, from the fault until all hypervisors had answered.
+        cancelled: How many simulated consumers a broker cancelled.
+        unreached: How many hypervisors missed the fanout cast that ends the round, or None if none was sent.
     """
 
     title: str
     connections: int
     recovery: dict[str, Recovery] = field(default_factory=dict)
     rejoined_s: float | None = None
+    reconnected_s: float | None = None
+    casts: Deliveries = field(default_factory=Deliveries)
+    fanouts: Deliveries = field(default_factory=Deliveries)
+    cancelled: int = 0
+    unreached: int | None = None
 
     def summary(self) -> str:
         return f"{self.title}: " + "; ".join(
@@ -67,7 +78,14 @@ class Report:
         # The console would take brackets for markup.
         rows = [[message.replace("[", "(").replace("]", ")"), str(count)] for message, count in self.errors]
         errors = Table("Connection errors", ("error", "count"), rows[:_MAX_ERROR_ROWS])
-        tables = (_summary_table(self), _round_table(self), _latency_table(self), _broker_table(self), errors)
+        tables = (
+            _summary_table(self),
+            _round_table(self),
+            _delivery_table(self),
+            _latency_table(self),
+            _broker_table(self),
+            errors,
+        )
         return [table for table in tables if table.rows]
 
 
@@ -99,6 +117,20 @@ def _round_table(report: Report) -> Table:
     ]
     headings = ("round", "connections hit", "answered", "half after", "all after", "longest later gap", "rejoined")
     return Table("Recovery", headings, rows)
+
+
+def _delivery_table(report: Report) -> Table:
+    rows = [
+        [
+            result.title,
+            _seconds(result.reconnected_s),
+            *map(str, (result.casts, result.fanouts, result.cancelled)),
+            "unknown" if result.unreached is None else str(result.unreached),
+        ]
+        for result in report.rounds
+    ]
+    headings = ("round", "reconnected after", "casts lost", "fanouts lost", "cancelled", "unreached")
+    return Table("Consumers and messages", headings, rows)
 
 
 def _latency_table(report: Report) -> Table:

@@ -6,13 +6,13 @@ import asyncio
 import itertools
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 
 from quorate.admin.workstation.progress import Progress
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lib.errors import Problem
-from tests.bench.amqp_scale import brokers, usage
+from tests.bench.amqp_scale import brokers, proxy, usage
 from tests.bench.amqp_scale.brokers import VHOST
 from tests.bench.amqp_scale.connection import Login
 from tests.bench.amqp_scale.counters import EventLog
@@ -43,7 +43,8 @@ def measured(lab: Lab, settings: Settings, progress: Progress) -> Iterator[Repor
         lab.address(node)
     if lab.ca_file:
         raise Problem("the simulated clients do not support TLS: use a lab without 'tls: all'")
-    raise_open_file_limit(3 * settings.simulated + (1 + POOL_SIZE) * settings.conductors)
+    conductor_connections = (3 + POOL_SIZE) * settings.conductors
+    raise_open_file_limit(3 * settings.simulated + conductor_connections)
     report = Report(settings, brokers.client_settings(lab, settings))
     report.version = brokers.oldest_version(brokers.control(lab).mapping("cluster_status"))
 
@@ -58,20 +59,26 @@ def measured(lab: Lab, settings: Settings, progress: Progress) -> Iterator[Repor
         with progress.step(f"creating the vhost {VHOST}"):
             brokers.create_vhost(lab)
         undo.callback(attempt, "deleting the vhost", lambda: brokers.control(lab).text("delete_vhost", VHOST))
-        if settings.power_off:
-            previous = brokers.fence_action(lab)
-            undo.callback(attempt, "powering on all nodes", lambda: brokers.power_on(lab))
-            undo.callback(attempt, "restoring stonith-action", lambda: brokers.set_fence_action(lab, previous))
-            brokers.set_fence_action(lab, settings.fence_action)
-        _Run(lab, report, progress).fill_report()
+        with _proxies(lab, settings, 4 * settings.hypervisors + conductor_connections) as proxies:
+            _Run(lab, report, progress, proxies).fill_report()
         yield report
+
+
+def _proxies(lab: Lab, settings: Settings, connections: int) -> AbstractContextManager[proxy.Proxies | None]:
+    if settings.client_settings == "stock":
+        return nullcontext()
+    hosts = [*settings.controllers, *(f"hv{number}" for number in range(settings.hypervisors))]
+    rendered, broker = brokers.rendered_proxy(lab), lab.address(lab.nodes[0])
+    return proxy.running(brokers.python_command(lab), rendered, broker, hosts, connections)
 
 
 class _Run:
     """One run. It ends after the first round with a problem, and at once if the benchmark has a defect."""
 
-    def __init__(self, lab: Lab, report: Report, progress: Progress) -> None:
+    def __init__(self, lab: Lab, report: Report, progress: Progress, proxies: proxy.Proxies | None) -> None:
         self._lab = lab
+        self._proxies = proxies
+        self._fault = ExitStack()
         self._report = report
         self._settings = report.settings
         self._progress = progress
@@ -83,7 +90,9 @@ class _Run:
     def fill_report(self) -> None:
         report, events, used = self._report, self._events, time.process_time()
         try:
-            asyncio.run(self._execute())
+            # asyncio.run waits for its threads, so this also heals a fault whose injection was interrupted.
+            with self._fault:
+                asyncio.run(self._execute())
         except KeyboardInterrupt:
             report.unknown.append("the run was interrupted")
         except Exception as error:
@@ -91,6 +100,11 @@ class _Run:
         now = time.monotonic()
         report.cpu = (time.process_time() - used) / (now - self._phases[0][1])
         report.errors, report.lag = events.errors.most_common(), events.lag
+        report.problems += [
+            f"{result.title}: {result.casts} confirmed casts did not arrive"
+            for result in report.rounds
+            if result.casts.lost
+        ]
         report.unknown += [message for message, _ in events.defects.most_common(5)]
         report.unknown += [
             f"the {kind} services ran up to {lag:.1f} s late; use fewer of them, or an idle machine"
@@ -104,7 +118,7 @@ class _Run:
 
     async def _execute(self) -> None:
         lab, settings, report = self._lab, self._settings, self._report
-        login = Login({node: lab.address(node) for node in lab.nodes}, *lab.amqp_login(), VHOST)
+        login = Login({node: lab.address(node) for node in lab.nodes}, *lab.amqp_login(), VHOST, proxies=self._proxies)
         context = Context(settings, report.oslo, login, self._events)
         self._fleet = Fleet(context, brokers.python_command(lab) if settings.real else ())
         context.spawn(self._show_progress())
@@ -118,7 +132,7 @@ class _Run:
                 if not self._going_well:
                     break
                 if node in failed:
-                    node = max(lab.nodes, key=self._fleet.connections().__getitem__)
+                    node, _ = (await self._fleet.connections()).most_common(1)[0]
                 failed.add(node)
                 await self._round(fault, node)
             if self._going_well:
@@ -142,9 +156,13 @@ class _Run:
 
     async def _round(self, fault: str, node: str) -> None:
         fleet, report = self._fleet, self._report
-        result = Round(f"round {len(report.rounds) + 1}, {fault} {node}", fleet.connections()[node])
+        result = Round(f"round {len(report.rounds) + 1}, {fault} {node}", (await fleet.connections())[node])
         await self._begin_phase(result.title)
-        fault_at = await asyncio.to_thread(brokers.inject, self._lab, fault, node)
+        cancelled_before = self._events.cancelled
+        casts = fleet.start_casts(fanout=False)
+        injection = brokers.injected(self._lab, fault, node)
+        fault_at = await asyncio.to_thread(lambda: self._fault.enter_context(injection))
+        fanouts = fleet.start_casts(fanout=True)
         since = self._last_fault = time.monotonic()
         report.rounds.append(result)
         fleet.wake()
@@ -155,6 +173,9 @@ class _Run:
 
         async def recover() -> None:
             await self._wait_for_answers(since, "after the fault")
+            fanouts.stop()
+            if fleet.connected():
+                result.reconnected_s = max(fault_at, *(link.up_since for link in fleet.open_links())) - fault_at
             evaluate()
             self._progress.note(result.summary())
 
@@ -164,26 +185,34 @@ class _Run:
                 self._progress.note(f"{result.title}: the broker rejoined after {result.rejoined_s:.1f} s")
 
         try:
-            if fault == POWER_OFF and self._settings.fence_action == "off":
+            if fault == POWER_OFF:
                 await recover()
-                await rejoin(time.monotonic())
+                powered_on = time.monotonic()
+                await asyncio.to_thread(self._fault.close)
+                await rejoin(powered_on)
             else:
                 await asyncio.gather(recover(), rejoin(fault_at))
+            casts.stop()
             if self._going_well:
-                await self._check_fleet()
+                # These messages follow the casts through the same queues, so no cast is under way afterwards.
+                result.unreached = await self._check_fleet()
             elif result.rejoined_s and not await asyncio.to_thread(brokers.has_vhost, self._lab):
                 report.unknown.append("the brokers were reset, and lost the benchmark's vhost")
         finally:
             evaluate()
+            result.casts, result.fanouts = casts.deliveries(), fanouts.deliveries()
+            result.cancelled = self._events.cancelled - cancelled_before
 
-    async def _check_fleet(self) -> None:
-        """Require a new answer from every hypervisor, and that all receive a fanout cast."""
+    async def _check_fleet(self) -> int | None:
+        """Require a new answer from every hypervisor, and then that all receive a fanout. Return how many did not."""
         self._fleet.wake()
-        if await self._wait_for_answers(time.monotonic(), "with all brokers running"):
-            reached, total = self._fleet.fanout(), self._settings.hypervisors
-            await self._wait(
-                lambda: len(reached) == total, _FANOUT_TIMEOUT, lambda: f"a fanout reached {len(reached)} of {total}"
-            )
+        if not await self._wait_for_answers(time.monotonic(), "with all brokers running"):
+            return None
+        reached, total = self._fleet.fanout(), self._settings.hypervisors
+        await self._wait(
+            lambda: len(reached) == total, _FANOUT_TIMEOUT, lambda: f"a fanout reached {len(reached)} of {total}"
+        )
+        return total - len(reached)
 
     async def _wait_for_answers(self, since: float, when: str) -> bool:
         hosts = range(self._settings.hypervisors)
@@ -198,13 +227,7 @@ class _Run:
         )
 
     async def _wait_for_lab(self, condition: Callable[[], bool], problem: str) -> bool:
-        def check() -> bool:
-            if self._settings.power_off and self._settings.fence_action == "off":
-                # This is repeated, because fencing may come after the power-on.
-                brokers.power_on(self._lab)
-            return condition()
-
-        return await self._wait(check, self._settings.recovery_timeout, lambda: problem, blocking=True)
+        return await self._wait(condition, self._settings.recovery_timeout, lambda: problem, blocking=True)
 
     async def _wait(
         self, condition: Callable[[], bool], timeout: float, problem: Callable[[], str], *, blocking: bool = False
@@ -238,7 +261,7 @@ class _Run:
             error = "".join(f"; {count} x {message}" for message, count in (events.errors - earlier).most_common(1))
             self._progress.note(
                 f"{time.strftime('%T')} {phase}, {now - began:.0f} s: "
-                f"{self._fleet.connections().total()}/{3 * settings.simulated} connections up; "
+                f"{len(self._fleet.open_links())}/{3 * settings.simulated} connections up; "
                 f"{' and '.join(groups)} answering{error}"
             )
 

@@ -14,7 +14,14 @@ from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from typing import Any
 
-from tests.bench.amqp_scale.connection import ChannelClosed, Connection, ConnectionLost, ConnectTimeout, Login
+from tests.bench.amqp_scale.connection import (
+    CANCELLED,
+    ChannelClosed,
+    Connection,
+    ConnectionLost,
+    ConnectTimeout,
+    Login,
+)
 from tests.bench.amqp_scale.counters import EventLog
 from tests.bench.amqp_scale.oslo import Exchange, Oslo, Queue, decode, encode
 from tests.bench.amqp_scale.settings import Settings
@@ -49,16 +56,22 @@ class Context:
 
 
 class Link:
-    """A connection that reconnects as kombu does. It consumes *queues*, or publishes if there are none."""
+    """A connection of *host* that reconnects as kombu does. It consumes *queues*, or publishes if there are none."""
 
     def __init__(
-        self, context: Context, queues: Sequence[Queue] = (), on_message: Callable[[bytes], None] = lambda body: None
+        self,
+        context: Context,
+        host: str,
+        queues: Sequence[Queue] = (),
+        on_message: Callable[[bytes], None] = lambda body: None,
     ) -> None:
         self.up = asyncio.Event()
+        self.up_since = 0.0
         self._context = context
         self._queues = list(queues)
         self._on_message = on_message
-        self._nodes = deque(random.sample(list(context.login.brokers), len(context.login.brokers)))
+        self._endpoints = context.login.endpoints(host)
+        self._nodes = deque(random.sample(list(self._endpoints), len(self._endpoints)))
         self._lock = asyncio.Lock()
         context.spawn(self._maintain())
 
@@ -84,11 +97,14 @@ class Link:
             failures += 1
             try:
                 async with context.limiter:
-                    await connection.open(context.login, self.node)
+                    await connection.open(context.login, self._endpoints[self.node])
                     failures = 0
                     await self._open_channel()
                 self.up.set()
+                self.up_since = time.monotonic()
                 await connection.closed.wait()
+                if connection.reason == CANCELLED:
+                    context.events.cancelled += 1
                 context.events.error(f"lost {self.node}: {connection.reason}")
             except ConnectionLost as error:
                 context.events.error(f"connecting to {self.node}: {error}")
@@ -115,18 +131,19 @@ class Link:
 class Conductor:
     """A nova-conductor for simulated and real hypervisors. Each unconfirmed message occupies a pooled connection."""
 
-    def __init__(self, context: Context, number: int) -> None:
+    def __init__(self, context: Context, host: str) -> None:
         self._context = context
+        self._host = host
         self._idle: list[Link] = []
         self._slots = asyncio.Semaphore(POOL_SIZE)
-        self.server = Link(context, context.oslo.server_queues("conductor", f"controller{number}"), self._on_request)
+        self.server = Link(context, host, context.oslo.server_queues("conductor", host), self._on_request)
 
     async def send(self, exchange: Exchange, key: str, body: bytes, ttl: float = 0) -> None:
         """Publish *body*, unless it expires while waiting for the pool."""
         started = time.monotonic()
         async with self._slots:
             if not ttl or time.monotonic() - started < ttl:
-                link = self._idle.pop() if self._idle else Link(self._context)
+                link = self._idle.pop() if self._idle else Link(self._context, self._host)
                 await link.publish(exchange, key, body, ttl)
                 self._idle.append(link)
 
@@ -145,10 +162,11 @@ class Hypervisor:
         self._since = 0.0
         self._answered = asyncio.Event()
         self._reply_queue = context.oslo.transient_queue("reply")
-        self._sender = Link(context)
+        host = f"hv{number}"
+        self._sender = Link(context, host)
         self.links = (
-            Link(context, context.oslo.server_queues("compute", f"hv{number}"), self._on_request),
-            Link(context, [self._reply_queue], self._on_reply),
+            Link(context, host, context.oslo.server_queues("compute", host), self._on_request),
+            Link(context, host, [self._reply_queue], self._on_reply),
             self._sender,
         )
 
@@ -176,14 +194,14 @@ class Hypervisor:
     def _on_request(self, body: bytes) -> None:
         request = decode(body)
         if request["method"] == "announce":
-            self._context.events.fanouts[request["args"]["token"]].add(self._number)
+            self._context.events.casts[request["args"]["token"]].add(self._number)
         else:
             self._context.spawn(self._reply(request["_reply_q"], encode({"result": request["args"]})))
 
     async def _reply(self, queue: str, body: bytes) -> None:
         deadline = time.monotonic() + self._context.oslo.number("kombu_missing_consumer_retry_timeout")
         while not await self._sender.publish(None, queue, body) and time.monotonic() < deadline:
-            self._context.events.error("a reply came back, because its queue does not exist")
+            self._context.events.error("a reply was rejected, or its queue does not exist")
             await asyncio.sleep(_REPLY_RETRY_DELAY)
 
     def _on_reply(self, body: bytes) -> None:

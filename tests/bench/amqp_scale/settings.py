@@ -20,7 +20,6 @@ class Settings:
     client_options: tuple[str, ...] = ()
     kill: str = ""
     power_off: str = ""
-    fence_action: str = "off"
     rounds: int = 1
     interval: float = 60.0
     before: float = 20.0
@@ -43,6 +42,11 @@ class Settings:
     def simulated(self) -> int:
         """The number of simulated hypervisors. They are numbered from 0, and the real ones follow."""
         return self.hypervisors - self.real
+
+    @property
+    def controllers(self) -> list[str]:
+        """The host names of the conductors."""
+        return [f"controller{number}" for number in range(self.conductors)]
 
     @property
     def resolution(self) -> float:

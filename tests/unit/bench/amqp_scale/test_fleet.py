@@ -3,22 +3,27 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import sys
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from quorate.admin.workstation.progress import Progress
-from quorate.lab.cluster.power import OFF, RUNNING, BootState
+from quorate.lab import paths
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Processes, SignalResult
+from quorate.lab.layout import read_topology
 from quorate.lib.errors import Problem
 from quorate.lib.system.host import Result
-from tests.bench.amqp_scale import brokers, connection, run, usage
+from tests.bench.amqp_scale import brokers, connection, proxy, run, usage
 from tests.bench.amqp_scale.connection import Login
 from tests.bench.amqp_scale.counters import EventLog
 from tests.bench.amqp_scale.fleet import Fleet, raise_open_file_limit
@@ -32,9 +37,7 @@ from tests.support.fake_broker import Broker
 ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
 WAIT_TIMEOUT = 60.0
 SMALL = Settings(4, conductors=2, interval=0.1, best_resolution=0.1, before=0.1, recovery_timeout=WAIT_TIMEOUT)
-FRAGMENT = (
-    "[DEFAULT]\ntransport_url = rabbit://u:sesame%21@n1/\n[oslo_messaging_rabbit]\nkombu_reconnect_delay = 0.01\n"
-)
+DIRECT = replace(SMALL, client_settings="stock", client_options=("kombu_reconnect_delay=0.01",))
 
 
 def with_broker(test: Callable[[Broker, Context], Awaitable[None]], **options: str) -> None:
@@ -59,7 +62,7 @@ async def wait_until(condition: Callable[[], object]) -> None:
 
 def test_client_leaves_a_broker_that_refuses_connections() -> None:
     async def test(broker: Broker, context: Context) -> None:
-        link = Link(context, context.oslo.server_queues("compute", "h"))
+        link = Link(context, "h", context.oslo.server_queues("compute", "h"))
         await wait_until(link.up.is_set)
         first = link.node
         broker.kill(ADDRESSES[first])
@@ -74,7 +77,7 @@ def test_only_a_publisher_leaves_a_broker_that_times_out(
 ) -> None:
     async def test(broker: Broker, context: Context) -> None:
         broker.unresponsive = True
-        Link(context, [context.oslo.transient_queue("reply")] if consumes else [])
+        Link(context, "h", [context.oslo.transient_queue("reply")] if consumes else [])
         await wait_until(lambda: context.events.errors.total() >= 3)
         assert len(context.events.errors) == tried
 
@@ -84,7 +87,7 @@ def test_only_a_publisher_leaves_a_broker_that_times_out(
 
 def test_unconfirmed_message_is_published_again() -> None:
     async def test(broker: Broker, context: Context) -> None:
-        link = Link(context)
+        link = Link(context, "h")
         await link.publish(context.oslo.exchange, "key", b"1")
         broker.unresponsive = True
         publishing = asyncio.create_task(link.publish(context.oslo.exchange, "key", b"2"))
@@ -101,7 +104,7 @@ def test_reply_is_repeated_until_its_queue_exists() -> None:
         queue, received = context.oslo.transient_queue("reply"), list[bytes]()
         context.spawn(Hypervisor(context, 0)._reply(queue.name, b"late"))
         await wait_until(lambda: context.events.errors)
-        Link(context, [queue], received.append)
+        Link(context, "h", [queue], received.append)
         await wait_until(lambda: received == [b"late"])
 
     with_broker(test)
@@ -109,7 +112,7 @@ def test_reply_is_repeated_until_its_queue_exists() -> None:
 
 def test_cancelled_consumer_declares_its_queue_until_that_succeeds() -> None:
     async def test(broker: Broker, context: Context) -> None:
-        link = Link(context, context.oslo.server_queues("compute", "h"))
+        link = Link(context, "h", context.oslo.server_queues("compute", "h"))
         await wait_until(link.up.is_set)
         broker.refuse = "compute.h"
         broker.cancel("compute.h")
@@ -117,6 +120,7 @@ def test_cancelled_consumer_declares_its_queue_until_that_succeeds() -> None:
         broker.refuse = ""
         await wait_until(link.up.is_set)
         assert broker.connections == 2
+        assert context.events.cancelled == 1
 
     with_broker(test)
 
@@ -138,17 +142,19 @@ def test_open_file_limit_is_raised_up_to_the_hard_limit(monkeypatch: pytest.Monk
 
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Return a fake lab. Its *actions* are the last arguments of its commands, and the changes of power."""
+    """Return a fake lab. Its *actions* are the changes of power."""
     policy = {"name": "ha", "pattern": "^x", "definition": "{}", "apply-to": "queues", "priority": -1}
     broker, actions, off = Broker(), list[str](), set[str]()
 
-    def execute(node: str, argv: list[str], **options: object) -> Result:
-        actions.append(argv[-1])
-        return Result(0, {"cat": FRAGMENT, "dpkg-query": "14.0.3", "sh": str(time.time())}.get(argv[0], ""), "")
-
-    def switch(action: str, node: str) -> None:
-        actions.append(f"{action} {node}")
-        off.symmetric_difference_update({node})
+    @contextmanager
+    def power_fault(fault: PowerFault, lab: Any, rng: object) -> Iterator[None]:
+        actions.append(f"{fault.kind} {fault.which}")
+        off.add(fault.name)
+        try:
+            yield
+        finally:
+            off.clear()
+            actions.append("on")
 
     instances = [SimpleNamespace(node=node, clone="rabbitmq", healthy=True) for node in ADDRESSES]
     lab = SimpleNamespace(
@@ -157,17 +163,14 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
         ca_file="",
         amqp_login=lambda: ("u", "sesame"),
         remote=Brokers(list_policies=[policy]),
-        exec=execute,
+        exec=lambda node, argv: Result(0, "14.0.3", ""),
+        topology=read_topology(paths.DEFAULT_TOPOLOGY),
+        secrets=SimpleNamespace(files={}),
         clone_of=str,
         connection_problems=lambda services: off,
         health=lambda: SimpleNamespace(dc="n1", instances=instances),
         broker=broker,
         actions=actions,
-        power=SimpleNamespace(
-            on=partial(switch, "on"),
-            off=partial(switch, "off"),
-            state=lambda node: BootState(OFF if node in off else RUNNING, ""),
-        ),
     )
 
     class FakeBrokerRun(run._Run):
@@ -191,11 +194,12 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(run, "_PROGRESS_INTERVAL", 0.1)
     monkeypatch.setattr(run, "_TOLERATED_LAG", WAIT_TIMEOUT)
     monkeypatch.setattr(Processes, "send_signal", send_signal)
+    monkeypatch.setattr(PowerFault, "inject", power_fault)
     return lab
 
 
 def measure(lab: Any, **settings: Any) -> Report:
-    with run.measured(lab, replace(SMALL, **settings), Progress()) as report:
+    with run.measured(lab, replace(DIRECT, **settings), Progress()) as report:
         assert not lab.remote.calls_to("delete_vhost")
     assert lab.remote.calls_to("delete_vhost")
     assert "sesame" not in repr(report)
@@ -213,14 +217,53 @@ def test_second_kill_hits_a_broker_that_has_clients(lab: Any) -> None:
     assert lab.remote.calls_to("set_policy")[0][-5:] == ["--apply-to=queues", "--priority=-1", "ha", "^x", "{}"]
 
 
-def test_power_off_cuts_the_link_first_and_restores_the_fence_action(lab: Any) -> None:
+def test_node_stays_off_until_the_clients_are_judged(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(run.Round, "summary", lambda self: lab.actions.append("judged"))
     report = measure(lab, power_off="n3")
     assert report.problems == report.unknown == []
-    assert lab.actions[-5:] == ["--update=off", "date +%s.%N && ip link set eth0 down", "off n3", "on n3", "--delete"]
+    assert lab.actions == ["pull-plug ('n3',)", "judged", "on"]
+
+
+def test_node_is_powered_on_after_an_error(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(run.Round, "summary", lambda self: 1 / 0)
+    assert measure(lab, power_off="n3").unknown
+    assert lab.actions[-1] == "on"
+
+
+def test_lost_cast_fails_the_run(lab: Any) -> None:
+    route = lab.broker.route
+
+    def drop_casts(exchange: str, key: str, properties: object, body: bytes) -> bool:
+        return bool((key and b"announce" in body) or route(exchange, key, properties, body))
+
+    lab.broker.route = drop_casts
+    report = measure(lab, power_off="n3")
+    (result,) = report.rounds
+    assert result.casts.lost == result.casts.confirmed > 0
+    assert result.fanouts.confirmed > result.fanouts.lost == 0
+    assert "confirmed casts did not arrive" in report.problems[0]
+
+
+@pytest.mark.skipif(not Path("/usr/sbin/haproxy").exists(), reason="needs haproxy")
+def test_rendered_proxies_spread_the_hosts_and_leave_a_dead_broker(lab: Any) -> None:
+    async def test(broker: Broker, context: Context) -> None:
+        # The fake brokers have no readiness port, so this removes the checks.
+        rendered = re.sub(r" check fall .*", "", brokers.rendered_proxy(lab))
+        rendered = re.sub(r"n(\d) \S+:5672", rf"n\1 127.0.0.\1:{broker.port}", rendered)
+        hosts = [f"hv{number}" for number in range(20)]
+        with proxy.running([sys.executable], rendered, ADDRESSES["n1"], hosts, 100) as proxies:
+            context.login = replace(context.login, proxies=proxies)
+            links = [Link(context, host) for host in hosts]
+            await wait_until(lambda: all(link.up.is_set() for link in links))
+            assert set(+proxies.connections()) == set(ADDRESSES)
+            broker.kill(ADDRESSES["n2"])
+            await wait_until(lambda: proxies.connections()["n1"] + proxies.connections()["n3"] == len(hosts))
+
+    with_broker(test)
 
 
 def test_client_settings(lab: Any) -> None:
-    assert brokers.client_settings(lab, SMALL) == Oslo(14, {"kombu_reconnect_delay": "0.01"})
+    assert "kombu_reconnect_delay" in brokers.client_settings(lab, SMALL).options
     assert brokers.client_settings(lab, Settings(client_settings="stock", client_options=("a=b",))).options == {
         "a": "b"
     }
