@@ -1,4 +1,4 @@
-%% Let the clients of a dead broker get their classic queues back. It is idle with Khepri.
+%% Let the clients of a dead broker get their classic queues back. It is loaded only on RabbitMQ 3.
 %%
 %% When a broker dies, the others promote the mirrors of its queues, and each of them deletes its unmirrored, transient
 %% queues by name. Its clients reconnect meanwhile, and declare those queues again. That goes wrong in two ways.

@@ -27,6 +27,15 @@ def test_every_function_is_still_valid_on_one_line(tmp_path: Path) -> None:
     assert evaluate(f"lists:usort([is_function(Each) || Each <- [{', '.join(functions)}]])", tmp_path) == "[true]"
 
 
+@pytest.mark.parametrize("has_mirroring", [True, False])
+def test_modules_are_loaded_only_where_queues_can_be_mirrored(tmp_path: Path, has_mirroring: bool) -> None:
+    if has_mirroring:
+        (tmp_path / "rabbit_mirror_queue_master.beam").touch()
+    modules = ",".join(path.stem for path in SCRIPTS.glob("quorate_*.erl"))
+    running = evaluate(f"[Name || Name <- [{modules}], is_pid(whereis(Name))]", tmp_path, erlang.boot_flags())
+    assert running == (f"[{modules}]" if has_mirroring else "[]")
+
+
 @pytest.mark.parametrize(
     ("source", "cause"),
     [(None, "enoent"), ("-module(quorate_failover). (.", "syntax error"), ("-module(quorate_failover).", "undef")],
