@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.checkers.during_fault import ClientsRecover, NamesCause
+from quorate.lab.checkers.during_fault import ClientsRecover, GivesVerdict, NamesCause
 from quorate.lab.faults import unready
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.disk import HungDisk
@@ -51,5 +51,15 @@ HEALTH = (
         *(rf"(?=.*/var/log/{name})(?=.*(full|no space))" for name in ("mysql", "rabbitmq")),
         # On a busy host, the broker's start fails after 45 s. Its cause is found only if the disk is still full then.
         hold=70,
+    ),
+    Scenario(
+        f"health-{unready.BUSY_HOST.name}",
+        unready.BUSY_HOST.description,
+        unready.BUSY_HOST,
+        ("sql-proxy",),
+        hold=40,
+        recovery=_RECOVERY,
+        samples_status=True,
+        checkers=(GivesVerdict(),),
     ),
 )

@@ -279,7 +279,13 @@ class _Run:
                     return
                 roots = (row for row in report.problems if not row.affected_by)
                 problems = [f"{row.verdict.name}: {row.resource} on {row.node}: {row.cause}" for row in roots]
-                self.log.mark(history.STATUS, healthy=not report.verdict, summary=report.summary, problems=problems)
+                self.log.mark(
+                    history.STATUS,
+                    healthy=not report.verdict,
+                    verdict=report.verdict.name,
+                    summary=report.summary,
+                    problems=problems,
+                )
                 self.progress.detail(report.summary)
             ended.wait(STATUS_INTERVAL)
 

@@ -89,3 +89,18 @@ class NamesCause:
         seconds = max(t for t, _ in first_matches) - fault.t
         message = f"after {seconds:.0f} s: {'; '.join(problem for _, problem in first_matches)}"
         return Verdict(self.name, VALID, message, {"fault to cause named (s)": round(seconds, 3)})
+
+
+@dataclass(frozen=True)
+class GivesVerdict:
+    """Valid if no sample of the status is UNKNOWN."""
+
+    name: str = "verdict of the status"
+
+    def check(self, history: History) -> Verdict:
+        samples = history.all(STATUS)
+        if not samples:
+            return Verdict(self.name, UNKNOWN, "the status was not sampled")
+        if unknown := tuple(mark.detail["summary"] for mark in samples if mark.detail["verdict"] == "UNKNOWN"):
+            return Verdict(self.name, INVALID, f"{len(unknown)} of {len(samples)} samples have no verdict", {}, unknown)
+        return Verdict(self.name, VALID, f"all {len(samples)} samples have a verdict")

@@ -130,6 +130,18 @@ API_WITHOUT_DATABASE = Incident(
     expectation=f"{_await_weight('nova-api', zero=False)}\n{_not_restarted('nova-api')}",
 )
 
+# -- A node has no spare CPU time --------------------------------------------------------------------------------------
+
+BUSY_HOST = Incident(
+    "busy-host",
+    "run 14 busy processes on one node",
+    "galera",
+    2,
+    command_for("keep_busy.sh", "14", "90"),
+    "rm -f /run/chaos.busy",
+    ends_with_boot=True,
+)
+
 # -- RabbitMQ ----------------------------------------------------------------------------------------------------------
 
 CRASHED_VHOST = Incident(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
-from quorate.lab.checkers.during_fault import ClientsRecover, NamesCause
+from quorate.lab.checkers.during_fault import ClientsRecover, GivesVerdict, NamesCause
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.history import FAIL, FAULT, HEALING, INJECTED, OK, SET_ASIDE, STATUS
 from tests.support.histories import LOAD, NODES, HistoryBuilder
@@ -45,6 +45,13 @@ def test_silence_is_no_recovery() -> None:
 def test_aborted_run_is_unknown() -> None:
     history = HistoryBuilder().fault().history
     assert [each.check(history).value for each in (ClientsRecover(), NamesCause(("disk",)))] == [UNKNOWN] * 2
+
+
+def test_every_sample_needs_a_verdict() -> None:
+    built = held().mark(STATUS, at=12, verdict="WARNING", summary="slow")
+    assert GivesVerdict().check(built.history).value == VALID
+    verdict = GivesVerdict().check(built.mark(STATUS, at=16, verdict="UNKNOWN", summary="no answer").history)
+    assert (verdict.value, verdict.offending) == (INVALID, ("no answer",))
 
 
 def test_status_must_name_every_cause() -> None:
