@@ -531,6 +531,10 @@ class Galera(Clustered):
                 raise describe_joiner(self.store()) from None
             raise
 
+    def inspect_briefly(self) -> str:
+        component = self.client().require_serving(self.check_deadline())
+        return f"{component.state_name}, Primary of {component.size}"
+
     def membership(self) -> Membership | None:
         from quorate.agents.common.membership import Membership
 

@@ -278,6 +278,10 @@ class HttpService(Daemon):
         except health.UnexpectedResponseError as error:
             raise OcfError(DEGRADED, error.detail) from None
 
+    def inspect_briefly(self) -> str:
+        self._require_expected_answer(self.check_deadline())
+        return ""
+
     def inspect(self) -> str:
         # Only this check verifies the certificate.
         self._require_expected_answer(self.check_deadline())

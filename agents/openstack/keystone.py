@@ -67,6 +67,11 @@ class Keystone(ApiService):
         super().deep_check()
         self._compare_keys()
 
+    def inspect_briefly(self) -> str:
+        super().inspect_briefly()
+        self._compare_keys()
+        return ""
+
     def inspect(self) -> str:
         super().inspect()
         self._compare_keys()

@@ -217,6 +217,14 @@ class RpcService(Daemon):
             raise OcfError(DEGRADED, f"The daemon is running, but {database}")
         return ""
 
+    def inspect_briefly(self) -> str:
+        try:
+            if problem := self._problem():
+                raise HealthCheckError(problem)
+        except BackendDown as error:
+            raise OcfError(DEGRADED, str(error)) from None
+        return ""
+
     def _with_start_error(self, problem: str) -> str:
         error = self._silence()[1]
         return f"Application error: {error}; {problem}" if error else problem

@@ -206,7 +206,6 @@ class RabbitMQ(Clustered):
             self._readiness.close()
 
     def inspect(self) -> str:
-        from quorate.agents.rabbitmq.server import cluster_status
         from quorate.lib.ocf.readiness import Unverified
 
         try:
@@ -222,11 +221,28 @@ class RabbitMQ(Clustered):
             unverified = error
         finally:
             self.end_readiness_checks()
+        members = self._describe_members()
+        if unverified:
+            raise unverified
+        return members
+
+    def inspect_briefly(self) -> str:
+        from quorate.agents.rabbitmq.checks.status_cache import StatusCache, read_links
+
+        # An alarm blocks the sentinel's test message, and a partition invalidates the monitor's cached status.
+        links = read_links(self.host, self.params.number("distribution_port"), self.broker.other_peers().values())
+        cache = StatusCache(self.state.status_cache, self.host.clock, links)
+        cache.load()
+        self._inspected = cache.status
+        return self._describe_members()
+
+    def _describe_members(self) -> str:
+        """Return how many members are running. Raises OcfError for a partition or an alarm."""
+        from quorate.agents.rabbitmq.server import cluster_status
+
         status = self._cluster_status()
         if problems := cluster_status.service_problems(status):
             raise OcfError(DEGRADED, "; ".join(problems))
-        if unverified:
-            raise unverified
         running = cluster_status.string_list(status.get("running_nodes"))
         return f"{len(running)} of {len(cluster_status.members_of(status))} members running"
 

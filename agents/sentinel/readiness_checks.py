@@ -290,9 +290,12 @@ class Readiness:
         return ""
 
     def document(self) -> dict[str, Any]:
-        """Return ``{node: {resource: {agent, state, reason, withdrawn}}}``. This node's entries also have gauges."""
+        """Return ``{node: {resource: {agent, state, reason, withdrawn, age}}}``. This node's entries also have gauges.
+
+        ``age`` is the seconds since the successful check began, or None if the instance is not ready.
+        """
         with self._lock:
-            own = self._cluster.known_node
+            own, now = self._cluster.known_node, self._host.clock.monotonic()
             return {
                 node: {
                     name: {
@@ -300,6 +303,7 @@ class Readiness:
                         "state": report.verdict.state,
                         "reason": report.verdict.reason,
                         "withdrawn": report.withdrawn,
+                        "age": round(now - report.ready_at, 3) if report.verdict.state == READY else None,
                         **({"gauges": dict(self._instances[name].agent.gauges)} if node == own else {}),
                     }
                     for name, report in reports.items()

@@ -218,6 +218,13 @@ class Daemon(Agent):
     def steer_traffic(self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline) -> None:
         """Make a load balancer avoid exactly the *withdrawn* (agent, node) pairs. Raises HealthCheckError."""
 
+    def inspect_briefly(self) -> str:
+        """Like :meth:`inspect`, for an instance in which the sentinel and the monitors have found no problem.
+
+        An agent leaves out what is expensive and covered by them. After an error, :meth:`inspect` finds the cause.
+        """
+        return self.inspect()
+
     def inspect(self) -> str:
         """Run :meth:`check_readiness`, and the checks that are too expensive for the sentinel, for ``quorate status``.
 

@@ -19,6 +19,7 @@ import pytest
 
 from quorate.admin.node.status.command import collect as collect_status
 from quorate.admin.node.status.model import Report, Row, Verdict
+from quorate.admin.node.status.observation import Evidence
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import INVALID, VALID
 from quorate.lab.cluster import health
@@ -175,7 +176,7 @@ def is_withdrawn(lab: Lab, name: str) -> bool:
 def test_deleted_fernet_keys(lab: Lab) -> None:
     """A restart would not restore the keys, so the instance only loses its traffic."""
     with incident(lab, incidents.DELETED_KEYS):
-        assert usable(collect_status(lab.remote), "keystone") == {"n1", "n3"}
+        assert usable(collect_status(lab.remote, evidence=Evidence.FULL), "keystone") == {"n1", "n3"}
         await_reason(lab, "n2", "keys", 150)
         wait_until("it loses its traffic", lambda: is_withdrawn(lab, "keystone"), 90)
         assert usable(collect_status(lab.remote), "keystone") == {"n1", "n3"}

@@ -64,7 +64,7 @@ def test_mirrored_queues_become_quorum_queues(tmp_path: Path) -> None:
         # A policy without ha-mode takes the mirrors away.
         on_n1("""rabbitmqctl set_policy --apply-to queues short '^compute$' '{"max-length": 100}'""")
         assert "only one replica: compute" in on_n1("quorate-doctor --check queues")
-        assert "only one replica: compute" in on_n1("quorate-status --timeout 60")
+        assert "only one replica: compute" in on_n1("quorate-status --full --timeout 60")
         on_n1("rabbitmqctl clear_policy short")
 
         machines.describe(TOPOLOGY + setting)

@@ -1,1 +1,1 @@
-"""``quorate-status``: Pacemaker's view and a live check of every service. No agent imports this package."""
+"""``quorate-status``: what Pacemaker, the sentinels and live checks show. No agent imports this package."""

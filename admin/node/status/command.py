@@ -5,25 +5,31 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache, partial
 
 from quorate.admin.node import access
 from quorate.admin.node.status.model import Report, Verdict
-from quorate.admin.node.status.observation import Observation
+from quorate.admin.node.status.observation import Evidence, Observation
 from quorate.admin.node.status.observe import observe
 from quorate.admin.node.status.report import build_report
 from quorate.lib.cluster.parallel import call_each
-from quorate.lib.cluster.remote import LocalRemote, Remote, Unreachable
+from quorate.lib.cluster.remote import LocalRemote, Remote, TimedOut, Unreachable
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote, is_host_name
 from quorate.lib.errors import Problem, Unavailable
 from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.host import RealHost
+from quorate.lib.system.host import RealHost, Result
 from quorate.lib.system.process import age, read_process
 
-DEFAULT_TIMEOUT = 10
-"""Seconds for the whole report."""
+DEFAULT_TIMEOUT = 15
+"""The limit for the whole report, in seconds."""
+_LOGIN_SHARE, _SHORT_LOGIN_SHARE = 0.4, 0.08
+"""The shares of it for a login, once another node has answered. The short one applies if Pacemaker is missing a node,
+and to the members that the operator has not named. Otherwise a silent node is probably only busy."""
+_NICENESS = -10
 _OWN_TIME, _TRANSPORT_TIME = 1.0, 1.0
 """The seconds of it that are kept for this program's start and output, and for the login to a node and its reply."""
 OBSERVE = ("/usr/sbin/quorate-status", "--observe")
@@ -31,13 +37,18 @@ OBSERVE = ("/usr/sbin/quorate-status", "--observe")
 MEMBERS = ("sh", "-c", "crm_node --name && crm_node --partition")
 """Prints a node's name in the cluster, and then those of all members."""
 LOCAL_HELP = "On a cluster node, do not log in to the other members."
+FULL_HELP = "Run every check now, instead of using the sentinels' recent results, and wait for every node."
 _MAX_NODES = 32
 """The most nodes that Corosync supports. A node that lists more must not make us log in to all of them."""
 _CLEAR_SCREEN = "\x1b[H\x1b[2J"
 
 
-def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEOUT) -> Report:
-    """Check the nodes of *remote* in parallel, and return within *timeout* seconds.
+def collect(
+    remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEOUT, evidence: Evidence = Evidence.RECENT
+) -> Report:
+    """Ask the nodes of *remote* in parallel, and return within *timeout* seconds.
+
+    With recent *evidence*, a silent node is waited for only briefly once another one has answered.
 
     The checks write only to their own test objects, and not at all while a resource is unmanaged. A node of *remote*
     that does not answer is UNKNOWN. If *remote* is this machine, also try to log in to the other members of its own
@@ -50,30 +61,26 @@ def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEO
     access.require_valid_timeout(timeout)
     if isinstance(remote, LocalRemote) and os.geteuid():
         raise Unavailable("checking this node needs root; or name a cluster node with --host")
-    end = time.monotonic() + timeout - min(_OWN_TIME, timeout / 10)
+    inquiry = _Inquiry(timeout, evidence)
     answers: dict[str, Observation] = {}
     no_login: dict[str, str] = {}
 
-    def remaining() -> float:
-        return max(0.1, end - time.monotonic())
-
     def ask(through: Remote, node: str) -> None:
-        limit = remaining() - min(_TRANSPORT_TIME, remaining() / 4)
         try:
-            result = through.run(node, [*OBSERVE, f"{limit:.1f}"], timeout=remaining())
+            if observation := inquiry.ask(through, node, is_named=node in remote.nodes):
+                answers[node] = observation
+        except TimedOut:
+            answers[node] = inquiry.no_answer(node)
         except Unreachable as error:
             if isinstance(error, LoginFailed) and node not in remote.nodes:
                 no_login[node] = str(error)
             else:
                 answers[node] = Observation(node, error=str(error))
-            return
-        missing = Observation(node, error="quorate-status is not installed there; name a cluster node with --host")
-        answers[node] = missing if result.rc == 127 else Observation.decode(node, result.out, result.err)
 
     def ask_others(command: str) -> None:
-        others = _other_members(remote, remaining() / 4)
+        others = _other_members(remote, inquiry.remaining() / 4)
         # A firewall may drop the connection, which is as good as a refusal.
-        no_login.update({node: f"{node}: no answer within {timeout} s" for node in others})
+        no_login.update({node: f"{node}: no answer in time" for node in others})
         try:
             through = SshRemote(others, command)
         except Unavailable as error:
@@ -85,14 +92,81 @@ def collect(remote: Remote, ssh: str | None = None, timeout: int = DEFAULT_TIMEO
     steps: list[Callable[[], None]] = [partial(ask, remote, node) for node in remote.nodes]
     if ssh is not None and isinstance(remote, LocalRemote):
         steps.append(partial(ask_others, ssh))
-    call_each(lambda step: step(), steps, remaining())
+    call_each(lambda step: step(), steps, inquiry.remaining())
     # The threads that are late may still add to both dictionaries.
-    observations = {node: Observation(node, error=f"no answer within {timeout} s") for node in remote.nodes}
+    observations = {node: inquiry.no_answer(node) for node in remote.nodes}
     observations.update(sorted(answers.copy().items()))
     by_name = {observation.node: observation for observation in observations.values()}
     # A host that claims the name of another one must not replace that one's own answer.
     by_name.update({host: observation for host, observation in observations.items() if observation.node == host})
     return build_report(list(by_name.values()), no_login.copy())
+
+
+class _Inquiry:
+    """The requests for one report, which must be ready in *timeout* seconds. Each node is asked in its own thread."""
+
+    def __init__(self, timeout: int, evidence: Evidence) -> None:
+        self._timeout = timeout
+        self._evidence = evidence
+        self._began = time.monotonic()
+        self._limit = timeout - min(_OWN_TIME, timeout / 10)
+        self._has_answer = self._misses_node = False
+
+    def _elapsed(self) -> float:
+        return time.monotonic() - self._began
+
+    def remaining(self) -> float:
+        return max(0.1, self._limit - self._elapsed())
+
+    def no_answer(self, node: str) -> Observation:
+        return Observation(node, error=f"no answer within {self._elapsed():.0f} s", late=True)
+
+    def ask(self, remote: Remote, node: str, *, is_named: bool) -> Observation | None:
+        """Return the observation of *node*, or None if it is silent. Raises Unreachable."""
+        if self._evidence is Evidence.RECENT and not self._responds(remote, node, is_named=is_named):
+            return None
+        # A node that was slow to run one command will also be slow to start the next.
+        transport = _TRANSPORT_TIME + self._elapsed()
+
+        def run(*options: str) -> Result:
+            limit = self.remaining() - min(transport, self.remaining() / 4)
+            return remote.run(node, [*OBSERVE, f"{limit:.1f}", *options], timeout=self.remaining())
+
+        result = run(f"--evidence={self._evidence}")
+        if result.rc == Verdict.UNKNOWN:
+            # Version 0.2.0 rejects that option, and always runs every check.
+            result = run()
+        if result.rc == 127:
+            return Observation(node, error="quorate-status is not installed there; name a cluster node with --host")
+        observation = Observation.decode(node, result.out, result.err)
+        if observation.crm_mon:
+            self._has_answer = True
+        if observation.missing_nodes():
+            self._misses_node = True
+        return observation
+
+    def _login_limit(self, *, is_named: bool) -> float:
+        if not self._has_answer:
+            return self._limit
+        return self._timeout * (_LOGIN_SHARE if is_named and not self._misses_node else _SHORT_LOGIN_SHARE)
+
+    def _responds(self, remote: Remote, node: str, *, is_named: bool) -> bool:
+        """Tell a node that is off or frozen from one whose checks take time. Raises Unreachable."""
+        errors: list[Exception] = []
+
+        def log_in() -> None:
+            try:
+                remote.run(node, ["true"], timeout=self.remaining())
+            except Exception as error:
+                errors.append(error)
+
+        login = threading.Thread(target=log_in, daemon=True)
+        login.start()
+        while login.is_alive() and self._elapsed() < self._login_limit(is_named=is_named):
+            login.join(0.05)
+        if errors:
+            raise errors[0]
+        return not login.is_alive()
 
 
 def _other_members(local: Remote, timeout: float) -> list[str]:
@@ -105,13 +179,17 @@ def _other_members(local: Remote, timeout: float) -> list[str]:
     return sorted(set(filter(is_host_name, names)) - {*local.nodes, *names[:1]})[:_MAX_NODES]
 
 
-def _observe_here(seconds: float) -> Observation:
+def _observe_here(seconds: float, evidence: Evidence) -> Observation:
     """Return this node's observation by the time this process is *seconds* old. A busy node starts Python slowly."""
+    if evidence is Evidence.RECENT:
+        # This needs little CPU time, but it needs it most when the node has none to spare.
+        with suppress(OSError):
+            os.nice(_NICENESS)
     host = RealHost()
     own = read_process(host, os.getpid())
     # The bounds are for containers whose /proc/uptime is not the kernel's.
     used = min(max(0.0, age(host, own)), seconds / 2) if own else 0.0
-    return observe(host, Deadline(host.clock, seconds - used))
+    return observe(host, Deadline(host.clock, seconds - used), evidence)
 
 
 def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None) -> int:
@@ -151,6 +229,7 @@ def argument_parser() -> argparse.ArgumentParser:
     )
     access.add_options(parser)
     parser.add_argument("--local", action="store_true", help=LOCAL_HELP)
+    parser.add_argument("--full", action="store_true", help=FULL_HELP)
     parser.add_argument("--json", action="store_true", help="print JSON, one line per report")
     parser.add_argument("--watch", type=int, nargs="?", const=5, metavar="SECONDS", help="repeat (default: every 5 s)")
     parser.add_argument(
@@ -168,6 +247,13 @@ def argument_parser() -> argparse.ArgumentParser:
         metavar="SECONDS",
         help="print this node's raw results within this time, for another machine",
     )
+    parser.add_argument(
+        "--evidence",
+        type=Evidence,
+        choices=list(Evidence),
+        default=Evidence.FULL,
+        help="with --observe: use the sentinel's latest results, only newer ones, or none (default)",
+    )
     return parser
 
 
@@ -178,13 +264,14 @@ def main() -> int:
     except SystemExit as error:
         return int(Verdict.UNKNOWN) if error.code else 0
     if options.observe is not None:
-        print(_observe_here(options.observe).encode())
+        print(_observe_here(options.observe, options.evidence).encode())
         return 0
     # One Remote for all reports, so that --watch keeps its connections. Without --host, --ssh reaches the peers.
     remote = cache(lambda: access.connect(options.hosts, options.ssh) if options.hosts else LocalRemote())
+    evidence = Evidence.FULL if options.full else Evidence.RECENT
     try:
         return show(
-            lambda: collect(remote(), None if options.local else options.ssh, options.timeout),
+            lambda: collect(remote(), None if options.local else options.ssh, options.timeout, evidence),
             as_json=options.json,
             watch=options.watch,
         )

@@ -40,6 +40,7 @@ class Row:
         affected_by: The :attr:`label` of the row that has the root cause, if this row's problem only follows from it.
         withdrawn: Whether its sentinel has taken it out of HAProxy and the DNS aliases.
         concerns: In a node's warning about an instance that clients can still use, the resource of that instance.
+        age: The seconds since its sentinel's successful check began, unless the full live check has replaced that.
     """
 
     resource: str
@@ -53,6 +54,7 @@ class Row:
     affected_by: str = ""
     withdrawn: bool = False
     concerns: str = ""
+    age: float | None = None
 
     @property
     def label(self) -> str:
@@ -159,6 +161,11 @@ class Report:
         )
         aliases = {name: {"RECORDS": ", ".join(nodes) or "none"} for name, nodes in self.aliases.items()}
         lines += _table("DNS ALIAS", ["RECORDS"], aliases)
+        if ages := [row.age for row in self.rows if row.age is not None]:
+            lines += [
+                "",
+                f"The sentinels' results are up to {max(ages):.0f} s old. To check everything now, add --full.",
+            ]
         if self.indirect:
             lines += [
                 "",
@@ -209,7 +216,7 @@ def _cell(row: Row) -> str:
     if row.affected_by:
         state = "affected"
     elif row.answers is None:
-        state = "not checked" if row.verdict is Verdict.UNKNOWN else row.replication
+        state = row.replication or ("not checked" if row.verdict is Verdict.UNKNOWN else "")
         state = "UNUSABLE" if row.verdict is Verdict.WARNING and row.pacemaker in crm_mon.ACTIVE_ROLES else state
     elif row.verdict is Verdict.UNKNOWN:
         state = "not verified"

@@ -4,15 +4,29 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict, dataclass, field
+from enum import StrEnum
 from typing import Any
 
 from quorate.admin.node.status.indirect import Symptom
 from quorate.agents.sentinel.readiness import UNKNOWN
+from quorate.lib.cluster.crm_mon import parse as parse_crm_mon
+from quorate.lib.errors import Failed
 from quorate.lib.redact import redact
 from quorate.lib.untrusted import decode_json
 
 PACEMAKER_DOWN = "Pacemaker does not respond"
 """The *error* of an Observation if crm_mon has failed. One that is only late shows nothing."""
+
+
+class Evidence(StrEnum):
+    """What shows that an instance is ready. An instance for which that is missing gets the full live check."""
+
+    RECENT = "recent"
+    """The latest result of its sentinel, which itself discards a result whose successor is overdue."""
+    FRESH = "fresh"
+    """A check that its sentinel began after the request, and so after any change that the caller has made."""
+    FULL = "full"
+    """Only the full live check."""
 
 
 @dataclass(frozen=True)
@@ -42,6 +56,7 @@ class Check:
         diverged: Whether the problem is that it may have writes which its peers lack.
         unverified: Whether the problem is only that the check could not do what a client does.
         late: Whether the problem is only that the time for the status was over before the check's own timeout.
+        brief: Whether it has left the expensive parts to the sentinel and the monitors.
         cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
         missing_safeguard: A protection that it should have and lacks, although clients can use it.
         unreplicated: Describes the queues of a broker's cluster that have too few replicas.
@@ -57,6 +72,7 @@ class Check:
     diverged: bool = False
     unverified: bool = False
     late: bool = False
+    brief: bool = False
     cluster: str = ""
     members: list[str] = field(default_factory=list)
     member: str = ""
@@ -67,11 +83,15 @@ class Check:
 
 @dataclass(frozen=True)
 class Readiness:
-    """A sentinel's latest verdict on one instance. See :mod:`quorate.agents.sentinel.readiness`."""
+    """A sentinel's latest verdict on one instance. See :mod:`quorate.agents.sentinel.readiness`.
+
+    *age* is the seconds since the check began that found it ready. A sentinel of version 0.2.0 sends none.
+    """
 
     state: str = UNKNOWN
     reason: str = ""
     withdrawn: bool = False
+    age: float | None = None
 
 
 @dataclass(frozen=True)
@@ -91,9 +111,9 @@ class Records:
     error: str = ""
 
 
-READINESS_SHAPE = {str: {str: {"state": str, "reason": str, "withdrawn": bool}}}
+READINESS_SHAPE = {str: {str: {"state": str, "reason": str, "withdrawn": bool, "age": (float, type(None))}}}
 _CHECK = {
-    **dict.fromkeys(("running", "joining", "diverged", "unverified", "late"), bool),
+    **dict.fromkeys(("running", "joining", "diverged", "unverified", "late", "brief"), bool),
     **dict.fromkeys(("problem", "replication", "cluster", "member", "missing_safeguard", "unreplicated"), str),
     "answers": (bool, type(None)),
     "peers": {str: bool},
@@ -108,6 +128,7 @@ _OBSERVATION = {
     "reported": {str: str},
     "aliases": {str: {"name": str, "targets": [str], "listed": [str], "absent": [str], "error": str}},
     "peers": {str: [str]},
+    "late": bool,
 }
 
 
@@ -128,6 +149,7 @@ class Observation:
         reported: The reason for its sentinel's last report to Pacemaker, by resource id.
         aliases: The records of each dns-alias resource.
         peers: The configured nodes of each database and broker, by resource id.
+        late: Whether the *error* is only that something did not answer in time.
     """
 
     node: str
@@ -139,6 +161,14 @@ class Observation:
     reported: dict[str, str] = field(default_factory=dict)
     aliases: dict[str, Records] = field(default_factory=dict)
     peers: dict[str, list[str]] = field(default_factory=dict)
+    late: bool = False
+
+    def missing_nodes(self) -> list[str]:
+        """Return the nodes that Pacemaker has lost or shows as offline, or none if it has not answered."""
+        try:
+            return [node.name for node in parse_crm_mon(self.crm_mon).nodes if not node.online]
+        except (Failed, ValueError):
+            return []
 
     def encode(self) -> str:
         """Return one line of JSON."""
@@ -161,6 +191,7 @@ class Observation:
                 fields.get("reported", {}),
                 {name: Records(**records) for name, records in fields.get("aliases", {}).items()},
                 fields.get("peers", {}),
+                late=fields.get("late", False),
             )
         except (KeyError, TypeError, ValueError):
             return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")

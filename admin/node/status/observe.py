@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -17,7 +17,9 @@ from quorate.admin.node.status.observation import (
     READINESS_SHAPE,
     Backend,
     Check,
+    Evidence,
     Observation,
+    Readiness,
     Records,
     parse_readiness,
 )
@@ -26,7 +28,8 @@ from quorate.agents.common.clustered import Clustered, Diverged, Joining
 from quorate.agents.network.dns_alias import Alias, DnsAlias
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.rabbitmq.server.ctl import TOOL_TIMED_OUT, ControlError
+from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, TIMEOUT, TOOL_TIMED_OUT, ControlError
+from quorate.agents.sentinel.readiness import READY, UNKNOWN
 from quorate.agents.sentinel.reporter import REPORTED
 from quorate.lib.cluster import crm_mon
 from quorate.lib.errors import Problem
@@ -59,68 +62,140 @@ VERDICT_TIME, REFRESH_TIME = 0.6, 0.5
 CHECK_TIME = 20.0
 """Seconds that are kept for each check. If there is more time, the checks take turns: started together, twenty of them
 can overload a small node, and then report their own timeouts."""
+LIVE_SHARE, DETAIL_SHARE = 0.65, 0.45
+"""With recent evidence: the share of the time limit for the live checks, and the share of that for one which only adds
+detail to the sentinel's result."""
+FRESH_TIME, FRESH_POLL_INTERVAL = 7.0, 0.5
+"""Seconds to wait for the sentinel's next results, and between two requests for them."""
+OVERVIEW_LIFETIME = 2.0
+"""Seconds by which the answers of Pacemaker and the sentinel may be older than the checks."""
 _LATE = Check(True, None, "The check did not finish in time", late=True)
-_SENTINEL_SHAPE = {"readiness": READINESS_SHAPE, "reports": [dict.fromkeys(("instance", "reason", "outcome"), str)]}
+_SENTINEL_SHAPE = {
+    "node": str,
+    "readiness": READINESS_SHAPE,
+    "reports": [dict.fromkeys(("instance", "reason", "outcome"), str)],
+}
+_PACEMAKER, _SENTINEL = ("crm_mon", ""), ("sentinel", "")
+_Results = dict[tuple[str, str], Any]
+"""The result of each job, by its kind and the resource id."""
 
 
-def observe(host: Host, deadline: Deadline) -> Observation:
-    """Check the services of this node in parallel, and return by *deadline* with the results that have arrived.
+def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) -> Observation:
+    """Ask Pacemaker and the sentinel, check what they leave open, and return by *deadline* with what has arrived.
 
     Call this as root, and without other threads. The services are checked even if Pacemaker is down.
     """
     nodes: list[Node] = []
-    overview: dict[tuple[str, str], Job] = {
-        ("crm_mon", ""): partial(_ask_pacemaker, host, deadline),
-        ("sentinel", ""): partial(_ask_sentinel, host, deadline),
-    }
+    results: _Results = {}
     try:
-        host.call_with_timeout(lambda: nodes.append(Node(host, Request(), registry.BY_NAME)), deadline.length / 2)
-        node, end = nodes[0], deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
-        jobs = _jobs(node, end)
+        # This comes first and alone, so that a node without CPU time for anything else still delivers it.
+        results |= _overview(host, deadline.share(0.6))
+        asked_at = host.clock.monotonic()
+        host.call_with_timeout(
+            lambda: nodes.append(Node(host, Request(), registry.BY_NAME)), deadline.at_most(deadline.length / 2)
+        )
+        node = nodes[0]
+        verdicts = _own_verdicts(node, results.get(_SENTINEL, {})) if evidence is Evidence.RECENT else {}
+        if evidence is Evidence.FRESH:
+            verdicts = _await_verdicts(node, asked_at, deadline.share(0.4).within(FRESH_TIME))
+        end = deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
+        if evidence is Evidence.RECENT:
+            end = end.within(deadline.length * LIVE_SHARE)
+        jobs = _jobs(node, end, evidence, verdicts, _observation_of(results).missing_nodes())
         peers = {
             service.resource.id: list(service.peers)
             for service in node.services()
             if isinstance(service.agent, Clustered)
         }
-        results = run_forked(overview | jobs, deadline.remaining() - REFRESH_TIME, end.remaining() - CHECK_TIME)
-        # Pacemaker's view should not be older than the checks.
-        results |= run_forked(overview, deadline.remaining())
+        spread = 0.0 if evidence is Evidence.RECENT else end.remaining() - CHECK_TIME
+        results |= run_forked(jobs, end.remaining() + VERDICT_TIME, spread)
+        if host.clock.monotonic() - asked_at > OVERVIEW_LIFETIME:
+            results |= _overview(host, deadline.within(QUERY_TIMEOUT))
     except TimeoutError as cause:
-        return Observation("", error=f"Reading the CIB {cause}")
+        return replace(_observation_of(results), error=f"Reading the CIB {cause}", late=True)
     except (Problem, OSError) as cause:
-        return Observation("", error=str(cause))
+        return replace(_observation_of(results), error=str(cause), late=False)
 
     def each_of(wanted: str) -> dict[str, Any]:
         return {name: results.get((kind, name), _LATE) for kind, name in jobs if kind == wanted}
 
     symptoms, error = results.get(("symptoms", ""), ([], f"{node.name} did not get the other nodes' states in time"))
-    view = results.get(("crm_mon", ""))
-    if view is None or view.rc:
-        error = PACEMAKER_DOWN if view else "crm_mon did not answer in time"
-    sentinel = results.get(("sentinel", ""), {})
-    reports = [report for report in sentinel.get("reports", ()) if report["outcome"].startswith(REPORTED)]
-    return Observation(
-        node.name,
-        view.out if view and not view.rc else "",
-        each_of("check") | {name: result for name, result in each_of("proxy").items() if not result.late},
-        error,
-        symptoms,
-        parse_readiness(sentinel.get("readiness", {})),
-        {report["instance"]: redact(report["reason"]) for report in reports},
-        {name: result for (kind, name), result in results.items() if kind == "alias"},
-        peers,
+    overview = _observation_of(results)
+    return replace(
+        overview,
+        node=node.name,
+        checks=each_of("check") | {name: result for name, result in each_of("proxy").items() if not result.late},
+        error=overview.error or error,
+        symptoms=symptoms,
+        aliases={name: result for (kind, name), result in results.items() if kind == "alias"},
+        peers=peers,
     )
 
 
-def _jobs(node: Node, deadline: Deadline) -> dict[tuple[str, str], Job]:
-    """Return what to run for the resources of *node*, by the kind of its result and the resource id."""
+def _overview(host: Host, deadline: Deadline) -> _Results:
+    jobs: dict[tuple[str, str], Job] = {
+        _PACEMAKER: partial(_ask_pacemaker, host, deadline),
+        _SENTINEL: partial(_ask_sentinel, host, deadline),
+    }
+    return run_forked(jobs, deadline.remaining())
+
+
+def _observation_of(overview: _Results) -> Observation:
+    """Return what Pacemaker and the sentinel have answered."""
+    view, sentinel = overview.get(_PACEMAKER), overview.get(_SENTINEL, {})
+    reports = [report for report in sentinel.get("reports", ()) if report["outcome"].startswith(REPORTED)]
+    observation = Observation(
+        sentinel.get("node", ""),
+        readiness=parse_readiness(sentinel.get("readiness", {})),
+        reported={report["instance"]: redact(report["reason"]) for report in reports},
+    )
+    if view is None:
+        return replace(observation, error="crm_mon did not answer in time", late=True)
+    return replace(observation, error=PACEMAKER_DOWN) if view.rc else replace(observation, crm_mon=view.out)
+
+
+def _own_verdicts(node: Node, sentinel: Mapping[str, Any]) -> dict[str, Readiness]:
+    """Return the results for the instances of *node* in the *sentinel*'s answer, by resource id."""
+    verdicts = parse_readiness(sentinel.get("readiness", {})).get(node.name, {})
+    return {name: verdict for name, verdict in verdicts.items() if verdict.state != UNKNOWN}
+
+
+def _await_verdicts(node: Node, since: float, deadline: Deadline) -> dict[str, Readiness]:
+    """Return the sentinel's successful checks that began after the monotonic time *since*, by resource id.
+
+    Waits until *deadline* for those of the ready instances, which costs the services less than another check.
+    """
+    clock = node.host.clock
+    while True:
+        elapsed = clock.monotonic() - since
+        verdicts = _own_verdicts(node, next(_ask_sentinel(node.host, deadline), {}))
+        ages = {name: verdict.age for name, verdict in verdicts.items() if verdict.age is not None}
+        fresh = {name: verdicts[name] for name, age in ages.items() if age < elapsed}
+        if len(fresh) == len(ages) or deadline.remaining() < 2 * FRESH_POLL_INTERVAL:
+            return fresh
+        clock.sleep(FRESH_POLL_INTERVAL)
+
+
+def _jobs(
+    node: Node, deadline: Deadline, evidence: Evidence, verdicts: Mapping[str, Readiness], missing: Collection[str]
+) -> dict[tuple[str, str], Job]:
+    """Return what to run for the resources of *node*, given the sentinel's *verdicts* that count as *evidence*."""
     services = [service for service in node.services() if service.is_ours and node.source == "cib"]
     jobs: dict[tuple[str, str], Job] = {("symptoms", ""): partial(_symptoms, node, services)}
+    degraded = {symptom.resource for symptom in degraded_monitors(node.cib) if symptom.node == node.name}
     for service in services:
         # In this action, Agent.may_change() refuses a test write while the resource is unmanaged.
         service.agent.context.action, service.agent.deadline = "status", deadline
         if isinstance(service.agent, Daemon):
-            jobs["check", service.resource.id] = partial(check, service.agent, node)
+            if verdict := verdicts.get(service.resource.id):
+                looks_right = verdict.state == READY
+                if evidence is Evidence.RECENT:
+                    service.agent.deadline = deadline.share(DETAIL_SHARE)
+            else:
+                # A service for which the sentinel has no readiness check is covered by its monitors.
+                looks_right = evidence is Evidence.RECENT and not service.agent.readiness_interval
+            brief = looks_right and service.resource.id not in degraded
+            jobs["check", service.resource.id] = partial(check, service.agent, node, missing, brief=brief)
         elif isinstance(service.agent, DnsAlias):
             jobs["alias", service.resource.id] = partial(_read_records, service.agent, node.cib)
     for resource in node.resources if node.source == "cib" else ():
@@ -137,13 +212,13 @@ def is_foreign_proxy(agent: str) -> bool:
 def _ask_pacemaker(host: Host, deadline: Deadline) -> Iterator[Result]:
     # This timeout ends first, so that crm_mon is not left behind.
     timeout = deadline.at_most(deadline.remaining() - 0.1)
-    result = host.run(crm_mon.COMMAND, timeout=min(timeout, deadline.length * 0.7), env=systemd.ENVIRONMENT)
+    result = host.run(crm_mon.COMMAND, timeout=timeout, env=systemd.ENVIRONMENT)
     if result.rc != TIMED_OUT:
         yield result
 
 
 def _ask_sentinel(host: Host, deadline: Deadline) -> Iterator[dict[str, Any]]:
-    with suppress(HealthCheckError):
+    with suppress(HealthCheckError, ValueError):
         with Connection(host, f"{RUN_DIR}/sentinel.sock", deadline.within(QUERY_TIMEOUT)) as connection:
             connection.send(b"status\n")
             reply = b""
@@ -161,9 +236,15 @@ def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Sympto
         yield [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
 
 
-def check(agent: Daemon, node: Node) -> Iterator[Check]:
-    """Run the live check of *agent* by its ``deadline``. Yield the verdict, and again whenever it has more detail."""
-    yield (result := _check_instance(agent))
+def check(agent: Daemon, node: Node, missing: Collection[str] = (), *, brief: bool = False) -> Iterator[Check]:
+    """Run the live check of *agent* by its ``deadline``. Yield the verdict, and again whenever it has more detail.
+
+    A *brief* check becomes a full one if it finds a problem. The *missing* nodes are not contacted.
+    """
+    yield (result := replace(_check_instance(agent, brief=brief), brief=brief))
+    if brief and result.running and result.problem and not result.late:
+        full = _check_instance(agent)
+        yield (result := result if full.late else full)
     if not result.answers:
         return
     if isinstance(agent, Clustered):
@@ -172,7 +253,10 @@ def check(agent: Daemon, node: Node) -> Iterator[Check]:
             if view := agent.membership():
                 yield (result := replace(result, cluster=view.cluster, members=list(view.members), member=view.own))
     if result.unverified or not result.problem:
-        yield (result := replace(result, peers=_reach_peers(agent, node)))
+        yield (result := replace(result, peers=_reach_peers(agent, node, missing)))
+        if brief and isinstance(agent, RabbitMQ):
+            # Each of the remaining questions would start an Erlang VM.
+            return
         # Last, because it can take a second of CPU time and says nothing about clients.
         if isinstance(agent, Clustered):
             with suppress(HealthCheckError, OcfError):
@@ -182,7 +266,7 @@ def check(agent: Daemon, node: Node) -> Iterator[Check]:
                 yield replace(result, unreplicated=agent.unreplicated_queues())
 
 
-def _check_instance(agent: Daemon) -> Check:
+def _check_instance(agent: Daemon, *, brief: bool = False) -> Check:
     process = None
     try:
         # During maintenance, no monitor adopts a server that was restarted by hand.
@@ -193,7 +277,7 @@ def _check_instance(agent: Daemon) -> Check:
             return Check(False, False, "The service is not running")
         if process.stopped:
             return Check(False, False, f"{process.comm} (pid {process.pid}) is suspended")
-        replication = agent.inspect()
+        replication = agent.inspect_briefly() if brief else agent.inspect()
         servers = agent.servers(agent.check_deadline()) if isinstance(agent, Haproxy) else []
         ignored = redact("; ".join(agent.params.ignored))
         return Check(True, True, ignored, replication, unverified=bool(ignored), backends=list(map(_backend, servers)))
@@ -209,12 +293,17 @@ def _check_instance(agent: Daemon) -> Check:
     except Diverged as error:
         return Check(bool(process), bool(process), redact(error.reason), diverged=True)
     except OcfError as error:
-        if isinstance(error, ControlError) and error.status in (TIMED_OUT, TOOL_TIMED_OUT):
+        if isinstance(error, ControlError) and _lacked_time(error, agent.deadline):
             return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.reason}"))
         joining, unverified = isinstance(error, Joining), isinstance(error, Unverified)
         return Check(True, True, redact(error.reason), joining=joining, unverified=unverified)
     except Exception as error:
         return Check(True, None, redact(f"The check failed: {type(error).__name__}: {error}"))
+
+
+def _lacked_time(error: ControlError, deadline: Deadline) -> bool:
+    """Return whether RabbitMQ's tool was too slow, or the broker had less than its usual time to answer."""
+    return error.status in (TIMED_OUT, TOOL_TIMED_OUT) or (error.status == EX_TEMPFAIL and deadline.length < TIMEOUT)
 
 
 def _backend(server: haproxy.Server) -> Backend:
@@ -261,7 +350,7 @@ def _colocated_with(cib: Element, resource: str) -> list[str]:
     return [primitive.attrib["id"] for target in targets for primitive in target.iter("primitive")]
 
 
-def _reach_peers(agent: Daemon, node: Node) -> dict[str, bool]:
+def _reach_peers(agent: Daemon, node: Node, missing: Collection[str]) -> dict[str, bool]:
     """Connect to the service on the other nodes. Their own checks use the loopback interface and miss a firewall."""
     endpoint = agent.listens_on()
     addresses = {name: node_addresses[0] for name, node_addresses in node.addresses.items() if node_addresses}
@@ -272,4 +361,4 @@ def _reach_peers(agent: Daemon, node: Node) -> dict[str, bool]:
     # A service may be bound to another network than Corosync's, and is then assumed to be so on all nodes.
     if node.name not in addresses or not reaches(node.name):
         return {}
-    return {name: reaches(name) for name in addresses if name != node.name}
+    return {name: reaches(name) for name in addresses if name != node.name and name not in missing}

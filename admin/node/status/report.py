@@ -35,6 +35,7 @@ _READY_BY_SENTINEL = "ready (sentinel)"
 _RESTORE_QUORUM = "restore quorum first"
 _END_MAINTENANCE = "end the maintenance, because no test write is made until then"
 _WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
+_WAIT_LONGER = "{node} is busy, hung or off; to wait longer for it, add --timeout 60"
 _CONFIRM_OFF = "Only if you have seen that it is off, run: stonith_admin --confirm {node}"
 _CLEAN_UP = "correct the cause, then run: quorate-recover {resource} --cleanup"
 
@@ -58,7 +59,7 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
     by_node = {observation.node: observation for observation in observations}
     view = _cluster_view(observations)
     if view is None:
-        return Report(tuple(_rows_without_pacemaker(observations)))
+        return Report((*_rows_without_pacemaker(observations), *_rows_from_sentinels(by_node)))
     view = _with_sentinels_reasons(view, by_node)
     rows = list(_cluster_rows(view))
     unavailable = []
@@ -198,6 +199,8 @@ def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row
             yield cluster_row(
                 "down", Verdict.CRITICAL, observation.error, "systemctl start pacemaker", observation.node
             )
+        elif observation.late:
+            yield _not_checked(CLUSTER, observation.node, "unknown", observation)
         else:
             advice = "use --host USER@HOST with a node that runs Pacemaker, and that needs no prompt to log in"
             yield replace(_not_checked(CLUSTER, observation.node, "unknown", observation), advice=advice)
@@ -207,6 +210,20 @@ def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row
                 verdict = Verdict.UNKNOWN if check.answers is None or check.unverified else Verdict.WARNING
                 row = replace(row, verdict=verdict, advice="see the troubleshooting guide")
             yield row
+
+
+def _rows_from_sentinels(observations: Mapping[str, Observation]) -> Iterator[Row]:
+    """Yield what the sentinels know about the nodes without live checks, for a report without Pacemaker's state."""
+    known = {node: verdicts for source in observations.values() for node, verdicts in source.readiness.items()}
+    for node, verdicts in known.items():
+        if node in observations and observations[node].checks:
+            continue
+        for resource, readiness in verdicts.items():
+            row = Row(resource, node, "unknown", withdrawn=readiness.withdrawn, age=readiness.age)
+            if _is_out_of_service(readiness, None):
+                yield _not_ready(row, readiness, None)
+            elif readiness.state == READY:
+                yield replace(row, replication=_READY_BY_SENTINEL)
 
 
 def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
@@ -272,6 +289,7 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
         readiness, check = _readiness(observations, resource, node), _check_of(observations, resource, node)
         late, check = (check, None) if check and check.late else (None, check)
         row = replace(_active_row(view, instance, check), withdrawn=bool(readiness and readiness.withdrawn))
+        row = replace(row, age=readiness.age if readiness and (check is None or check.brief) else None)
         if not check and (problem := lost.get(node)):
             # Pacemaker shows the resources of a lost node as Started until it has been fenced.
             state, advice = problem
@@ -283,7 +301,8 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
         elif check or row.verdict or instance.agent not in _CHECKED_AGENTS:
             yield row
         elif observation and not late:
-            yield _not_checked(resource, node, row.pacemaker, observation)
+            known = _READY_BY_SENTINEL if readiness and readiness.state == READY else ""
+            yield replace(_not_checked(resource, node, row.pacemaker, observation), replication=known, age=row.age)
         elif readiness and readiness.state == READY:
             yield replace(row, replication=_READY_BY_SENTINEL)
         elif late:
@@ -303,8 +322,8 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
 
 
 def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
-    """Return whether the sentinel's verdict counts against an instance. A live *check* is newer, but steers nothing."""
-    return readiness.withdrawn or (readiness.state == NOT_READY and check is None)
+    """Return whether the sentinel's verdict counts against an instance. A full *check* is newer, but steers nothing."""
+    return readiness.withdrawn or (readiness.state == NOT_READY and (check is None or check.brief))
 
 
 def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
@@ -323,7 +342,7 @@ def _with_symptom(row: Row, symptom: Symptom, readiness: Readiness | None) -> It
     if symptom.degraded and readiness and readiness.state == READY:
         yield replace(row, replication=_READY_BY_SENTINEL)
         cause = f"{row.resource} is ready for clients. {symptom.problem}"
-        step = "run quorate-status --timeout 60 on {node}"
+        step = "run quorate-status --full --timeout 60 on {node}"
         yield replace(cluster_row("degraded", Verdict.WARNING, cause, step, row.node), concerns=row.resource)
     else:
         step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
@@ -361,6 +380,8 @@ def _cannot_connect(observations: Mapping[str, Observation], resource: str, node
 def _not_checked(resource: str, node: str, state: str, observation: Observation | None) -> Row:
     cause = f"Not checked: {observation.error if observation and observation.error else 'the node sent no result'}"
     step = "make sure that {node} is up, and that you can run quorate-status there as root without a prompt"
+    if observation and observation.late:
+        step = _WAIT_LONGER
     return Row(resource, node, state, verdict=Verdict.UNKNOWN, cause=cause, advice=step)
 
 

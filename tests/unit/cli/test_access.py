@@ -79,16 +79,16 @@ def test_ssh_without_a_host_does_not_run_on_this_machine(command: str) -> None:
 def test_status_without_a_host_uses_ssh_for_the_peers(monkeypatch: pytest.MonkeyPatch) -> None:
     calls = []
 
-    def collect(remote: Remote, ssh: str, timeout: int) -> Report:
-        calls.append((type(remote), ssh))
+    def collect(remote: Remote, ssh: str, timeout: int, evidence: str) -> Report:
+        calls.append((type(remote), ssh, evidence))
         return Report.of_error("not checked")
 
     monkeypatch.setattr("quorate.cli.status.collect", collect)
     monkeypatch.setattr(status_command, "collect", collect)
-    monkeypatch.setattr(sys, "argv", ["quorate-status", "--ssh", "ssh -p 2222"])
+    monkeypatch.setattr(sys, "argv", ["quorate-status", "--ssh", "ssh -p 2222", "--full"])
     status_command.main()
     quorate_command.main(["status", *sys.argv[1:]], standalone_mode=False)
-    assert calls == [(LocalRemote, "ssh -p 2222")] * 2
+    assert calls == [(LocalRemote, "ssh -p 2222", "full")] * 2
 
 
 def test_lab_and_host_exclude_each_other() -> None:

@@ -11,6 +11,11 @@ from unittest.mock import patch
 
 import pytest
 
+from quorate.admin.node.doctor.node import Node, Request
+from quorate.admin.node.doctor.resources import Resource
+from quorate.admin.node.status.observation import Check
+from quorate.admin.node.status.observe import check
+from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks import amqp_check
 from quorate.agents.rabbitmq.checks.status_cache import parse_links
 from quorate.agents.rabbitmq.state import DATA, RUN
@@ -21,7 +26,7 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeClock, FakeCluster, FakeHost
 from tests.support.fake_tls import TlsSocket, issue, server
-from tests.support.rabbit_node import RabbitNode, publish_states, started
+from tests.support.rabbit_node import PEERS, RabbitNode, publish_states, started
 
 LOGIN = "/etc/quorate/probe.login"
 BROKERS = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
@@ -273,6 +278,24 @@ def monitor(cluster: FakeCluster, amqp: FakeAmqp) -> MonitorRunner:
 
 
 STATUS = ["cluster_status"]
+
+
+def test_a_brief_check_runs_no_tool_until_a_link_changes(monitor: MonitorRunner) -> None:
+    def brief_check() -> Check:
+        resource = Resource("rabbitmq", "ocf:quorate:rabbitmq", PEERS)
+        node = Node(monitor.node.host, Request("n1", [resource]), {"rabbitmq": RabbitMQ})
+        agent = node.services()[0].agent
+        assert isinstance(agent, RabbitMQ)
+        with patch.object(RabbitMQ, "check_readiness"):
+            return list(check(agent, node, brief=True))[-1]
+
+    monitor.connect(TO_N2, FROM_N3)
+    monitor()
+    monitor.node.host.ran.clear()
+    assert (brief_check().members, monitor.node.host.ran) == (["n1", "n2", "n3"], [])
+    monitor.connect(TO_N2)
+    monitor.node.status = {"partitions": {"rabbit@n1": ["rabbit@n3"]}}
+    assert "partitions" in brief_check().problem
 
 
 def test_status_is_cached_while_the_links_are_unchanged(monitor: MonitorRunner, amqp: FakeAmqp) -> None:

@@ -310,3 +310,9 @@ def test_running_daemon_exchanges_reports_with_a_new_peer(tmp_path_factory: pyte
             assert n1.request(needs_restart).startswith("error: ")
         assert n1.request("peers n1=127.0.0.1") == "ok\n"
         assert "n2" not in n1.status()["readiness"]
+
+
+def test_only_a_ready_instance_has_an_age(site: Site) -> None:
+    assert 0 <= site.n2.view("n1")["age"] < 60
+    site.withdraw_n1()
+    assert site.n1.view()["age"] is None

@@ -7,12 +7,14 @@ import os
 import signal
 import time
 from collections.abc import Iterator
+from unittest.mock import Mock
 
 import pytest
 
 from quorate.admin.node.status import observe
 from quorate.admin.node.status.forked import run_forked
-from quorate.admin.node.status.observation import Backend, Observation, Readiness, Records
+from quorate.admin.node.status.observation import Backend, Evidence, Observation, Readiness, Records
+from quorate.agents.common.clustered import Diverged
 from quorate.agents.galera.agent import Galera
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR
 from quorate.lib.ocf.readiness import Unverified
@@ -46,11 +48,12 @@ def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
     host.files.make_dir(RUN_DIR, 0o700)
     host.files.write(PID_FILE.path("db"), PidRecord(server.pid, server.start).encode())
     monkeypatch.setattr(Galera, "inspect", lambda _: "Synced")
+    monkeypatch.setattr(Galera, "inspect_briefly", lambda _: "Brief")
     return host
 
 
-def observed(host: FakeHost, seconds: float = 60) -> Observation:
-    return Observation.decode("host", observe.observe(host, Deadline(host.clock, seconds)).encode(), "")
+def observed(host: FakeHost, seconds: float = 60, evidence: Evidence = Evidence.FULL) -> Observation:
+    return Observation.decode("host", observe.observe(host, Deadline(host.clock, seconds), evidence).encode(), "")
 
 
 def test_a_job_that_hangs_or_fails_keeps_its_earlier_result(capfd: pytest.CaptureFixture[str]) -> None:
@@ -159,3 +162,50 @@ def test_a_node_reports_the_peers_of_its_database(host: FakeHost) -> None:
     peers = '<instance_attributes><nvpair name="peers" value="n1=192.0.2.1 n2=192.0.2.2"/></instance_attributes>'
     host.commands["cibadmin"] = Result(0, CIB.replace('"galera"/>', f'"galera">{peers}</primitive>'), "")
     assert observed(host).peers == {"db": ["n1", "n2"]}
+
+
+def serve_verdict(host: FakeHost, **verdict: object) -> None:
+    document = {"node": "n1", "readiness": {"n1": {"db": verdict}}}
+    host.serve(f"{RUN_DIR}/sentinel.sock", json.dumps(document).encode() + b"\n")
+
+
+@pytest.mark.parametrize(
+    ("evidence", "state", "age", "brief"),
+    [
+        (Evidence.RECENT, "ready", 9.0, True),
+        (Evidence.RECENT, "not ready", None, False),
+        (Evidence.RECENT, "unknown", None, False),
+        (Evidence.FRESH, "ready", 2.0, True),
+        (Evidence.FRESH, "ready", 9.0, False),
+        (Evidence.FRESH, "ready", None, False),
+        (Evidence.FULL, "ready", 0.0, False),
+    ],
+)
+def test_the_full_check_runs_only_without_other_evidence(
+    host: FakeHost, evidence: Evidence, state: str, age: float | None, brief: bool
+) -> None:
+    serve_verdict(host, state=state, age=age)
+    check = observed(host, evidence=evidence).checks["db"]
+    assert (check.brief, check.replication) == (brief, "Brief" if brief else "Synced")
+
+
+def test_a_degraded_monitor_gets_the_full_check(host: FakeHost) -> None:
+    history = '<lrm_resource id="db"><lrm_rsc_op interval="60000" rc-code="190"/></lrm_resource>'
+    cib = CIB.replace("</cib>", f'<status><node_state uname="n1">{history}</node_state></status></cib>')
+    host.commands["cibadmin"] = Result(0, cib, "")
+    serve_verdict(host, state="ready", age=0.5)
+    assert observed(host, evidence=Evidence.RECENT).checks["db"].replication == "Synced"
+
+
+def test_the_full_check_explains_a_failed_brief_one(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Galera, "inspect_briefly", Mock(side_effect=HealthCheckError("Not serving")))
+    monkeypatch.setattr(Galera, "inspect", Mock(side_effect=Diverged(ERR_GENERIC, "Replication is off")))
+    serve_verdict(host, state="ready", age=0.5)
+    assert observed(host, evidence=Evidence.RECENT).checks["db"].diverged
+
+
+def test_a_late_cib_keeps_what_pacemaker_and_the_sentinel_know(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(observe, "Node", Mock(side_effect=TimeoutError("timed out")))
+    serve_verdict(host, state="ready", age=0.5)
+    result = observed(host, evidence=Evidence.RECENT)
+    assert (result.node, result.late, result.crm_mon, result.readiness["n1"]["db"].age) == ("n1", True, "<r/>", 0.5)

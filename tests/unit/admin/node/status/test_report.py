@@ -16,7 +16,7 @@ from quorate.admin.node.doctor.resources import Resource
 from quorate.admin.node.status.command import MEMBERS, OBSERVE, collect, main, show
 from quorate.admin.node.status.indirect import Symptom, degraded_monitors, published_symptoms
 from quorate.admin.node.status.model import Report, Verdict
-from quorate.admin.node.status.observation import Backend, Check, Observation, Readiness, Records
+from quorate.admin.node.status.observation import Backend, Check, Evidence, Observation, Readiness, Records
 from quorate.admin.node.status.report import build_report
 from quorate.admin.workstation.deploy.pacemaker import Pacemaker
 from quorate.agents import registry
@@ -345,6 +345,49 @@ def test_a_node_that_hangs_does_not_delay_the_others_results() -> None:
     assert (found.checked, found.verdict, "no answer" in found.summary) == (NODES[:2], Verdict.UNKNOWN, True)
 
 
+@pytest.mark.parametrize(
+    ("offline", "evidence", "checked"),
+    [("n3", Evidence.RECENT, NODES[:2]), ("", Evidence.RECENT, NODES), ("n3", Evidence.FRESH, NODES)],
+    ids=["lost", "busy", "rollout"],
+)
+def test_only_a_lost_node_is_not_waited_for(
+    offline: str, evidence: Evidence, checked: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    released = threading.Event()
+
+    def reply(call: Call) -> str:
+        if call.node == "n3":
+            released.wait(0.3 if "n3" in checked else 20)
+        return Observation(call.node, crm_mon(offline=offline), {"db": SYNCED}).encode()
+
+    monkeypatch.setattr("quorate.admin.node.status.command._SHORT_LOGIN_SHARE", 0.0001 if "n3" in checked else 0.002)
+    result = collect(FakeRemote(default=reply), timeout=600, evidence=evidence)
+    released.set()
+    assert result.checked == checked
+
+
+def test_a_timeout_shows_what_the_sentinels_know_without_advice_about_logins() -> None:
+    result = collect(FakeRemote(default=answer).on(OBSERVE, TimedOut("busy"), node="n3"))
+    assert [(row.node, row.verdict) for row in result.problems] == [("n3", Verdict.UNKNOWN)]
+    assert "Started: ready (sentinel)" in result.as_text()
+    for late in (result, collect(FakeRemote(default=TimedOut("busy")))):
+        assert {"--timeout" in step and "prompt" not in step for step in next_steps(late)} == {True}
+
+
+def test_the_sentinels_results_are_shown_with_their_age_if_pacemaker_is_late() -> None:
+    readiness = {"n1": {"db": Readiness("ready", age=3.2)}, "n2": {"db": Readiness("not ready", "A lock")}}
+    result = build_report([Observation("n1", error="crm_mon is late", readiness=readiness, late=True)])
+    assert (result.verdict, problems(result)) == (Verdict.WARNING, [("n2", "A lock")])
+    assert "up to 3 s old" in result.as_text()
+
+
+def test_a_node_with_version_0_2_0_is_asked_without_the_new_option() -> None:
+    def old(call: Call) -> str | Result:
+        return Result(3, "", "unrecognized arguments") if call.argv[3:] else answer(call)
+
+    assert collect(FakeRemote(default=answer).on(OBSERVE, old, node="n3")).checked == NODES
+
+
 def test_the_members_that_a_remote_host_lists_are_not_contacted(monkeypatch: pytest.MonkeyPatch) -> None:
     nodes = FakeRemote(("192.0.2.1", "n2", "n3"), answer)
     nodes.on((), lambda call: answer(replace(call, node="n1")), node="192.0.2.1")
@@ -391,7 +434,7 @@ def test_a_degraded_monitor_is_no_outage_while_the_sentinel_finds_the_instance_r
 
 def test_a_rolling_restart_waits_for_a_peer_that_is_ready_but_degraded(monkeypatch: pytest.MonkeyPatch) -> None:
     pacemaker = Pacemaker(Mock(), Mock(), timeout=1e-9)
-    monkeypatch.setattr(pacemaker, "report", lambda limit: slow_monitors(Readiness("ready")))
+    monkeypatch.setattr(pacemaker, "report", lambda *_: slow_monitors(Readiness("ready")))
     monkeypatch.setattr(pacemaker, "status", lambda: Mock(instances=(), nodes=()))
     monkeypatch.setattr(pacemaker, "_reasons", str)
     pacemaker.wait_ready("another resource", lambda row: row.resource == "mq")
@@ -404,7 +447,7 @@ def test_one_status_cannot_use_up_a_short_wait(monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr(pacemaker, "report", report)
     pacemaker.wait_ready("the peers", lambda row: True, 120)
     pacemaker.wait_ready("the cluster", lambda row: True)
-    assert [each.args for each in report.call_args_list] == [(60,), (180,)]
+    assert [each.args for each in report.call_args_list] == [(60, Evidence.FRESH), (180, Evidence.FRESH)]
 
 
 def test_a_degraded_monitor_hides_no_evidence_that_clients_fail() -> None:
@@ -421,6 +464,7 @@ def test_a_degraded_monitor_hides_no_evidence_that_clients_fail() -> None:
         (LATE, Readiness("not ready", "The disk hangs"), Verdict.WARNING, "The disk hangs"),
         (LATE, None, Verdict.UNKNOWN, LATE.problem),
         (SYNCED, Readiness("not ready", "An older result"), Verdict.OK, ""),
+        (replace(SYNCED, brief=True), Readiness("not ready", "A lock"), Verdict.WARNING, "A lock"),
         (SYNCED, Readiness("ready", withdrawn=True), Verdict.WARNING, "still withdrawn"),
         (None, Readiness("ready"), Verdict.OK, ""),
         (None, Readiness("not ready", "A lock", withdrawn=True), Verdict.WARNING, "A lock"),
