@@ -215,11 +215,13 @@ class Cluster:
 
     def wait_for(self, check: Callable[[], Sequence[str]], timeout: float) -> float:
         """Poll *check* until it returns no problems. Returns and raises like :meth:`wait_healthy`."""
-        started = time.monotonic()
+        started = asked = time.monotonic()
         while problems := check():
-            if time.monotonic() - started > timeout:
+            if (now := time.monotonic()) - started > timeout:
                 raise Failed(f"{self} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{self.diagnostics()}")
-            time.sleep(_POLL_INTERVAL)
+            # A slow answer means busy nodes, which get as long for their own work as the question took.
+            time.sleep(max(_POLL_INTERVAL, min(now - asked, started + timeout - now)))
+            asked = time.monotonic()
         return time.monotonic() - started
 
     def diagnostics(self) -> str:

@@ -10,6 +10,7 @@ from lxml import etree
 
 from quorate.admin.installer import deb
 from quorate.admin.node.status.model import Report
+from quorate.admin.node.status.observation import Evidence
 from quorate.admin.workstation.deploy import (
     configuration,
     identity,
@@ -476,7 +477,10 @@ class Deployment:
         """Return the status, in which every instance is ready, and the endpoints that have answered a request."""
         timeout = _VERIFY_TIMEOUT if plan.has_work else _UNCHANGED_VERIFY_TIMEOUT
         with self._step("checking the status and the endpoints"):
-            report = self._pacemaker.wait_ready("the status to be OK", lambda row: True, timeout)
+            # Only the full checks notice a broker without its safeguards, or a queue without replicas.
+            report = self._pacemaker.wait_ready(
+                "the status to be OK", lambda row: True, timeout, evidence=Evidence.FULL
+            )
             if not self._planner.is_managed("keystone"):
                 return report, []
             services = [name for name in self._site.services if self._planner.is_managed(name)]

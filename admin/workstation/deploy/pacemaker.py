@@ -17,6 +17,7 @@ from lxml.builder import E
 from quorate.admin.node.doctor.resources import QUORATE
 from quorate.admin.node.status.command import collect
 from quorate.admin.node.status.model import Report, Row, Verdict
+from quorate.admin.node.status.observation import Evidence
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.cluster_health import membership_problems
 from quorate.admin.workstation.deploy import configuration
@@ -34,7 +35,8 @@ from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 
 _HOLD_LIFETIME = 20 * 60
-_POLL_INTERVAL = 1.0
+# A long wait asks less often, which prolongs it by at most a tenth.
+_POLL_INTERVAL, _LONG_POLL_INTERVAL = 1.0, 4.0
 # The checks of a status take turns only while there is time. Otherwise they overload a small node, and then time out.
 _STATUS_TIMEOUT = 180
 _SHORTEST_STATUS_TIMEOUT = 20
@@ -250,10 +252,10 @@ class Pacemaker:
 
         self.wait(f"the services to start{f' on {node}' if node else ''}", problems)
 
-    def report(self, timeout: int = _STATUS_TIMEOUT) -> Report:
-        """Return what ``quorate status`` prints, within *timeout* seconds."""
+    def report(self, timeout: int = _STATUS_TIMEOUT, evidence: Evidence = Evidence.FRESH) -> Report:
+        """Return the status within *timeout* seconds. By default, no readiness result predates this call."""
         timeout = min(timeout, max(_SHORTEST_STATUS_TIMEOUT, math.ceil(self._remaining())))
-        return collect(self.cluster.remote, None, timeout)
+        return collect(self.cluster.remote, None, timeout, evidence)
 
     def wait_node_ready(self, node: str, resources: Collection[str], timeout: float = 0) -> None:
         """Wait until the instances of *resources* on *node* are ready for clients."""
@@ -265,6 +267,7 @@ class Pacemaker:
         matters: Callable[[Row], bool],
         timeout: float = 0,
         excuses: Callable[[Row], bool] = lambda row: False,
+        evidence: Evidence = Evidence.FRESH,
     ) -> Report:
         """Wait until every row of the status that *matters* is OK, and return that status.
 
@@ -276,7 +279,7 @@ class Pacemaker:
         limit = min(_STATUS_TIMEOUT, math.ceil(timeout / 2)) if timeout else _STATUS_TIMEOUT
 
         def problems() -> list[str]:
-            reports[:] = [self.report(limit)]
+            reports[:] = [self.report(limit, evidence)]
             # A degraded instance may serve its clients and still be unfit to replace a peer that is about to stop.
             reported = [replace(row, resource=row.concerns or row.resource) for row in reports[0].problems]
             failing = (row for row in reports[0].problems if row.verdict in (Verdict.WARNING, Verdict.CRITICAL))
@@ -326,7 +329,8 @@ class Pacemaker:
         return max(0.0, min(self.timeout, deadline - time.monotonic()))
 
     def _poll(self, what: str, problems: Callable[[], Sequence[str]], seconds: float) -> None:
-        deadline = time.monotonic() + seconds
+        began = time.monotonic()
+        deadline = began + seconds
         while True:
             asked = time.monotonic()
             try:
@@ -342,7 +346,8 @@ class Pacemaker:
             self.progress.detail(remaining[0][:100])
             # A slow answer means busy nodes. They get as long to work off their backlog as the question took.
             # Otherwise it grows until their monitors time out, and Pacemaker restarts healthy services.
-            time.sleep(max(_POLL_INTERVAL, min(now - asked, deadline - now)))
+            pause = max(now - asked, min((now - began) / 10, _LONG_POLL_INTERVAL))
+            time.sleep(max(_POLL_INTERVAL, min(pause, deadline - now)))
 
     def _reasons(self) -> str:
         with suppress(Failed):
