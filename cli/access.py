@@ -33,10 +33,16 @@ class Access:
         if self.hosts or self.ssh != "ssh":
             raise Problem("--lab cannot be combined with --host or --ssh")
         try:
-            from quorate.lab.docker import engine
-            from quorate.lab.docker.lab import open_lab
+            from quorate.lab.docker import engine, state
+            from quorate.lab.docker.remote import DockerRemote
+            from quorate.lab.layout import layout_of, read_topology
         except ModuleNotFoundError as error:
             raise Unavailable(f"--lab needs the Python package {error.name}; install it, or use --host") from None
+        if (saved := state.topology_file(self.lab)).exists():
+            return DockerRemote(engine.connect(), layout_of(self.lab, read_topology(saved)))
+        # This explains why there is no such lab. It is slow to import.
+        from quorate.lab.docker.lab import open_lab
+
         return open_lab(self.lab, engine.connect()).remote
 
     @functools.cached_property
