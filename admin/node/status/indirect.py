@@ -28,6 +28,7 @@ class Symptom:
     """A known *problem* of *resource* on *node*. *joining* and *diverged* are as in ``Check``.
 
     *degraded* marks the result of a monitor. That need not affect clients: the monitor may only have lacked CPU time.
+    Without a *node*, the problem is that the resource has nowhere else to run.
     """
 
     resource: str = ""

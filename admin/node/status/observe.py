@@ -31,8 +31,8 @@ from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, TIMEOUT, TOOL_TIMED_OUT, ControlError
 from quorate.agents.sentinel.readiness import READY, UNKNOWN
 from quorate.agents.sentinel.reporter import REPORTED
-from quorate.lib.cluster import crm_mon
-from quorate.lib.errors import Problem
+from quorate.lib.cluster import crm_mon, stranded
+from quorate.lib.errors import Failed, Problem
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR
 from quorate.lib.ocf.readiness import Unverified
@@ -231,7 +231,13 @@ def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Sympto
     try:
         clustered = [service.agent for service in services if isinstance(service.agent, Clustered)]
         published = [symptom for agent in clustered for symptom in published_symptoms(agent)]
-        yield [*published, *degraded_monitors(node.cib)], ""
+        symptoms = [*published, *degraded_monitors(node.cib)]
+        yield symptoms, ""
+        # A second result, so that a slow scheduler costs only this warning.
+        run = partial(node.host.run, timeout=QUERY_TIMEOUT + 1, env=systemd.ENVIRONMENT)
+        with suppress(Failed):
+            if causes := stranded.find(run, QUERY_TIMEOUT):
+                yield [*symptoms, *(Symptom(resource, "", cause) for resource, cause in causes.items())], ""
     except (OcfError, Problem, OSError) as cause:
         yield [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
 

@@ -22,7 +22,7 @@ from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
 from quorate.agents.common.recovery import recovery_advice
 from quorate.agents.sentinel.readiness import NOT_READY, READY
-from quorate.lib.cluster import crm_mon
+from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
 from quorate.lib.errors import Failed
 from quorate.lib.ocf.daemon import Daemon
@@ -73,6 +73,9 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
             *_safeguard_rows(resource, observations),
             *_membership_rows(resource, resource_rows, by_node),
         ]
+        if symptom := _symptoms(by_node, resource).get(""):
+            advice = stranded.ADVICE.format(resource=for_command(resource, "RESOURCE"))
+            rows.append(cluster_row("stranded", Verdict.WARNING, symptom.problem, advice))
         usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in resource_rows)
         if not usable and not any(instance.agent.startswith("stonith:") for instance in _instances(view, resource)):
             unavailable.append(resource)

@@ -382,7 +382,7 @@ def is_chosen(row: Row, instances: Collection[Instance]) -> bool:
     is_steered = {f"{QUORATE}haproxy", QUORATE + SENTINEL} <= {instance.agent for instance in instances}
     return (
         any(instance.resource == row.resource and instance.disabled for instance in instances)
-        or row.pacemaker in ("unfenced", "unreplicated")
+        or row.pacemaker in ("unfenced", "unreplicated", "stranded")
         or (row.pacemaker == "misrouted" and not row.node and not is_steered)
         or (bool(row.answers) and row.cause.endswith("set parameter credentials_file"))
     )

@@ -18,7 +18,7 @@ from quorate.admin.node.status.indirect import Symptom, degraded_monitors, publi
 from quorate.admin.node.status.model import Report, Verdict
 from quorate.admin.node.status.observation import Backend, Check, Evidence, Observation, Readiness, Records
 from quorate.admin.node.status.report import build_report
-from quorate.admin.workstation.deploy.pacemaker import Pacemaker
+from quorate.admin.workstation.deploy.pacemaker import Pacemaker, is_chosen
 from quorate.agents import registry
 from quorate.agents.common import recovery
 from quorate.agents.common.recovery import Condition, DataState
@@ -76,6 +76,11 @@ def test_stopped_instance_shows_its_exit_reason_without_secrets() -> None:
     ((node, cause),) = problems(found)
     assert (found.verdict, node, cause.startswith("bad URL")) == (Verdict.WARNING, "n3", True)
     assert "sesame" not in found.as_text() + found.as_json()
+
+
+def test_resource_with_nowhere_else_to_run_is_a_warning_that_deploy_does_not_wait_for() -> None:
+    (row,) = seen_from_n1(SYNCED, Symptom("db", "", "db has nowhere else to run")).problems
+    assert (row.verdict, row.cause, is_chosen(row, ())) == (Verdict.WARNING, "db has nowhere else to run", True)
 
 
 def test_offline_node_explains_its_stopped_instance() -> None:
