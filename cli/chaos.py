@@ -25,9 +25,9 @@ from quorate.lab.drill.leftovers import Caretaker
 from quorate.lab.healing import healed_by
 from quorate.lab.images import apt
 from quorate.lab.interrupt import terminable
-from quorate.lab.report import comparison, html, write
+from quorate.lab.report import comparison, conclusion, header, html, write
 from quorate.lab.report.markdown import MARKDOWN, markdown
-from quorate.lab.report.model import Weakness, read_report, write_atomically
+from quorate.lab.report.model import Report, Weakness, read_report, write_atomically, write_report
 from quorate.lib.errors import Unavailable
 
 if TYPE_CHECKING:
@@ -163,7 +163,7 @@ def run_(
         if schedule.NAME in names:
             raise click.UsageError(f"the scenario {schedule.NAME} overlaps faults, so it runs only in the lab")
         wanted = [with_limits(scenario, **limits) for scenario in scenarios.select(names or ["drill"])]
-        return _run_drill(wanted, names, folder, seed, console, progress, **options)
+        return _run_drill(wanted, names, folder, seed, console, progress, wants_report=bool(report), **options)
     _refuse(tuple(options), "needs --host")
     if not names:
         raise click.UsageError("name a scenario or a group for the lab, or your own cluster with --host")
@@ -209,6 +209,7 @@ def _run_drill(
     console: Console,
     progress: ConsoleProgress,
     *,
+    wants_report: bool,
     allow_power: bool,
     allow_outage: bool,
     confirm: str | None,
@@ -219,14 +220,26 @@ def _run_drill(
     wanted = suite.without_other_database(wanted, cluster, names)
     caretaker = Caretaker(cluster, progress)
     with nullcontext() if dry_run else caretaker.locked():
-        runs, skipped, weaknesses = drill.show_plan(cluster, wanted, allow_power=allow_power, allow_outage=allow_outage)
+        targets, skipped, weaknesses = drill.show_plan(
+            cluster, wanted, allow_power=allow_power, allow_outage=allow_outage
+        )
+        runs = targets.scenarios
+        if weaknesses and (dry_run or not runs):
+            findings = Report(header.header(cluster, []), (), tuple(weaknesses), skipped)
+            click.echo(conclusion.conclusion(findings))
+            if wants_report or not dry_run:
+                suite.check_folder(folder, private=True)
+                write_report(folder, findings)
+                write.rebuild(folder)
+                click.echo(f"Report: {(folder / write.PAGE).absolute()}")
+            return 1
         if dry_run:
-            return int(bool(weaknesses))
+            return 0
         drill.confirm(cluster, confirm)
         suite.check_folder(folder, private=True)
         with terminable(), healed_by(caretaker.clean):
             caretaker.clean()
-            return _run(cluster, caretaker, runs, skipped, folder, seed, console, progress, weaknesses)
+            return _run(cluster, caretaker, runs, skipped, folder, seed, console, progress, weaknesses, targets)
 
 
 @chaos.command()
@@ -284,16 +297,19 @@ def _run(
     console: Console,
     progress: ConsoleProgress,
     weaknesses: Sequence[Weakness] = (),
+    aim: suite.Aim | None = None,
 ) -> int:
+    aim = aim or suite.Aim()
     planned = [run.name for run in runs]
     writer = write.ReportWriter(folder, cluster, planned=planned, skipped=skipped, weaknesses=weaknesses)
     interrupted = False
     try:
         with terminable(), writer:
-            outcomes = suite.run_all(runs, cluster, folder, restorer, seed=seed, progress=progress)
+            outcomes = suite.run_all(runs, cluster, folder, restorer, seed=seed, progress=progress, aim=aim)
             for number, outcome in enumerate(outcomes, 1):
-                chaos_report.print_outcome(console, outcome, number, len(runs))
-                writer.add(outcome)
+                writer.drop(aim.covered)
+                written = writer.add(outcome)
+                chaos_report.print_outcome(console, outcome, number, number + len(written.unfinished))
                 interrupted = outcome.interrupted
     finally:
         # Also if the run ends because the cluster has not recovered.

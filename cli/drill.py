@@ -19,6 +19,8 @@ from quorate.lab.drill import plan, undo
 from quorate.lab.drill.access import NamedRemote, addresses_of, read_cloud
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.drill.leftovers import require_healthy
+from quorate.lab.drill.targets import Targets
+from quorate.lab.faults.power import PowerFault
 from quorate.lab.report.conclusion import by_reason
 from quorate.lab.report.model import Weakness
 from quorate.lib.cluster.ssh import SshRemote
@@ -78,7 +80,7 @@ def connect(hosts: Sequence[str], ssh: str, clouds: Path | None, cloud: str | No
     remote = SshRemote(hosts, ssh)
     cluster = RealCluster(NamedRemote(remote), login, dashboard)
     for host in remote.nodes:
-        if addresses_of(host) & cluster.floating_addresses:
+        if addresses_of(host) & set(cluster.floating_addresses.values()):
             raise Problem(f"--host {host}: this is a floating address, which a fault would move; name a node instead")
     if unknown := sorted(set(cluster.remote.nodes) - set(cluster.nodes)):
         raise Problem(f"{cluster} has no node {unknown[0]!r}, or Pacemaker does not answer there; correct --host")
@@ -103,7 +105,7 @@ def _confirmed_hosts(first: str, members: Sequence[str]) -> list[str]:
 
 def show_plan(
     cluster: RealCluster, wanted: Sequence[Scenario], *, allow_power: bool, allow_outage: bool
-) -> tuple[list[Scenario], dict[str, str], list[Weakness]]:
+) -> tuple[Targets, dict[str, str], list[Weakness]]:
     """Print and return what will run, what is skipped, and the weak points. Raises Failed if it is not healthy."""
     try:
         require_healthy(cluster, _SETTLE_TIMEOUT)
@@ -115,11 +117,29 @@ def show_plan(
     if allow_outage:
         allowed.append(plan.OUTAGE)
     runs, skipped = plan.select(wanted, cluster, allowed)
-    weaknesses = cluster.weaknesses
+    targets = Targets(cluster, runs)
+    runs, weaknesses = targets.scenarios, cluster.weaknesses
     minutes = suite.estimate(runs, len(cluster.nodes)) / 60
     echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}), about {minutes:.0f} min:")
     for number, scenario in enumerate(runs, 1):
-        echo(f"{number:3}. {scenario.name}: {scenario.description}")
+        echo(f"{number:3}. {scenario.name}: {targets.describe(scenario)}")
+    if any(isinstance(scenario.fault, PowerFault) for scenario in runs):
+        echo("Each target is looked up again before its fault. One power fault covers all roles that its node has.")
+        echo("While a node is off, stonith-action is set to off, so that Pacemaker does not power it on.")
+    _show_clients(cluster, runs)
+    for reason, names in by_reason(skipped).items():
+        echo(f"Skipping {names}: {reason}")
+    for weakness in weaknesses:
+        echo(f"Weak point: {weakness.message}", colour="yellow")
+    if runs:
+        echo(f"The clients create objects named {cluster.prefix}*, which are removed at the end.")
+        echo(f"If this command dies, the nodes undo the fault after {undo.LEASE} s. Your users may see errors.")
+    elif not weaknesses:
+        raise Problem("none of the scenarios can run on this cluster, for the reasons above")
+    return targets, skipped, weaknesses
+
+
+def _show_clients(cluster: RealCluster, runs: Sequence[Scenario]) -> None:
     for name in dict.fromkeys(workloads.make(name).service for run in runs for name in run.workloads):
         path = cluster.client_path(name) or cluster.endpoints(name)
         places = (
@@ -131,15 +151,6 @@ def show_plan(
         echo("There are no API clients, because there is no clouds.yaml: name one with --clouds.")
     elif "dashboard" in cluster.services and not cluster.url("dashboard"):
         echo("Horizon has no clients, because its URL is unknown: name it with --dashboard.")
-    for reason, names in by_reason(skipped).items():
-        echo(f"Skipping {names}: {reason}")
-    for weakness in weaknesses:
-        echo(f"Weak point: {weakness.message}", colour="yellow")
-    if not runs:
-        raise Problem("none of the scenarios can run on this cluster, for the reasons above")
-    echo(f"The clients create objects named {cluster.prefix}*, which are removed at the end.")
-    echo(f"If this command dies, the nodes undo the fault after {undo.LEASE} s. Your users may see errors meanwhile.")
-    return runs, skipped, weaknesses
 
 
 def confirm(cluster: RealCluster, answer: str | None) -> None:

@@ -42,6 +42,21 @@ class Restorer(Protocol):
         """Make the cluster serve, but leave audit findings in place for inspection. Raises like :meth:`restore`."""
 
 
+class Aim:
+    """Chooses the node that a scenario hits. This one leaves that to the fault.
+
+    Attributes:
+        covered: The names of the scenarios that need not run, because an earlier one has hit their target.
+    """
+
+    def __init__(self) -> None:
+        self.covered: set[str] = set()
+
+    def at_target(self, scenario: Scenario) -> Scenario:
+        """Return *scenario* as it is to run now, on the healthy cluster. Raises Failed."""
+        return scenario
+
+
 def estimate(scenarios: Sequence[Scenario], nodes: int = 3) -> float:
     """Return the approximate duration of *scenarios* in seconds, on a cluster of so many *nodes*."""
     total = 0.0
@@ -71,6 +86,7 @@ def run_all(
     *,
     seed: int | None = None,
     progress: Progress | None = None,
+    aim: Aim | None = None,
 ) -> Iterator[Outcome]:
     """Run *scenarios*, each in its own subdirectory of *folder*, and yield the outcomes. Stop after an interrupt.
 
@@ -80,16 +96,17 @@ def run_all(
     Scenarios that the cluster does not support are skipped. If the only one is unsupported, raises :class:`Problem`.
     """
     progress = progress or Progress()
+    aim = aim or Aim()
     unsupported = skipped(scenarios, cluster)
     if len(scenarios) == 1 and unsupported:
         raise Problem("; ".join(f"scenario {name}: {reason}" for name, reason in unsupported.items()))
     cib_before, skip_audit, reason_prefix = "", False, ""
     for scenario in scenarios:
-        if scenario.name in unsupported:
+        if scenario.name in unsupported or scenario.name in aim.covered:
             continue
         with cluster.exclusive_lock():
             reason = restorer.restore(cib_before, audited=skip_audit or not scenario.audit)
-        outcome = runner.run(scenario, cluster, folder / scenario.name, seed=seed, progress=progress)
+        outcome = runner.run(aim.at_target(scenario), cluster, folder / scenario.name, seed=seed, progress=progress)
         yield replace(outcome, lab_rebuilt_reason=f"{reason_prefix}{reason}" if reason else "")
         if outcome.interrupted:
             return

@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, closing, suppress
 from dataclasses import replace
-from functools import cached_property
+from functools import cache, cached_property
 from urllib.parse import urlsplit
 
 from quorate.admin.node.rabbitmq.ctl import Ctl, Row
@@ -17,29 +17,31 @@ from quorate.admin.workstation import bundle, cluster_health, node_files
 from quorate.agents.rabbitmq.server import cluster_status
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import read_cib
-from quorate.cib.query.nvpairs import value
 from quorate.lab import paths
 from quorate.lab.cluster import database
 from quorate.lab.cluster.clients import Endpoint, Login
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.drill import discovery, review
+from quorate.lab.drill import arrival, discovery, hosts, review, settings
 from quorate.lab.drill.access import Cloud, NamedRemote, addresses_of
 from quorate.lab.drill.discovery import Client
+from quorate.lab.drill.settings import Proxy, Setting
 from quorate.lab.drill.undo import FencingPower, UndoTimer
-from quorate.lab.report.model import Weakness
+from quorate.lab.report.model import PLACEMENT, Weakness
 from quorate.lab.services import Owner, Service, client_port
 from quorate.lab.workloads import identity
 from quorate.lab.workloads.base import Refused
 from quorate.lab.workloads.http import Http, UnexpectedStatus
+from quorate.lib.cluster import stranded
 from quorate.lib.cluster.gateway import Gateway, first_answering
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import run_checked
 from quorate.lib.errors import Failed
-from quorate.lib.untrusted import decode_json
+from quorate.lib.redact import redact
+from quorate.lib.untrusted import decode_json, printable
 
 _CATALOG = {"catalog": [{"type": str, "endpoints": [{"url": str, "interface": str, "region": (str, type(None))}]}]}
-_DATABASES = ("galera", "ndb-sql")
+DATABASES = ("galera", "ndb-sql")
 
 
 class RealCluster(ClusterUnderTest):
@@ -59,8 +61,8 @@ class RealCluster(ClusterUnderTest):
         topology = discovery.topology_of(self.view, cmap)
         self.has_second_link = bool(re.search(r"\.ring[1-7]_addr ", cmap))
         self.votes = discovery.votes(cmap, len(topology.nodes))
-        self.floating_addresses = {value(service.parameters, "ip") for service in self.view.services}
-        self.switches = FencingPower(remote, [node.name for node in topology.nodes])
+        self.floating_addresses = discovery.floating_addresses(self.view)
+        self.switches = FencingPower(remote, [node.name for node in topology.nodes], self.view.properties)
         folder = paths.state() / "drills" / re.sub(r"\W", "_", topology.name)
         super().__init__(topology, remote, power=self.switches, load_secrets=lambda: self._secrets, folder=folder)
         self.cloud = cloud
@@ -79,14 +81,22 @@ class RealCluster(ClusterUnderTest):
 
     @cached_property
     def _files(self) -> dict[str, dict[str, str]]:
+        wanted = {*bundle.CONFIGURATION, *hosts.FILES, *(f"/etc/{project}" for project in settings.PROJECTS)}
+        wanted |= {path + suffix for path in discovery.config_files(self.view) for suffix in ("", ".d")}
+
         def read(node: str) -> dict[str, str]:
-            return node_files.read(self.remote, node, bundle.CONFIGURATION, each=bundle.MAX_FILE, follow_links=True)
+            return node_files.read(self.remote, node, sorted(wanted), each=bundle.MAX_FILE, follow_links=True)
 
         return call_each(read, self.running())
 
     @cached_property
     def _secrets(self) -> Secrets:
-        texts = {text for files in self._files.values() for path, text in files.items() if "policy" not in path}
+        texts = {
+            text
+            for files in self._files.values()
+            for path, text in files.items()
+            if "policy" not in path and path != "/etc/hosts"
+        }
         secret_values = {
             *self._known_secrets,
             self._amqp_password,
@@ -104,11 +114,64 @@ class RealCluster(ClusterUnderTest):
         ]
 
     @cached_property
+    def _settings(self) -> dict[str, list[Setting]]:
+        configs = discovery.config_files(self.view)
+        return {node: settings.effective(files, configs) for node, files in self._files.items()}
+
+    @cached_property
+    def _cells(self) -> list[Setting]:
+        """The URLs in Nova's cell mappings, which its APIs use in place of those in its files."""
+        urls = [
+            setting.value
+            for own in self._settings.values()
+            for setting in own
+            if setting.name == "[api_database] connection"
+        ]
+        match = re.fullmatch(r"mysql.*@[^/]*/(\w+)(\?.*)?", urls[0]) if urls else None
+        server = next((name for name in DATABASES if name in self.services), "")
+        if not (match and server):
+            return []
+        columns = ("transport_url", "database_connection")
+        query = f"SELECT name, {', '.join(columns)} FROM `{match[1]}`.cell_mappings;"
+        # Nova may be configured without having a schema on this cluster.
+        rows = self.exec(self.node_with(server), database.CLIENT, stdin=query, check=False).out.splitlines()
+        return [
+            Setting("nova", f"Nova's cell {cell}", column, url)
+            for cell, *values in (row.split("\t") for row in rows)
+            for column, url in zip(columns, values, strict=False)
+        ]
+
+    @cached_property
+    def proxies(self) -> dict[str, list[Proxy]]:
+        """The sections of each node's HAProxy."""
+        return {node: settings.proxies(files) for node, files in self._files.items()}
+
+    @cached_property
+    def _hosts(self) -> hosts.Hosts:
+        files, own_settings, cells, proxies = self._files, self._settings, self._cells, self.proxies
+
+        def resolve(node: str) -> dict[str, list[str]]:
+            names = [host for proxy in proxies[node] for host, _ in proxy.servers]
+            for setting in (*own_settings[node], *cells):
+                names += [host for host, is_certain in setting.hosts().items() if is_certain]
+            return hosts.resolve(self, node, names, files[node])
+
+        addresses = call_each(lambda node: hosts.own_addresses(self, node, files[node]), files)
+        floating = {*self.floating_addresses.values(), *discovery.aliases(self.view)}
+        return hosts.Hosts(addresses, call_each(resolve, files), floating)
+
+    def bypasses_proxy(self, client: Client) -> bool:
+        """Return whether *client* connects straight to a broker."""
+        return review.bypasses_proxy(client, self.proxies.get(client.node, []), self._hosts)
+
+    @cached_property
     def broker_client(self) -> Client:
         """The service that the AMQP workloads imitate: the one that is least able to fail over."""
         users = [client for client in self.clients if client.brokers]
         if users:
-            return min(users, key=lambda client: (len(client.brokers), client.quorum_queues))
+            return min(
+                users, key=lambda client: (not self.bypasses_proxy(client), len(client.brokers), client.quorum_queues)
+            )
         brokers = tuple((self.address(node), 5672) for node in self.nodes)
         return Client("", "", brokers=brokers, quorum_queues=not self._is_mirrored("/"))
 
@@ -188,18 +251,65 @@ class RealCluster(ClusterUnderTest):
         return next((url for *key, url in self._catalog if key == ["compute", self.cloud.interface]), "")
 
     @cached_property
+    def foreign_cloud(self) -> str:
+        """Why the API clients must not be used, or an empty string if their URLs lead here. Raises Failed."""
+        # Keystone comes first, because reading Nova's URL sends it the password.
+        for name in ("keystone", "nova-api", "dashboard"):
+            if self.url(name) and not self._leads_here(self.endpoints(name)[0]):
+                return (
+                    f"{'--dashboard' if name == 'dashboard' else 'clouds.yaml'} does not lead to {self}: no node saw "
+                    f"a connection to {self.url(name)}, or logged a request to it. Name this cluster's cloud. If a "
+                    f"load balancer or NAT is in between, let {name} log its requests."
+                )
+        return ""
+
+    def _leads_here(self, endpoint: Endpoint) -> bool:
+        if endpoint.forwarded:
+            # A node makes this connection, so the address means what it means in the cluster.
+            addresses = self._resolved_by_node(endpoint.address)
+            own = set(self._hosts.floating).union(*self._hosts.addresses.values())
+            if addresses <= own:
+                return True
+        return arrival.arrives(self, endpoint)
+
+    def _resolved_by_node(self, host: str) -> set[str]:
+        return set(hosts.resolve(self, self.any_node(), [host], {}).get(host) or [host])
+
+    @cached_property
+    def stranded_resources(self) -> dict[str, str]:
+        """Why each resource that could not leave its node has nowhere else to run. Raises Failed."""
+        node = self.any_node()
+        return stranded.find(lambda argv: self.exec(node, argv, timeout=310, check=False), 300)
+
+    @cached_property
     def weaknesses(self) -> list[Weakness]:
         """The settings that defeat a failover. The cluster must be healthy."""
-        weaknesses = [
-            *review.endpoints([(kind, url) for kind, _, url in self._catalog], self._owner),
-            *review.clients(self.clients, self._owner),
+        if self.foreign_cloud:
+            weaknesses = [Weakness("foreign-cloud", "clouds.yaml", self.foreign_cloud)]
+        else:
+            urls = [*((kind, url) for kind, _, url in self._catalog), ("dashboard", self.url("dashboard"))]
+            weaknesses = list(review.endpoints(urls, cache(self._owner)))
+        for resource, cause in self.stranded_resources.items():
+            message = f"{cause}. Next step: {stranded.ADVICE.format(resource=resource)}."
+            weaknesses.append(Weakness("nowhere-else-to-run", PLACEMENT, message))
+        cells = [
+            Client(cell.path, node, brokers=discovery.servers_in(cell.value, 5672))
+            for cell in self._cells
+            for node in self.nodes
+            # Nova fills in a template from its files.
+            if cell.value.startswith("rabbit://") and "{hostname" not in cell.value
+        ]
+        weaknesses += [
+            *review.settings({node: own + self._cells for node, own in self._settings.items()}, self._hosts),
+            *review.proxies(self.proxies, self._hosts),
+            *review.rpc([client for client in (*self.clients, *cells) if self.bypasses_proxy(client)]),
             *review.fencing(self.view),
             *self._broken_fence_devices(),
         ]
         if "rabbitmq" in self.services:
             vhosts = {client.vhost for client in self.clients if client.brokers and not client.quorum_queues}
             weaknesses += review.queues(self.clients, {vhost: self._is_mirrored(vhost) for vhost in vhosts})
-        return weaknesses
+        return [replace(weakness, message=printable(redact(weakness.message))) for weakness in weaknesses]
 
     def _broken_fence_devices(self) -> Iterator[Weakness]:
         running = {
@@ -215,8 +325,13 @@ class RealCluster(ClusterUnderTest):
 
     def _owner(self, host: str) -> str:
         """Return the one node to which *host* leads, or an empty string."""
+        if not host or host in self._hosts.floating:
+            return ""
         addresses = addresses_of(host)
-        return next((node for node in self.nodes if host == node or addresses == {self.address(node)}), "")
+        if addresses == {host} and not hosts.canonical(host):
+            addresses = self._resolved_by_node(host)
+        nodes = self._hosts.destinations(hosts.ELSEWHERE, [host, *addresses])
+        return nodes.pop() if len(nodes) == 1 else ""
 
     # -- health -------------------------------------------------------------------------------------------------------
 
@@ -254,7 +369,7 @@ class RealCluster(ClusterUnderTest):
             return [
                 f"{ports[port]} on {node} does not listen on {address}:{port}"
                 for address, _, port in missing
-                if port in ports and address.strip("[]") not in self.floating_addresses
+                if port in ports and address.strip("[]") not in self.floating_addresses.values()
             ]
 
         return tuple(problem for node_problems in call_each(problems, self.nodes).values() for problem in node_problems)
@@ -270,7 +385,7 @@ class RealCluster(ClusterUnderTest):
 
     def _servers(self, name: str) -> Iterator[tuple[Endpoint, Sequence[str]]]:
         """Yield each server of the service *name*, and the nodes that can forward to it."""
-        if name in _DATABASES:
+        if name in DATABASES:
             ca_file = next(
                 (self._ca(candidate.node, candidate.database_ca) for candidate in self.clients if candidate.database),
                 "",
@@ -283,7 +398,15 @@ class RealCluster(ClusterUnderTest):
         elif name == "rabbitmq":
             client = self.broker_client
             ca_file = self._ca(client.node, client.broker_ca)
-            for host, port in client.brokers:
+            # The queue workloads compare the brokers, so they need those behind a node's proxy.
+            proxies = self.proxies.get(client.node, [])
+            behind = [
+                server
+                for broker in client.brokers
+                if hosts.is_loopback(broker[0])
+                for server in settings.servers_behind(proxies, broker)
+            ]
+            for host, port in dict.fromkeys(behind or client.brokers):
                 node = self._owner(host)
                 yield Endpoint(node or host, host, ca_file, port, client.vhost), [node] if node else self.nodes
         else:
@@ -296,7 +419,7 @@ class RealCluster(ClusterUnderTest):
     def client_path(self, name: str) -> Sequence[Endpoint]:
         """SQL clients connect as the services on each node do, usually through HAProxy."""
         path: dict[str, list[Endpoint]] = {}
-        for client in self.clients if name in _DATABASES else ():
+        for client in self.clients if name in DATABASES else ():
             if client.database and client.node not in path:
                 (host, port), node = client.database, client.node
                 path[node] = self._named.reach(Endpoint(node, host, self._ca(node, client.database_ca), port), [node])

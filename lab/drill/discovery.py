@@ -14,12 +14,12 @@ from quorate.cib.query.placement import permitted_nodes
 from quorate.cib.query.resources import Primitive
 from quorate.cib.query.values import boolean, number
 from quorate.cib.topology.model import Node, Service, Topology
+from quorate.lab.drill import hosts, settings
+from quorate.lab.drill.settings import Server
 from quorate.lab.services import SERVICES, Owner
 from quorate.lib.errors import Failed
 from quorate.lib.ocf.declare import PID_FILE
 from quorate.lib.untrusted import is_plain_name
-
-Server = tuple[str, int]
 
 _NAMES = {**{service.name: service.name for service in SERVICES}, "horizon": "dashboard"}
 """The services that a drill can test, by the names that their resources commonly have."""
@@ -98,6 +98,30 @@ def clones_on_all_nodes(cib: CibView) -> dict[str, int]:
     }
 
 
+def floating_addresses(cib: CibView) -> dict[str, str]:
+    """Map each resource that manages an IP address to that address."""
+    addresses = {primitive.id: hosts.canonical(value(primitive.parameters, "ip") or "") for primitive in cib.services}
+    return {resource: address for resource, address in addresses.items() if address}
+
+
+def aliases(cib: CibView) -> set[str]:
+    """Return the DNS names whose records Pacemaker manages."""
+    return {
+        (value(primitive.parameters, "name", "hostname") or "").lower().rstrip(".")
+        for primitive in cib.services
+        if primitive.type in ("dns-alias", "dnsupdate")
+    }
+
+
+def config_files(cib: CibView) -> set[str]:
+    """Return the configuration files that the resources of OpenStack services name."""
+    return {
+        path
+        for primitive in cib.services
+        if _service_of(primitive).startswith(settings.PROJECTS) and (path := value(primitive.parameters, "config"))
+    }
+
+
 def topology_of(cib: CibView, cmap: str) -> Topology:
     """Return the nodes, and the services that all of them run. *cmap* is the output of ``corosync-cmapctl``.
 
@@ -143,36 +167,25 @@ def clients_on(node: str, files: Mapping[str, str], services: Collection[str]) -
     managed = {name.partition("-")[0] for name in services}.intersection(_PROJECTS)
     for project in sorted(managed or _PROJECTS):
         pattern = rf"/etc/{project}/{project}(-api)?\.conf(\.d/[^/]*\.conf)?"
-        options = _options("\n".join(files[path] for path in sorted(files) if re.fullmatch(pattern, path)))
-        connection, url = options.get("database.connection", ""), options.get("DEFAULT.transport_url", "")
+        options = settings.options("\n".join(files[path] for path in sorted(files) if re.fullmatch(pattern, path)))
+        connection, url = options.get("[database] connection", ""), options.get("[DEFAULT] transport_url", "")
         url = url if url.startswith("rabbit://") and project not in _WITHOUT_BROKER else ""
-        databases = _servers(connection, 3306) if connection.startswith("mysql") else ()
+        databases = servers_in(connection, 3306) if connection.startswith("mysql") else ()
         if databases or url:
-            tls = boolean(options.get("oslo_messaging_rabbit.ssl"))
+            tls = boolean(options.get("[oslo_messaging_rabbit] ssl"))
             yield Client(
                 project,
                 node,
                 next(iter(databases), None),
                 parse_qs(connection.rpartition("?")[2]).get("ssl_ca", [""])[0],
-                _servers(url, 5671 if tls else 5672),
-                (options.get("oslo_messaging_rabbit.ssl_ca_file") or "system") if tls else "",
+                servers_in(url, 5671 if tls else 5672),
+                (options.get("[oslo_messaging_rabbit] ssl_ca_file") or "system") if tls else "",
                 unquote(re.split("://|@", url)[-1].partition("?")[0].partition("/")[2]) or "/",
-                bool(boolean(options.get("oslo_messaging_rabbit.rabbit_quorum_queue"))),
+                bool(boolean(options.get("[oslo_messaging_rabbit] rabbit_quorum_queue"))),
             )
 
 
-def _options(text: str) -> dict[str, str]:
-    """Parse oslo.config files into ``SECTION.NAME`` and value. The last value wins."""
-    options, section = {}, ""
-    for line in text.splitlines():
-        if match := re.match(r"\[(.+)\]", line):
-            section = match[1]
-        elif match := re.match(r"(\w+)\s*[=:](.*)", line):
-            options[f"{section}.{match[1]}"] = match[2].strip().strip("\"'")
-    return options
-
-
-def _servers(url: str, default_port: int) -> tuple[Server, ...]:
+def servers_in(url: str, default_port: int) -> tuple[Server, ...]:
     """Return the distinct servers in ``SCHEME://LOGIN@HOST:PORT,LOGIN@HOST:PORT/PATH``."""
     servers = []
     for part in url.partition("://")[2].split(","):

@@ -120,6 +120,8 @@ class Caretaker:
         return self._cluster.amqp_login()[0] in {text(row, "user") for row in self._cluster.ctl().rows("list_users")}
 
     def _clean_cloud(self) -> None:
+        if self._cluster.foreign_cloud:
+            raise Failed(self._cluster.foreign_cloud.rstrip("."))
         if self._cluster.url("nova-api"):
             # It begins by deleting the key pairs of earlier runs.
             NovaApi().prepare(self._cluster)

@@ -29,7 +29,6 @@ from quorate.lab.services import service
 
 POWER, OUTAGE = "--allow-power", "--allow-outage"
 _EFFECTS = {POWER: "a node is powered off or may be fenced", OUTAGE: "it affects more than one node at a time"}
-_ONE_NODE = (partitions.ISOLATE, partitions.INBOUND, partitions.OUTBOUND)
 RECOVERY_TIMEOUT = 900.0
 """Seconds for a recovery that may include the boot of a physical server, or the copy of a large database."""
 _LONGEST_HANG = 180.0
@@ -45,7 +44,7 @@ def permissions(fault: Fault) -> frozenset[str] | None:
         return frozenset((POWER,))
     if isinstance(fault, Partition):
         power = () if fault.spares_corosync else (POWER,)
-        return frozenset((*power, *(() if fault.shape in _ONE_NODE else (OUTAGE,))))
+        return frozenset((*power, *(() if fault.shape in partitions.ONE_NODE else (OUTAGE,))))
     known = {Loss: (POWER, OUTAGE), Restart: (OUTAGE,), RollingRestart: (), Move: (), Maintenance: ()}
     return next((frozenset(options) for kind, options in known.items() if isinstance(fault, kind)), None)
 
@@ -58,6 +57,8 @@ def select(
     scenarios: Sequence[Scenario], cluster: RealCluster, allowed: Collection[str]
 ) -> tuple[list[Scenario], dict[str, str]]:
     """Return the scenarios that can run with the options *allowed*, and the reason for each of the others."""
+    if cluster.foreign_cloud:
+        return [], {scenario.name: "the API clients would not use this cluster" for scenario in scenarios}
     runs: list[Scenario] = []
     skipped = {}
     for scenario in scenarios:
@@ -91,6 +92,8 @@ def _missing_redundancy(fault: Fault, cluster: RealCluster) -> str:
     # With two_node, both nodes keep quorum, but then each tries to fence the other.
     if 2 * max(cluster.votes) >= sum(cluster.votes):
         return "the cluster can lose its majority with one node"
+    if cluster.stranded_resources and not (isinstance(fault, Partition) and fault.spares_corosync):
+        return f"{min(cluster.stranded_resources)} has nowhere else to run"
     return next(iter(fragile.values()), "")
 
 
@@ -203,6 +206,8 @@ def _fencing_obstacle(fault: Fault, cluster: RealCluster) -> str:
     if isinstance(fault, PowerFault):
         if view.watchdog or any(device.primitive.type.endswith(_WITHOUT_POWER_ON) for device in view.devices):
             return "the cluster has a kind of fencing that cannot switch a node on again"
+        if any(value(device.primitive.parameters, "pcmk_off_action") == "reboot" for device in view.devices):
+            return "a fence device has pcmk_off_action=reboot, so the node would not stay off"
         return ""
     actions = [value(device.primitive.parameters, "pcmk_reboot_action") for device in view.devices]
     if {"off", "poweroff"} & {value(view.properties, "stonith-action", "fencing-action"), *actions}:

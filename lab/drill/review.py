@@ -11,6 +11,8 @@ from urllib.parse import urlsplit
 from quorate.admin.workstation.deploy.projects import APIS
 from quorate.cib.query.cluster import CibView
 from quorate.lab.drill.discovery import Client
+from quorate.lab.drill.hosts import ELSEWHERE, Hosts, is_loopback
+from quorate.lab.drill.settings import Proxy, Setting, servers_behind
 from quorate.lab.report.formatting import listed
 from quorate.lab.report.model import Weakness
 
@@ -31,23 +33,77 @@ def endpoints(urls: Sequence[tuple[str, str]], owner: Owner) -> Iterator[Weaknes
             yield Weakness("endpoint-on-one-node", services.get(kind, kind), message)
 
 
-def clients(all_clients: Sequence[Client], owner: Owner) -> Iterator[Weakness]:
-    """Check that the services can reach another broker and another database server."""
-    if single := [client for client in all_clients if _uses_one_broker(client, owner)]:
-        message = f"Only one broker is in the transport_url of {_names(single)}. List every broker there."
-        yield Weakness("one-broker", "rabbitmq", message)
-    if pinned := [
-        client for client in all_clients if client.database and owner(client.database[0]) not in ("", client.node)
-    ]:
-        message = f"The database connection of {_names(pinned)} leads to one other node. Use the load balancer."
-        yield Weakness("one-database-server", "galera", message)
+def settings(by_node: Mapping[str, Sequence[Setting]], hosts: Hosts) -> Iterator[Weakness]:
+    """Name each setting whose hosts all lead to the same node. Its value is never quoted."""
+    affected: dict[tuple[str, str, str], list[str]] = {}
+    for node, own in by_node.items():
+        for setting in own:
+            target, *others = hosts.destinations(node, setting.hosts()) or {ELSEWHERE}
+            if others or target == ELSEWHERE or (target == node and _is_own_address(node, setting, by_node, hosts)):
+                continue
+            affected.setdefault((setting.project, f"{setting.name} in {setting.path}", target), []).append(node)
+    for (project, place, target), nodes in affected.items():
+        message = (
+            f"{place} on {', '.join(nodes)} leads only to {target}, and fails with that node. "
+            "Use the local proxy, a floating address or a DNS alias, or list all nodes."
+        )
+        yield Weakness("setting-on-one-node", f"{project}-api" if f"{project}-api" in APIS else project, message)
 
 
-def _uses_one_broker(client: Client, owner: Owner) -> bool:
-    if len(client.brokers) != 1:
-        return False
-    host, port = client.brokers[0]
-    return bool(owner(host)) or (host in ("localhost", "127.0.0.1", "::1") and port in (5671, 5672))
+def _is_own_address(node: str, setting: Setting, by_node: Mapping[str, Sequence[Setting]], hosts: Hosts) -> bool:
+    """Return whether a *setting* that leads to its own *node* is meant to. A URL is, if the peers' URLs do so too."""
+
+    def names_itself(client: str, candidate: Setting) -> bool:
+        return hosts.destinations(client, (host for host in candidate.hosts() if not is_loopback(host))) == {client}
+
+    if "://" not in setting.value or not names_itself(node, setting):
+        return True
+    peers = [
+        names_itself(peer, other)
+        for peer, theirs in by_node.items()
+        for other in theirs
+        if peer != node and other.value and (other.project, other.name) == (setting.project, setting.name)
+    ]
+    return not peers or any(peers)
+
+
+def proxies(by_node: Mapping[str, Sequence[Proxy]], hosts: Hosts) -> Iterator[Weakness]:
+    """Name each backend of HAProxy whose servers are all on one node, except for helpers on the loopback address."""
+    affected: dict[tuple[str, str, str], list[str]] = {}
+    for node, sections in by_node.items():
+        for section in sections:
+            servers = [host for host, _ in section.servers]
+            target, *others = hosts.destinations(node, servers) or {ELSEWHERE}
+            if not others and target != ELSEWHERE and not all(map(is_loopback, servers)):
+                affected.setdefault((section.name, section.path, target), []).append(node)
+    for (name, path, target), nodes in affected.items():
+        message = f"The backend {name} in {path} on {', '.join(nodes)} has a server only on {target}. Add the others."
+        yield Weakness("backend-on-one-node", name, message)
+
+
+def bypasses_proxy(client: Client, sections: Sequence[Proxy], hosts: Hosts) -> bool:
+    """Return whether *client* connects straight to a broker. *sections* are those of the HAProxy on its node."""
+    for host, port in client.brokers:
+        nodes = hosts.destinations(client.node, [host])
+        if is_loopback(host) or nodes == {client.node}:
+            is_broker = port in (5671, 5672) and not servers_behind(sections, (host, port))
+        else:
+            # A single address that is no node's may be a load balancer. A DNS alias leads to the brokers themselves.
+            is_broker = len(client.brokers) > 1 or nodes != {ELSEWHERE} or hosts.is_alias_of_nodes(client.node, host)
+        if is_broker:
+            return True
+    return False
+
+
+def rpc(direct: Sequence[Client]) -> Iterator[Weakness]:
+    """Name the clients for which :func:`bypasses_proxy` is true."""
+    if direct:
+        message = (
+            f"The transport_url of {_names(direct)} leads straight to the brokers. oslo.messaging can take minutes to "
+            "leave a broker whose node has lost its power. Use a proxy on the client's own machine, as "
+            "`quorate config render` configures it."
+        )
+        yield Weakness("rpc-without-proxy", "rabbitmq", message)
 
 
 def has_mirroring(version: str) -> bool:

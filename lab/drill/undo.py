@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
+from quorate.cib.query.nvpairs import Pairs, value
 from quorate.lab.cluster.power import OFF, RUNNING, BootState
 from quorate.lab.faults.base import NotInjected
 from quorate.lib.cluster.parallel import call_each
@@ -28,9 +29,9 @@ _WATCH = read_script(__name__, "undo_timer.sh")
 _ARM = """set -e; umask 077; mkdir -p "$1"; cat >"$1/undo"; printf %s "$3" >"$1/watch"
 systemd-run --quiet --collect --unit="quorate-undo-${1##*/}" /bin/sh "$1/watch" "$1" "$2"
 """
-# A device with a delay could otherwise switch the node off after it has been switched on.
-_POWER_ON = """if crm_mon --output-as=xml | grep -q '<fence_event.* status="pending"'; then exit 1; fi
-stonith_admin --unfence="""
+_POWER_ON = read_script(__name__, "power_on.sh")
+# Some devices press the power button first, which would begin a clean shutdown.
+_IGNORE_POWER_BUTTON = ("systemd-run", "--collect", "systemd-inhibit", "--what=handle-power-key", "sleep", "180")
 FIRE = 'for each; do [ ! -e "$each/undo" ] || { sh -e "$each/undo" && rm -r "$each"; } || rc=1; done; exit ${rc:-0}'
 """A shell script that makes the timers in the directories that are its arguments act now."""
 
@@ -74,16 +75,26 @@ class UndoTimer:
 
 
 class FencingPower:
-    """The power switches of a real cluster: a peer asks Pacemaker's fencer. A node that does not answer is off."""
+    """The power switches of a real cluster: a peer asks Pacemaker's fencer. A node that does not answer is off.
 
-    def __init__(self, remote: Remote, nodes: Sequence[str]) -> None:
+    Corosync often misses a node before its device has confirmed the power-off. Pacemaker then fences it too, and a
+    reboot would power it on. So the fencing action is ``off`` until :meth:`on` restores the one in *properties*.
+    """
+
+    def __init__(self, remote: Remote, nodes: Sequence[str], properties: Pairs) -> None:
         self._remote = remote
         self._nodes = nodes
+        self._property = "fencing-action" if "fencing-action" in properties else "stonith-action"
+        action = value(properties, self._property)
+        self._restore = f"--update={action}" if action else "--delete"
         self.failure = ""
         """Why a request to a fence device has failed, if one has."""
         self._switched_off: dict[str, UndoTimer] = {}
 
     def state(self, node: str) -> BootState:
+        return BootState(OFF, "") if node in self._switched_off else self._ask(node)
+
+    def _ask(self, node: str) -> BootState:
         # A container has its host's boot id, so the start time of its first process counts too.
         argv = ["sh", "-c", "cat /proc/sys/kernel/random/boot_id; cut -d ' ' -f 22 /proc/1/stat"]
         try:
@@ -92,26 +103,57 @@ class FencingPower:
             return BootState(OFF, "")
 
     def off(self, node: str) -> None:
+        if node in self._switched_off:
+            return
         peers = self._peers(node)
-        self.forget(node)
-        self._switched_off[node] = UndoTimer(self._remote, peers, _POWER_ON + shlex.quote(node))
+        with suppress(Unreachable):
+            self._remote.run(node, _IGNORE_POWER_BUTTON, timeout=_TIMEOUT)
+        self._switched_off[node] = UndoTimer(self._remote, peers, shlex.join(self._power_on(node)))
         try:
-            self._request(peers[0], "fence", node)
+            self._set_action(peers[0], "--update=off")
+            argv = ["stonith_admin", f"--fence={node}", f"--timeout={_FENCING_TIMEOUT // 3}"]
+            if (result := self._remote.run(peers[0], argv, timeout=_FENCING_TIMEOUT)).rc:
+                self._fail(f"the fence device of {node} does not work: `{' '.join(argv[:2])}`: {result.summary()}")
         except Failed:
-            if self.state(node).status == RUNNING:
+            if self._ask(node).status == RUNNING:
                 self.forget(node)
             raise
 
     def on(self, node: str) -> None:
-        """Power on *node* if :meth:`off` has switched it off. If the cluster has fenced it, it is rebooting."""
-        if node in self._switched_off:
-            self._request(self._peers(node)[0], "unfence", node)
-            self.forget(node)
+        """Power on *node* if :meth:`off` has switched it off. If the cluster has fenced it, it is rebooting.
+
+        Raises Failed if it is running, which makes the scenario worthless, or if no peer can power it on.
+        """
+        if node not in self._switched_off:
+            return
+        if self._ask(node).status == RUNNING:
+            self._set_action(self._peers(node)[0], self._restore)
+            self._fail(f"{node} is running, although its fence device has reported that it is off")
+        errors = []
+        for peer in self._peers(node):
+            try:
+                result = self._remote.run(peer, self._power_on(node), timeout=_FENCING_TIMEOUT)
+            except Unreachable as error:
+                errors.append(str(error))
+                continue
+            if not result.rc:
+                self._switched_off.pop(node).cancel()
+                return
+            errors.append(f"{peer}: {result.summary()}")
+        self._fail(f"{node} could not be powered on ({'; '.join(errors)}). Its peers keep trying after this run")
 
     def forget(self, node: str) -> None:
-        """Cancel the timer that would power on *node*, which is running."""
-        if timer := self._switched_off.pop(node, None):
-            timer.cancel()
+        """Restore the fencing action, and cancel the timer that would power on *node*, which is running."""
+        if node in self._switched_off:
+            self._set_action(self._peers(node)[0], self._restore)
+            self._switched_off.pop(node).cancel()
+
+    def _power_on(self, node: str) -> list[str]:
+        return ["sh", "-c", _POWER_ON, "sh", node, self._property, self._restore]
+
+    def _set_action(self, peer: str, option: str) -> None:
+        argv = ["crm_attribute", "--type", "crm_config", "--name", self._property, option]
+        run_checked(self._remote, peer, argv, timeout=_TIMEOUT)
 
     def _peers(self, node: str) -> list[str]:
         peers = [peer for peer in self._nodes if peer != node and self.state(peer).status == RUNNING]
@@ -119,9 +161,6 @@ class FencingPower:
             raise Failed(f"no other node answers, so the fence device of {node} cannot be used")
         return peers
 
-    def _request(self, peer: str, action: str, node: str) -> None:
-        argv = ["stonith_admin", f"--{action}={node}", f"--timeout={_FENCING_TIMEOUT // 3}"]
-        result = self._remote.run(peer, argv, timeout=_FENCING_TIMEOUT)
-        if result.rc:
-            self.failure = f"the fence device of {node} does not work: `{' '.join(argv[:2])}`: {result.summary()}"
-            raise Failed(self.failure)
+    def _fail(self, cause: str) -> None:
+        self.failure = cause
+        raise Failed(cause)

@@ -20,12 +20,14 @@ if TYPE_CHECKING:
 class Partition:
     """Partition the nodes according to *shape*, optionally for a single *port*.
 
-    The node order is random. With *dc_first*, the DC comes first. Clients and the fence device still reach every node.
+    The node order is random, but begins with the node *first* or, with *dc_first*, with the DC.
+    Clients and the fence device still reach every node.
     """
 
     shape: Shape
     port: Port | None = None
     dc_first: bool = False
+    first: str = ""
     needs_machines = False
 
     @property
@@ -53,9 +55,8 @@ class Partition:
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         nodes = list(cluster.nodes)
         rng.shuffle(nodes)
-        if self.dc_first:
-            dc = cluster.health().dc
-            nodes.sort(key=lambda node: node != dc)
+        first = cluster.health().dc if self.dc_first else self.first
+        nodes.sort(key=lambda node: node != first)
         pairs = self.shape.cut(nodes)
         with dropping(cluster, Drops(pairs, self.port)) as summary:
             affected = tuple(node for node in cluster.nodes if node in _most_affected(nodes, pairs))

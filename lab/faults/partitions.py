@@ -63,3 +63,5 @@ INBOUND = Shape("inbound", "one node can send to its peers but not receive", inb
 OUTBOUND = Shape("outbound", "one node can receive from its peers but not send", outbound)
 BRIDGE = Shape("bridge", "two nodes cannot reach each other, but both reach the third", bridge)
 TOTAL = Shape("total", "isolate every node from all others", all_pairs)
+ONE_NODE = (ISOLATE, INBOUND, OUTBOUND)
+"""The shapes that cut off only the first node."""

@@ -118,7 +118,7 @@ class PowerFault:
             helpers.freeze(cluster, node)
             cluster.require_machines().cut_power(node)
             return "powered off, unsynced writes dropped"
-        # A real cluster has fenced the node in order to power it off, and has no reason to reboot it.
+        # On a real cluster, the power switch itself keeps the node off.
         if cluster.machines and self.kind in _STAYS_OFF:
             cluster.machines.keep_off(node, unplugged=self.kind == "pull-plug")
         cluster.power.off(node)

@@ -9,7 +9,7 @@ from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.logs.events import FAILED, FENCING
 from quorate.lab.report.formatting import count, listed, seconds
-from quorate.lab.report.model import Entry, Report, Weakness
+from quorate.lab.report.model import PLACEMENT, Entry, Report, Weakness
 from quorate.lab.workloads.rpc import STOCK_RPC
 
 _SERVICES = {"queue": "rabbitmq", "rpc": "rabbitmq", "sql": "galera"}
@@ -43,7 +43,8 @@ def conclusion(report: Report) -> str:
         verdict = "The cluster did not pass." if failed or report.weaknesses else "The result is unknown."
     recovered = sum(entry.all_recovered_s is not None for entry in entries)
     faults = count(sum(bool(entry.injected) for entry in entries), "fault")
-    sentences = [" ".join([verdict, *reasons]), f"It recovered from {recovered} of {faults}."]
+    sentences = [" ".join([verdict, *reasons])]
+    sentences.append(f"It recovered from {recovered} of {faults}." if entries else "No fault was injected.")
     # An unknown verdict may have left writes unchecked.
     checked = count(sum(entry.written for entry in entries if entry.value != UNKNOWN), "acknowledged write")
     if any(entry.lost is not None and entry.value != UNKNOWN for entry in entries):
@@ -77,6 +78,8 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
     violated = [_service(name) for name in workloads if name in invalid]
     interrupted = [_service(name) for name in workloads if Availability(name).name in invalid]
     subjects = {*violated, *interrupted, *(["fencing"] if Fencing().name in invalid else [])}
+    if interrupted:
+        subjects.add(PLACEMENT)
     if known := [weakness.message for weakness in weaknesses if weakness.subject in subjects]:
         return " ".join(known)
     if guesses := [_VIOLATIONS[name] for name in dict.fromkeys(violated) if name in _VIOLATIONS]:

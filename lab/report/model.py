@@ -18,6 +18,8 @@ from quorate.lib.errors import Failed, Problem
 FORMAT = 1
 """The file format version. Increase it when an older reader would misread new files."""
 FILE = "report.json"
+PLACEMENT = "placement of resources"
+"""The subject of a weakness that can interrupt any service."""
 
 
 @dataclass(frozen=True)

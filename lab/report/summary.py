@@ -11,6 +11,8 @@ from quorate.lab.report.model import Entry, WorkloadStats
 
 def headline(entries: Sequence[Entry]) -> str:
     """Summarize the verdicts of one or more scenarios in one line."""
+    if not entries:
+        return "No scenario has run."
     if len(entries) == 1:
         (entry,) = entries
         return f"{entry.name} is {entry.value}, {'as expected' if entry.expected else f'{entry.expect} was expected'}."

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -50,6 +50,10 @@ class ReportWriter:
     @property
     def entries(self) -> tuple[Entry, ...]:
         return tuple(self._entries)
+
+    def drop(self, names: Collection[str]) -> None:
+        """Stop expecting the planned scenarios *names*, from the next :meth:`add` on."""
+        self._planned = [name for name in self._planned if name not in names]
 
     def add(self, outcome: Outcome) -> Report:
         """Add *outcome*, rewrite ``report.json`` and return the report. Raises :class:`Failed`."""

@@ -1,34 +1,43 @@
 """`quorate chaos run --host` over real ssh, without the package ``docker``. QUORATE_RELEASE selects the release.
 
-The tests of the class share one deployed cluster. Each leaves it healthy, so they can be selected with -k.
+The tests of the class share the lab of lab/topologies/vip.yaml, and use it as it is if it exists. Each leaves it
+healthy, so they can be selected with -k.
 """
 
 from __future__ import annotations
 
+import json
 import os
+import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
+from dataclasses import dataclass
+from datetime import datetime
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 from lxml import etree
 
+from quorate.admin.node.status.command import collect
 from quorate.admin.workstation.cluster import File
+from quorate.lab import layout, paths
 from quorate.lab.audits.pacemaker import changes
 from quorate.lab.cluster import cloud
 from quorate.lab.cluster.iptables import CHAIN
-from quorate.lab.docker.lab import Lab
+from quorate.lab.docker import bringup, engine, state
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.drill import undo
+from quorate.lab.history import HEALING
 from quorate.lab.report.conclusion import likely_cause
 from quorate.lab.report.model import read_report
-from tests.lab.test_deploy import THREE, guide_topology
-from tests.support.clients import ApiClient
+from tests.lab.conftest import NAME, SUBNET
 from tests.support.lab.release import RELEASE
 from tests.support.lab.ssh import OPERATOR, WITHOUT_DOCKER, ssh_workstation
-from tests.support.machines import NETWORK, Machines, stock_machines
 
 pytestmark = pytest.mark.timeout(2400)
 
@@ -38,6 +47,8 @@ mariadb -NBe 'SHOW DATABASES; SELECT user, host FROM mysql.user ORDER BY 1, 2; S
 rabbitmqctl -q list_users | sort; rabbitmqctl -q list_queues name | grep -v ^quorate-probe- | sort
 """
 _HOSTS = ("--host=n1", "--host=n2", "--host=n3")
+_TOPOLOGY = paths.LAB / "topologies" / "vip.yaml"
+_ADDRESS, _PASSWORD = "vip-vip", "a-planted-password"
 _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
 
 
@@ -60,8 +71,29 @@ def finish(process: subprocess.Popen[str], rc: int) -> str:
     return output
 
 
-def chaos(machines: Machines, *arguments: str, rc: int = 0) -> str:
-    return finish(start(machines.directory, machines.ssh, *arguments, *_HOSTS), rc)
+@dataclass(frozen=True)
+class Workstation:
+    """Reaches *lab* over ssh from *directory*, which has the lab's ``clouds.yaml``."""
+
+    lab: Lab
+    directory: Path
+
+    def start(self, *arguments: str, clouds: str = "clouds.yaml") -> subprocess.Popen[str]:
+        return start(self.directory, "ssh -F ssh", *arguments, *_HOSTS, f"--clouds={clouds}", "--cloud=demo")
+
+    def chaos(self, *arguments: str, rc: int = 0, clouds: str = "clouds.yaml") -> str:
+        return finish(self.start(*arguments, clouds=clouds), rc)
+
+    def leaked_passwords(self, output: str, report: str) -> int:
+        files = (file for file in (self.directory / report).rglob("*") if file.is_file())
+        text = output + "".join(file.read_text(errors="replace") for file in files)
+        secrets = self.lab.secrets
+        passwords = (secrets.demo_password, secrets.amqp_password, secrets.service_password("nova"), _PASSWORD)
+        return sum(password in text for password in passwords)
+
+
+def holder(lab: Lab) -> str:
+    return next(instance.node for instance in lab.health().instances if instance.resource == _ADDRESS)
 
 
 def objects(lab: Lab) -> list[str]:
@@ -74,64 +106,128 @@ def nodes_where(lab: Lab, script: str) -> list[str]:
     return [node for node in lab.running() if not lab.exec(node, ["sh", "-c", script], check=False).rc]
 
 
-class TestDeployed:
+class TestFloatingAddress:
     @pytest.fixture(scope="class")
     @classmethod
-    def machines(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
-        # Horizon would only make each boot slower.
-        topology = guide_topology().replace("  dashboard: {}\n", "").replace(", dashboard: 80", "")
-        with stock_machines(THREE, RELEASE, tmp_path_factory.mktemp("workstation")) as started:
-            started.deploy(topology)
-            yield started
+    def workstation(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Workstation]:
+        directory = tmp_path_factory.mktemp("workstation")
+        with ExitStack() as stack:
+            if state.topology_file(NAME).exists():
+                lab = open_lab(NAME, engine.connect())
+                assert lab.topology.frontend.addresses, "this lab has no floating address: run `make lab-down`"
+            else:
+                lab = open_lab(NAME, engine.connect(), _TOPOLOGY, SUBNET)
+                stack.callback(bringup.down, NAME, lab.client)
+                bringup.up(lab, RELEASE, layout.topology_text(_TOPOLOGY, SUBNET))
+            lab.wait_healthy(180)
+            (directory / "clouds.yaml").write_bytes(cloud.clouds_yaml(lab))
+            stack.enter_context(ssh_workstation(lab, directory))
+            yield Workstation(lab, directory)
 
-    def test_nothing_happens_without_the_name(self, machines: Machines) -> None:
-        assert "Weak point" not in chaos(machines, "run", "--dry-run")
-        assert "nothing was changed" in chaos(machines, "run", "kill-galera", "--confirm", "another", rc=2)
-        assert not list(machines.directory.glob("chaos-*"))
+    def test_verdict_names_planted_mistakes(self, workstation: Workstation) -> None:
+        """No service is restarted, so none reads the planted file."""
+        lab, path = workstation.lab, "/etc/nova/nova.conf.d/99-planted.conf"
+        brokers = ",".join(f"openstack:{_PASSWORD}@{lab.address(node)}:5672" for node in lab.nodes)
+        fragment = (
+            f"[DEFAULT]\ntransport_url = rabbit://{brokers}/\n"
+            "[keystone_authtoken]\nauth_url = http://n1:5000/v3\n"
+            f"[api_database]\nconnection = mysql+pymysql://nova:{_PASSWORD}@{lab.address('n3')}/nova_api\n"
+        )
+        with ExitStack() as repairs:
+            repairs.callback(lab.exec, "n1", ["crm_resource", "--clear", "--resource", _ADDRESS])
+            for node in set(lab.nodes) - {holder(lab)}:
+                lab.exec("n1", ["crm_resource", "--ban", "--resource", _ADDRESS, "--node", node])
+            status = collect(lab.remote, timeout=30)
+            repairs.callback(lab.exec, "n2", ["rm", path])
+            lab.put("n2", [File(path, fragment.encode())])
+            output = workstation.chaos("run", "power-off", "--allow-power", "--confirm=quorate", "--report=bad", rc=1)
+        assert "The cluster did not pass." in output
+        codes = sorted(weakness.code for weakness in read_report(workstation.directory / "bad").weaknesses)
+        assert codes == ["nowhere-else-to-run", "rpc-without-proxy", "setting-on-one-node", "setting-on-one-node"]
+        for cause in (
+            f"the constraint cli-ban-{_ADDRESS}-on-",
+            f"[keystone_authtoken] auth_url in {path} on n2 leads only to n1",
+            f"[api_database] connection in {path} on n2 leads only to n3",
+            "transport_url of nova on n2 leads straight to the brokers",
+        ):
+            assert cause in output
+            assert cause in (workstation.directory / "bad/index.html").read_text()
+            assert cause in (workstation.directory / "bad/junit.xml").read_text()
+        assert not workstation.leaked_passwords(output, "bad")
+        assert "stranded" in [row.pacemaker for row in status.problems]
 
-    def test_the_drill_passes_and_leaves_nothing(self, machines: Machines) -> None:
-        lab, folder = machines.lab, machines.directory / "out"
-        before, cib = objects(lab), lab.cib()
-        output = chaos(machines, "run", "--allow-power", "--confirm", "quorate", "--report", "out", "--seed", "1")
+    def test_verdict_names_a_foreign_cloud(self, workstation: Workstation) -> None:
+        methods = []
+
+        class OtherCloud(BaseHTTPRequestHandler):
+            def log_request(self, *_: object) -> None:
+                methods.append(self.command)
+
+        # The workstation's own address in the lab's network, because loopback would be forwarded to a node.
+        with socket.create_connection((workstation.lab.address("n1"), 22)) as connection:
+            address = connection.getsockname()[0]
+        with ThreadingHTTPServer((address, 0), OtherCloud) as server:
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            entry = cloud.cloud_settings(workstation.lab)
+            entry["auth"]["auth_url"] = f"http://{address}:{server.server_port}/v3"
+            (workstation.directory / "other.yaml").write_text(json.dumps({"clouds": {"demo": entry}}))
+            try:
+                workstation.chaos("run", "--confirm=quorate", "--report=other", rc=1, clouds="other.yaml")
+            finally:
+                server.shutdown()
+        report = read_report(workstation.directory / "other")
+        assert ([weakness.code for weakness in report.weaknesses], report.entries) == (["foreign-cloud"], ())
+        assert methods == ["GET"]
+
+    def test_verdict_is_passed_after_a_power_off(self, workstation: Workstation) -> None:
+        lab, folder = workstation.lab, workstation.directory / "off"
+        # Each role on a node of its own would cost another power-off.
+        if holder(lab) != (dc := lab.health().dc):
+            lab.exec("n1", ["crm_resource", "--move", "--resource", _ADDRESS, "--node", dc])
+            try:
+                lab.settle()
+            finally:
+                lab.exec("n1", ["crm_resource", "--clear", "--resource", _ADDRESS])
+        target, cib = holder(lab), lab.cib()
+        output = workstation.chaos("run", "power-off", "--allow-power", "--confirm=quorate", "--report=off")
         assert "The cluster passed." in output
+        entries = read_report(folder).entries
+        assert entries[0].nodes == (target,)
+        assert len(entries) < 3
+        for role in ("the holder of", "the active database server", "the DC"):
+            assert any(role in entry.description for entry in entries)
+        last = entries[-1]
+        booted = datetime.fromisoformat(lab.power.state(last.nodes[0]).boot)
+        assert (booted - datetime.fromisoformat(last.began)).total_seconds() > last.marks[HEALING]
+        assert changes(cib, lab.cib()) == []
+        assert not workstation.leaked_passwords(output, "off")
+
+    def test_nothing_happens_without_the_name(self, workstation: Workstation) -> None:
+        assert "Weak point" not in workstation.chaos("run", "--dry-run")
+        assert "nothing was changed" in workstation.chaos("run", "kill-galera", "--confirm", "another", rc=2)
+        assert not list(workstation.directory.glob("chaos-*"))
+
+    def test_the_whole_drill_passes_and_leaves_nothing(self, workstation: Workstation) -> None:
+        lab, folder = workstation.lab, workstation.directory / "out"
+        before, cib = objects(lab), lab.cib()
+        output = workstation.chaos("run", "--allow-power", "--confirm=quorate", "--report=out", "--seed=1")
         assert not read_report(folder).skipped
         assert not etree.parse(folder / "junit.xml").xpath("//failure | //error")
         assert (objects(lab), changes(cib, lab.cib())) == (before, [])
-        texts = [output, *(file.read_text(errors="replace") for file in folder.rglob("*") if file.is_file())]
-        passwords = {file.name: file.read_text().strip() for file in machines.site.glob("secrets/*password")}
-        assert not [name for name, password in passwords.items() if any(password in text for text in texts)]
+        assert not workstation.leaked_passwords(output, "out")
 
-    def test_planted_faults_are_named(self, machines: Machines) -> None:
-        lab, identity = machines.lab, ApiClient(machines.site / "clouds.yaml").connect().identity
-        endpoint = next(each for each in identity.endpoints(interface="public") if ":8774" in each.url)
-        fragment = f"[DEFAULT]\ntransport_url = rabbit://openstack:x@{NETWORK}11:5672/\n"
-        fragment += "[oslo_messaging_rabbit]\nrabbit_quorum_queue = false\n"
-        path = "/etc/nova/nova.conf.d/99-planted.conf"
+    def test_a_fence_device_that_cannot_switch_is_named(self, workstation: Workstation) -> None:
+        lab = workstation.lab
+        cib = lab.cib()
         with ExitStack() as repairs:
-            repairs.callback(identity.update_endpoint, endpoint.id, url=endpoint.url)
-            identity.update_endpoint(endpoint.id, url=f"http://{NETWORK}11:8774/v2.1")
-            repairs.callback(lab.exec, "n1", ["rabbitmqctl", "clear_policy", "planted"])
-            lab.exec("n1", ["rabbitmqctl", "set_policy", "planted", "^conductor", '{"max-length":100000}'])
-            repairs.callback(lab.exec, "n2", ["rm", path])
-            lab.put("n2", [File(path, fragment.encode())])
-            for node in THREE:
-                # The device still passes its monitor, but cannot switch a node.
+            for node in lab.nodes:
+                # The device still passes its monitor.
                 repairs.callback(lab.exec, node, ["mv", "/root/fence", _FENCE_AGENT])
                 lab.exec(node, ["cp", "-p", _FENCE_AGENT, "/root/fence"])
                 lab.exec(node, ["sed", "-i", 's/ else action)$/ else "broken")/', _FENCE_AGENT])
-            options = ("--allow-power", "--max-gap", "3", "--confirm", "quorate", "--report", "planted")
-            output = chaos(machines, "run", "kill-rabbitmq-on-1", "power-off-on-3", *options, rc=1)
-        report = read_report(machines.directory / "planted")
-        assert {each.code for each in report.weaknesses} == {
-            "endpoint-on-one-node",
-            "one-broker",
-            "unreplicated-queues",
-        }
-        causes = [likely_cause(entry, report.weaknesses) for entry in report.entries if not entry.expected]
-        assert len(causes) == 2
-        assert "Only one broker is in the transport_url of nova on n2" in causes[0]
-        assert "fence device" in causes[1]
-        assert "The cluster did not pass." in output
+            workstation.chaos("run", "power-off-on-3", "--allow-power", "--confirm=quorate", "--report=fence", rc=1)
+        assert "fence device" in likely_cause(read_report(workstation.directory / "fence").entries[0])
+        assert changes(cib, lab.cib()) == []
 
     @pytest.mark.parametrize(
         ("scenario", "is_injected"),
@@ -141,10 +237,12 @@ class TestDeployed:
         ],
         ids=["hang", "partition"],
     )
-    def test_the_cluster_recovers_from_a_killed_run(self, machines: Machines, scenario: str, is_injected: str) -> None:
-        lab = machines.lab
+    def test_the_cluster_recovers_from_a_killed_run(
+        self, workstation: Workstation, scenario: str, is_injected: str
+    ) -> None:
+        lab = workstation.lab
         before, began = objects(lab), int(time.time())
-        with start(machines.directory, machines.ssh, "run", scenario, "--confirm", "quorate", *_HOSTS) as process:
+        with workstation.start("run", scenario, "--confirm", "quorate") as process:
             try:
                 lab.wait_for(lambda: [] if nodes_where(lab, is_injected) or process.poll() else ["no fault yet"], 300)
             finally:
@@ -156,16 +254,16 @@ class TestDeployed:
         lab.wait_for(lambda: nodes_where(lab, is_injected), undo.LEASE)
         lab.wait_healthy(240)
         assert objects(lab) != before
-        chaos(machines, "clean")
+        workstation.chaos("clean")
         assert objects(lab) == before
 
-    def test_an_unhealthy_cluster_is_refused(self, machines: Machines) -> None:
+    def test_an_unhealthy_cluster_is_refused(self, workstation: Workstation) -> None:
         managed = ["crm_resource", "--resource", "keystone-clone", "--meta"]
-        machines.lab.exec("n1", [*managed, "--set-parameter", "is-managed", "--parameter-value", "false"])
+        workstation.lab.exec("n1", [*managed, "--set-parameter", "is-managed", "--parameter-value", "false"])
         try:
-            assert "keystone is not managed" in chaos(machines, "run", "--confirm", "quorate", rc=1)
+            assert "keystone is not managed" in workstation.chaos("run", "--confirm", "quorate", rc=1)
         finally:
-            machines.lab.exec("n1", [*managed, "--delete-parameter", "is-managed"])
+            workstation.lab.exec("n1", [*managed, "--delete-parameter", "is-managed"])
 
 
 def test_a_cluster_with_the_heartbeat_agents_is_measured(heartbeat_lab: Lab, tmp_path: Path) -> None:
@@ -179,6 +277,6 @@ def test_a_cluster_with_the_heartbeat_agents_is_measured(heartbeat_lab: Lab, tmp
     report = read_report(tmp_path / "out")
     assert [(each.name, each.error) for each in report.entries] == [(name, "") for name in names]
     assert None not in [each.all_recovered_s for each in report.entries]
-    assert {each.code for each in report.weaknesses} == {"endpoint-on-one-node"}
+    assert {each.code for each in report.weaknesses} == {"endpoint-on-one-node", "rpc-without-proxy"}
     assert report.header.agents["galera"] == "ocf:heartbeat:galera"
     assert objects(lab) == before

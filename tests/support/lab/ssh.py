@@ -25,10 +25,11 @@ for user in {OPERATOR} {GUEST}; do
 done
 echo '{OPERATOR} ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/{OPERATOR}; chmod 440 /etc/sudoers.d/{OPERATOR}
 cp -p ~/.ssh/id_ed25519 /etc/ssh/ssh_host_ed25519_key; systemctl start systemd-user-sessions ssh
+systemctl enable ssh
 """
 # A shared connection may still be open, so userdel needs --force.
 _CLEAN_UP = f"""
-systemctl stop ssh; rm -r ~/.ssh /etc/ssh/ssh_host_ed25519_key /etc/sudoers.d/{OPERATOR}
+systemctl disable --now ssh; rm -r ~/.ssh /etc/ssh/ssh_host_ed25519_key /etc/sudoers.d/{OPERATOR}
 userdel --force --remove {OPERATOR}; userdel --force --remove {GUEST}
 """
 # None in sys.modules makes every import of that package fail.

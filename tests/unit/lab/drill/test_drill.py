@@ -5,12 +5,16 @@ from __future__ import annotations
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import replace
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -22,14 +26,16 @@ from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.sources.document import document_of
 from quorate.cli import drill
+from quorate.cli.chaos import chaos
 from quorate.lab import paths
 from quorate.lab.chaos import scenarios
 from quorate.lab.cluster.clients import Endpoint, Login
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
-from quorate.lab.drill import discovery, leftovers, plan, review, undo
+from quorate.lab.drill import arrival, discovery, leftovers, plan, review, undo
 from quorate.lab.drill.access import Cloud, read_cloud
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.drill.discovery import Client
+from quorate.lab.drill.targets import Targets
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.process import Signal
 from quorate.lab.logs import events
@@ -89,7 +95,7 @@ def real(cib: str = FOREIGN, *, cloud: bool = True) -> tuple[RealCluster, Remote
     """A healthy cluster without OpenStack's configuration files, on which every process exists."""
 
     def python(call: Call) -> str:
-        return "{}" if "paths" in json.loads(call.argv[-1]) else "[[7, 7]]"
+        return "{}" if "-c" in call.argv or "paths" in json.loads(call.argv[-1]) else "[[7, 7]]"
 
     remote: Any = Remote(default="")
     clones = discovery.clones_on_all_nodes(view(cib))
@@ -101,6 +107,7 @@ def real(cib: str = FOREIGN, *, cloud: bool = True) -> tuple[RealCluster, Remote
         remote, Cloud(Login.named("u", "p", "p"), {"identity": "http://192.0.2.10/v3"}) if cloud else None
     )
     cluster._catalog = [("compute", "public", "http://192.0.2.11:8774/v2.1")] * cloud
+    cluster.foreign_cloud = ""
     return cluster, remote
 
 
@@ -134,17 +141,6 @@ def test_only_addresses_of_one_node_are_weak_points() -> None:
     assert [(each.code, each.subject) for each in review.endpoints(urls, owner)] == [
         ("endpoint-on-one-node", "nova-api")
     ]
-    good = [
-        Client("nova", "n1", ("192.0.2.11", 3306), brokers=(("192.0.2.10", 5672),)),
-        Client("nova", "n2", ("127.0.0.1", 3307), brokers=(("192.0.2.11", 5672), ("192.0.2.13", 5672))),
-    ]
-    assert list(review.clients(good, owner)) == []
-    bad = Client("heat", "n2", ("192.0.2.11", 3306), brokers=(("192.0.2.11", 5672),))
-    found = list(review.clients([*good, bad], owner))
-    assert [(each.code, "heat on n2" in each.message) for each in found] == [
-        ("one-broker", True),
-        ("one-database-server", True),
-    ]
 
 
 def test_queues_are_mirrored_only_by_the_winning_policy_before_rabbitmq_4() -> None:
@@ -168,7 +164,7 @@ def select(
 def test_the_default_drill_leaves_out_power_faults_and_absent_services() -> None:
     runs, skipped = select(["drill"])
     assert list(runs) == ["kill-keystone", "kill-rabbitmq", "kill-galera", "hang-keystone"]
-    assert (runs["kill-keystone"], runs["kill-rabbitmq"]) == (("keystone", "nova-api"), ("queue-quorum",))
+    assert (runs["kill-keystone"], runs["kill-rabbitmq"]) == (("keystone", "nova-api"), ("queue-quorum", "rpc"))
     assert [name for name, reason in skipped.items() if plan.POWER in reason] == ["power-off", "partition-isolate"]
     assert select(["drill"], plan.POWER)[0].keys() - runs.keys() == {"power-off", "partition-isolate"}
 
@@ -304,9 +300,102 @@ def test_clouds_yaml_is_read_without_quoting_it_in_errors(tmp_path: Path) -> Non
 def test_a_node_that_cannot_be_fenced_keeps_no_timer() -> None:
     remote = FakeRemote(default="").on("stonith_admin", Result(1, "", "Timer expired"))
     with pytest.raises(Failed, match="the fence device of n1 does not work"):
-        undo.FencingPower(remote, NODES).off("n1")
+        undo.FencingPower(remote, NODES, {}).off("n1")
     assert [call.node for call in remote.calls if call.argv[0] == "stonith_admin"] == ["n2"]
     assert sorted(call.node for call in remote.calls if call.argv[0] == "rm") == ["n2", "n3"]
+    assert [call.argv[-1] for call in remote.calls if call.argv[0] == "crm_attribute"] == ["--update=off", "--delete"]
+
+
+def test_a_node_stays_off_until_any_peer_powers_it_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for tool in ("crm_attribute", "crm_mon", "stonith_admin"):
+        (tmp_path / tool).write_text(f'#!/bin/sh\necho "$*" >>{tmp_path}/log\n')
+        (tmp_path / tool).chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    cluster, remote = real(with_property("stonith-action", "reboot"))
+    power_on = ["sh", "-c", undo._POWER_ON]
+    remote.on("crm_attribute", run_here).on("stonith_admin", run_here).on(power_on, run_here)
+    remote.on(power_on, Result(1, "", "No route to host"), node="n2")
+    cluster.power.off("n1")
+    remote.unreachable.add("n1")
+    cluster.power.on("n1")
+    steps = re.findall(r"--(?:update|fence|unfence)=\w+", (tmp_path / "log").read_text())
+    assert steps == ["--update=off", "--fence=n1", "--update=reboot", "--unfence=n1"]
+
+
+def test_a_node_that_has_not_stayed_off_proves_nothing() -> None:
+    cluster, remote = real()
+    cluster.power.off("n1")
+    with pytest.raises(Failed, match="n1 is running"):
+        cluster.power.on("n1")
+    assert remote.lines()[-1].endswith("stonith-action --delete")
+    cluster.switches.forget("n1")
+
+
+def test_faults_follow_the_roles_and_hit_a_node_once_for_all_of_its_roles() -> None:
+    cluster, remote = real()
+    cluster.floating_addresses = {"vip": "192.0.2.10"}
+
+    def place(address: str, dc: str) -> None:
+        remote.on("crm_mon", crm_mon_xml([dc], [("vip", address)]))
+
+    place("n2", dc="n1")
+    remote.on("mariadb", "0\t30\n").on("mariadb", "5\t9\n", node="n2")
+    targets = Targets(cluster, scenarios.select(["kill-galera", "power-off", "partition-isolate"]))
+    kill, address, database, dc, partition = targets.scenarios
+    assert targets.describe(dc).endswith("the DC, now n1")
+    assert targets.at_target(kill).fault.name == "kill-galera-on-2"
+    assert targets.at_target(address).fault.name == "power-off-on-2"
+    assert targets.covered == {database.name}
+    place("n1", dc="n3")
+    assert targets.at_target(dc).fault.name == "power-off-on-3"
+    assert targets.at_target(partition).fault.first == "n1"
+
+
+def test_a_foreign_cloud_fails_the_drill_before_anything_is_created(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster, remote = real()
+    del cluster.foreign_cloud, cluster._catalog
+    monkeypatch.setattr(arrival, "arrives", lambda *_: False)
+    monkeypatch.setattr(drill, "connect", lambda **_: cluster)
+    monkeypatch.setattr(drill, "require_healthy", lambda *_: None)
+    monkeypatch.setattr(leftovers.Caretaker, "locked", nullcontext)
+    assert chaos.main(["run", "--host=n1", "--confirm=shop", f"--report={tmp_path}/out"], standalone_mode=False) == 1
+    for name in ("index.html", "junit.xml"):
+        assert "clouds.yaml does not lead to" in (tmp_path / "out" / name).read_text()
+    assert not any("add_user" in line for line in remote.lines())
+    with pytest.raises(Failed, match="does not lead to"):
+        leftovers.Caretaker(cluster, Progress())._clean_cloud()
+
+
+@pytest.mark.parametrize("evidence", ["connection", "log", "none"])
+def test_a_node_must_see_the_connection_or_log_the_request(evidence: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    log = []
+
+    class Api(BaseHTTPRequestHandler):
+        def log_request(self, *_: object) -> None:
+            if evidence == "log":
+                log.append(self.path)
+
+    def search(call: Call) -> Result:
+        # As with sudo, the command itself is logged too.
+        return Result(0 if re.search(call.argv[-1], " ".join([*log, call.line])) else 1, "", "")
+
+    cluster, remote = real()
+    remote.on("sh", search).on("ss", run_here if evidence == "connection" else "", node="n2")
+    monkeypatch.setattr(arrival, "LOG_DELAY", 0)
+    with HTTPServer(("127.0.0.1", 0), Api) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        arrives = arrival.arrives(cluster, Endpoint("api", "127.0.0.1", port=server.server_port, root="/v3"))
+        server.shutdown()
+    assert arrives == (evidence != "none")
+
+
+def test_the_only_node_of_a_resource_is_not_powered_off() -> None:
+    cluster, _ = real()
+    cluster.stranded_resources = {"vip": "vip has nowhere else to run"}
+    assert plan.OUTAGE in select(["power-off"], plan.POWER, cluster=cluster)[1]["power-off"]
+    assert "nowhere-else-to-run" in [weakness.code for weakness in cluster.weaknesses]
 
 
 @pytest.fixture

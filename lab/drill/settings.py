@@ -1,0 +1,175 @@
+"""Read the effective settings of the OpenStack services, Horizon and HAProxy from one node's files. No I/O."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from quorate.lib.errors import Failed
+
+Server = tuple[str, int]
+
+PROJECTS = (
+    *("aodh", "barbican", "blazar", "ceilometer", "cinder", "cloudkitty", "cyborg", "designate", "glance", "gnocchi"),
+    *("heat", "ironic", "ironic-inspector", "keystone", "magnum", "manila", "masakari", "mistral", "neutron", "nova"),
+    *("octavia", "placement", "swift", "trove", "vitrage", "watcher", "zaqar", "zun"),
+)
+"""The directories in /etc that have oslo.config files."""
+_OSLO_FILE = re.compile(rf"/etc/({'|'.join(PROJECTS)})/.*\.(conf|ini)")
+_HORIZON = "/etc/openstack-dashboard/local_settings"
+_SECRET = re.compile(r"(password|passphrase|secret|key|token)s?$", re.IGNORECASE)
+_ADDRESS = re.compile(r"(host|hostname|server|address|addr|\bip|_ip|url|uri|node|endpoint)(e?s|_list)?$", re.IGNORECASE)
+# These say what a service is called, not where it connects. Horizon uses OPENSTACK_HOST only through other settings.
+_OWN_NAME = re.compile(r"\[DEFAULT\] (host|cluster)|.* backend_host|ALLOWED_HOSTS|CSRF_TRUSTED_ORIGINS|OPENSTACK_HOST")
+_LOCATION = re.compile(
+    r"(?P<scheme>[\w+.-]*://|(?:tcp|ssl|udp|inet6?):)?"
+    r"(?:\[(?P<bracketed>[\da-f:.]+)\]|(?P<host>\w[\w.-]*|[\da-f]*:[\da-f]*:[\da-f:]*))(?P<port>:\d*)?(?:/.*)?",
+    re.ASCII,
+)
+
+
+@dataclass(frozen=True)
+class Setting:
+    """An option such as ``[database] connection``, and the *path* that sets it last. Its *value* may be secret."""
+
+    project: str
+    path: str
+    name: str
+    value: str = field(repr=False)
+
+    def hosts(self) -> dict[str, bool]:
+        """Map each word of the value that could be a host to whether it must be one, as in a URL. Logins are left out.
+
+        Only a word that must be a host may be sent to a DNS server.
+        """
+        if _SECRET.search(self.name) or _OWN_NAME.fullmatch(self.name):
+            return {}
+        words = re.split(r"""[\s,;?&="']+""", " ".join(map(_without_logins, self.value.lower().split())))
+        return {
+            match["bracketed"] or match["host"].rstrip("."): bool(
+                match["scheme"] or match["port"] or (_ADDRESS.search(self.name) and "?" not in self.value)
+            )
+            for match in map(_LOCATION.fullmatch, words)
+            if match
+        }
+
+
+def _without_logins(url: str) -> str:
+    """Turn ``SCHEME://LOGIN@A,LOGIN@B/PATH`` into ``://A,://B/PATH``. A password may have commas and slashes."""
+    if "@" not in url:
+        return url
+    if "://" not in url:
+        return ""
+    _, *middle, last = url.split("@")
+    return ",".join(f"://{server}" for server in [*(part.partition(",")[0] for part in middle if "," in part), last])
+
+
+def options(text: str) -> dict[str, str]:
+    """Parse an oslo.config file into ``[SECTION] NAME`` and value. The last value wins."""
+    values: dict[str, str] = {}
+    section = name = ""
+    for line in text.splitlines():
+        if match := re.match(r"\[(.+)\]", line):
+            section, name = match[1] if match[1] == "DEFAULT" else match[1].lower(), ""
+        elif match := re.match(r"([\w.-]+)\s*[=:](.*)", line):
+            name = f"[{section}] {match[1]}"
+            values[name] = match[2].strip().strip("\"'")
+        elif name and re.match(r"\s+\S", line):
+            values[name] += f" {line.strip()}"
+        else:
+            name = ""
+    return values
+
+
+def effective(files: Mapping[str, str], configs: Collection[str] = ()) -> list[Setting]:
+    """Return the settings in *files*, which are texts by path. Those in ``FILE.d`` override the ones in ``FILE``.
+
+    *configs* are oslo.config files outside the usual directories. Raises Failed if a file of Horizon is not Python.
+    """
+    settings = {}
+    for path in sorted(files):
+        main = re.sub(r"\.d/[^/]*\.conf$", "", path)
+        if _OSLO_FILE.fullmatch(main) or main in configs:
+            for name, value in options(files[path]).items():
+                settings[main, name] = Setting(main.removeprefix("/etc/").partition("/")[0], path, name, value)
+    return [*settings.values(), *_horizon(files)]
+
+
+def _horizon(files: Mapping[str, str]) -> list[Setting]:
+    """The files are never executed. A value consists of the strings and the earlier settings in its expression."""
+    settings: dict[str, Setting] = {}
+    fragments = sorted(path for path in files if path.startswith(f"{_HORIZON}.d/") and path.endswith(".py"))
+    for path in (f"{_HORIZON}.py", *fragments):
+        try:
+            module = ast.parse(files.get(path, ""))
+        except (SyntaxError, ValueError, RecursionError):
+            raise Failed(f"{path} is not valid Python, so Horizon's settings cannot be checked") from None
+        assignments = (node for node in ast.walk(module) if isinstance(node, ast.Assign))
+        for assignment in sorted(assignments, key=lambda node: node.lineno):
+            name, value = ast.unparse(assignment.targets[0]), " ".join(_strings(assignment.value, settings))
+            settings = {key: setting for key, setting in settings.items() if not key.startswith(f"{name}[")}
+            settings[name] = Setting("dashboard", path, name, value)
+    return [setting for name, setting in settings.items() if name[0].isupper()]
+
+
+def _strings(expression: ast.expr, earlier: Mapping[str, Setting]) -> set[str]:
+    strings = set()
+    for node in ast.walk(expression):
+        if isinstance(node, ast.Constant) and isinstance(node.value, str):
+            strings.update(node.value.split())
+        elif isinstance(node, ast.Name) and node.id in earlier:
+            strings.update(earlier[node.id].value.split())
+    return strings
+
+
+@dataclass
+class Proxy:
+    """A section of HAProxy's configuration: its *binds*, its enabled *servers*, and the *backends* that it uses."""
+
+    path: str
+    name: str
+    binds: list[Server] = field(default_factory=list)
+    servers: list[Server] = field(default_factory=list)
+    backends: list[str] = field(default_factory=list)
+
+
+def proxies(files: Mapping[str, str]) -> list[Proxy]:
+    """Return the sections of HAProxy that get clients. Unix sockets are left out."""
+    paths = sorted(path for path in files if re.fullmatch(r"/etc/haproxy/(haproxy|[^/]*\.d/[^/]*)\.cfg", path))
+    sections = [section for path in paths for section in _sections(path, files[path])]
+    used = {name for section in sections for name in section.backends}
+    return [section for section in sections if section.binds or section.name in used]
+
+
+def _sections(path: str, text: str) -> list[Proxy]:
+    sections: list[Proxy] = []
+    section = Proxy(path, "")
+    for line in text.splitlines():
+        match line.partition("#")[0].split():
+            case ["listen" | "frontend" | "backend", name, *_]:
+                sections.append(section := Proxy(path, name))
+            case ["global" | "defaults" | "peers" | "ring" | "log-forward", *_]:
+                section = Proxy(path, "")
+            case ["bind", addresses, *_]:
+                section.binds += _sockets(addresses)
+            case ["server", _, address, *flags] if "disabled" not in flags:
+                section.servers += _sockets(address)
+            case ["use_backend" | "default_backend", name, *_]:
+                section.backends.append(name)
+    return sections
+
+
+def _sockets(addresses: str) -> Iterator[Server]:
+    for address in addresses.lower().split(","):
+        if match := re.fullmatch(r"(?:ipv[46]@)?\[?([\w.:*-]*?)\]?(?::(\d{1,5}))?", address):
+            yield match[1], int(match[2] or 0)
+
+
+def servers_behind(sections: Collection[Proxy], listener: Server) -> list[Server]:
+    """Return the servers to which HAProxy forwards a connection to *listener*, or none if it does not listen there."""
+    host, port = listener
+    binds = {(address, port) for address in ("127.0.0.1" if host == "localhost" else host, "", "*", "0.0.0.0", "::")}
+    names = {name for front in sections if binds.intersection(front.binds) for name in (front.name, *front.backends)}
+    return list(dict.fromkeys(server for section in sections if section.name in names for server in section.servers))

@@ -1,0 +1,98 @@
+"""Aim the faults at the nodes that matter. Roles move with every fault, so they are looked up before each scenario."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from quorate.admin.workstation.deploy.accounts import sql
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.chaos.suite import Aim
+from quorate.lab.drill.cluster import DATABASES, RealCluster
+from quorate.lab.faults import partitions
+from quorate.lab.faults.network import Partition
+from quorate.lab.faults.power import PowerFault
+from quorate.lab.faults.process import Signal
+from quorate.lab.report.formatting import listed
+from quorate.lib.errors import Failed
+
+_DATABASE, _DC = "database", "dc"
+# It does not matter which proxy has chosen the server. Health checks select no database, or use the Unix socket.
+_SESSIONS = """SELECT COUNT(IF(time < 30, 1, NULL)), COUNT(*) FROM information_schema.processlist
+WHERE db IS NOT NULL AND host LIKE '%:%';"""
+
+
+def holders(cluster: RealCluster) -> dict[str, str]:
+    """Map each role to the node that has it now. A role is ``address-RESOURCE``, ``database`` or ``dc``.
+
+    The active database server is the one with the most sessions in use. Raises Failed.
+    """
+    status = cluster.health()
+    roles = {
+        f"address-{instance.resource}": instance.node
+        for instance in status.instances
+        if instance.resource in cluster.floating_addresses and instance.node in cluster.nodes
+    }
+    if cluster.services.keys() & DATABASES:
+        roles[_DATABASE] = max(cluster.nodes, key=lambda node: _sessions(cluster, node))
+    return roles | {_DC: status.dc}
+
+
+def _sessions(cluster: RealCluster, node: str) -> list[int]:
+    return [int(count) for count in sql(cluster, node, _SESSIONS).split() if count.isdecimal()]
+
+
+class Targets(Aim):
+    """Gives a role to each of *scenarios* that would hit a random node, where that matters. Raises Failed.
+
+    Attributes:
+        scenarios: The plan. It has a power fault once for each role, named like ``power-off-dc``.
+    """
+
+    def __init__(self, cluster: RealCluster, scenarios: Sequence[Scenario]) -> None:
+        super().__init__()
+        self._cluster = cluster
+        self._at_first = holders(cluster)
+        self._roles: dict[str, str] = {}
+        self.scenarios = [planned for scenario in scenarios for planned in self._assign(scenario)]
+
+    def _assign(self, scenario: Scenario) -> Iterator[Scenario]:
+        fault = scenario.fault
+        if isinstance(fault, PowerFault) and fault.which == 1:
+            for role in self._at_first:
+                self._roles[f"{scenario.name}-{role}"] = role
+                yield replace(scenario, name=f"{scenario.name}-{role}")
+            return
+        if isinstance(fault, Signal) and fault.which == 1 and fault.service in DATABASES:
+            self._roles[scenario.name] = _DATABASE
+        elif isinstance(fault, Partition) and fault.shape in partitions.ONE_NODE and not fault.spares_corosync:
+            self._roles[scenario.name] = next(iter(self._at_first))
+        yield scenario
+
+    def describe(self, scenario: Scenario) -> str:
+        """Return the line of the plan for one of :attr:`scenarios`."""
+        if role := self._roles.get(scenario.name):
+            return f"{scenario.description}. Target: {self._title(role)}, now {self._at_first[role]}"
+        return scenario.description
+
+    def at_target(self, scenario: Scenario) -> Scenario:
+        role, fault = self._roles.get(scenario.name), scenario.fault
+        if role is None:
+            return scenario
+        now = holders(self._cluster)
+        node = now.get(role, "")
+        if node not in self._cluster.nodes:
+            raise Failed(f"no further fault is injected, because no node is {self._title(role)}")
+        held = [other for other in now if now[other] == node]
+        if isinstance(fault, PowerFault):
+            self.covered.update(scenario.name.removesuffix(role) + other for other in held if other != role)
+        if isinstance(fault, Partition):
+            fault = replace(fault, first=node)
+        elif isinstance(fault, PowerFault | Signal):
+            fault = replace(fault, which=(self._cluster.nodes.index(node) + 1,))
+        titles = listed([self._title(other) for other in held])
+        return replace(scenario, fault=fault, description=f"{scenario.description}. Target: {node}, {titles}")
+
+    def _title(self, role: str) -> str:
+        fixed = {_DATABASE: "the active database server", _DC: "the DC"}
+        return fixed.get(role) or f"the holder of {self._cluster.floating_addresses[role.removeprefix('address-')]}"
