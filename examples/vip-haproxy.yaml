@@ -18,6 +18,15 @@ fencing:
     template: ipmi
     hosts: {"n[1-3]": "198.51.100.[111-113]"}
     parameters: {username: fence, password_script: /etc/quorate/ipmi-password}
+  - name: pdu
+    template: external
+    agent: fence_apc
+    hosts: {"n[1-3]": "[1-3]"}
+    parameters: {ip: 198.51.100.120, ssh: 1, username: fence, password_script: /etc/quorate/pdu-password}
+
+# A BMC loses power together with its node. The PDU can then still confirm that the node is off.
+levels:
+  - devices: [["ipmi-{node}"], [pdu]]
 
 services:
   galera: {}

@@ -11,9 +11,20 @@ from quorate.cib.prove.baseline import unmodelled_attributes
 from quorate.cib.prove.dependencies import Dependencies, members
 from quorate.cib.prove.disruption import Disruptions
 from quorate.cib.prove.instances import configured_id, healthy
-from quorate.cib.prove.invariants import ACTIVE, FENCING, ORDERED, PROGRESS, RECOVERY, UNDISTURBED, UNIQUE, Invariants
+from quorate.cib.prove.invariants import (
+    ACTIVE,
+    FENCING,
+    ORDERED,
+    PROGRESS,
+    RECOVERY,
+    TRAFFIC,
+    UNDISTURBED,
+    UNIQUE,
+    Invariants,
+)
 from quorate.cib.prove.ordering import premature_starts
 from quorate.cib.prove.simulator import NOW, Phase
+from quorate.cib.query.addresses import front_end_addresses
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of, preferences
@@ -56,6 +67,7 @@ class InvariantChecker:
         self._baseline = healthy(baseline)
         self._baseline_cib = read_cib(parse(baseline.after), NOW)
         self._dependencies = Dependencies(cib)
+        self._addresses = [primitive.id for primitive in front_end_addresses(cib)]
         self._stalls = baseline.stalls
         self._fragile = {resource.top_level_id: message for resource, message in without_spare_member(cib)}
         self._promoted = {item.owner for item in self._baseline if item.role in PROMOTED_ROLES}
@@ -104,6 +116,8 @@ class InvariantChecker:
                 violations += self._check_undisturbed(index, phase)
             if index == 0 and len(phase.lost) == 1 and not phase.partition:
                 violations += self._check_majority(phase)
+            if index == 0:
+                violations += self._check_traffic(phase)
             violations += self._check_progress(index, phase)
             if phase.healing:
                 violations += self._check_recovery(index, phase)
@@ -150,6 +164,13 @@ class InvariantChecker:
                 yield Violation(ACTIVE, name, "", f"{name} is down, because the remaining node has no quorum", 0)
             elif name in self._fragile and any(item.owner == name and phase.affects(item) for item in self._baseline):
                 yield Violation(ACTIVE, name, "", self._fragile[name], 0)
+
+    def _check_traffic(self, phase: Phase) -> Iterator[Violation]:
+        for address in self._addresses:
+            for node in sorted(phase.lost.intersection(phase.before.where(address))):
+                if (address, "start") in phase.waiting_for_fencing:
+                    message = f"{address} does not move if {node} is lost together with its fencing device"
+                    yield Violation(TRAFFIC, address, node, message, 0)
 
     def _check_progress(self, index: int, phase: Phase) -> Iterator[Violation]:
         known = {(stall.task, stall.resource) for stall in self._stalls}

@@ -294,6 +294,9 @@ class _Prover:
             counts=dict(self._checker.count_all(remaining)),
             fenced=tuple(sorted(fenced)),
             recovered=_placement(healthy(phases[-1].final)),
+            waiting_for_fencing=tuple(
+                sorted({name for name, _ in phases[0].waiting_for_fencing if name in self._cib.by_id})
+            ),
         )
 
     def _assumptions(self) -> tuple[str, ...]:

@@ -8,13 +8,25 @@ from dataclasses import replace
 from quorate.cib.prove.cases import Case, Event, FailedStart, Failure, NodeLoss, Split
 from quorate.cib.prove.check import Violation, fencing_problem
 from quorate.cib.prove.dependencies import members
-from quorate.cib.prove.invariants import ACTIVE, FENCING, ORDERED, PROGRESS, RECOVERY, UNDISTURBED, UNIQUE, Invariants
+from quorate.cib.prove.invariants import (
+    ACTIVE,
+    FENCING,
+    ORDERED,
+    PROGRESS,
+    RECOVERY,
+    TRAFFIC,
+    UNDISTURBED,
+    UNIQUE,
+    Invariants,
+)
 from quorate.cib.prove.links import describe_locations, links, shortest_path
 from quorate.cib.prove.ordering import promoted_colocations
 from quorate.cib.prove.proof import Counterexample
 from quorate.cib.prove.simulator import FaultSimulator, Phase, Scheduler, State
+from quorate.cib.query.addresses import requires_fencing
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.nvpairs import value
+from quorate.cib.query.placement import resource_edges
 from quorate.cib.query.resources import base_id
 from quorate.cib.query.values import INFINITY, as_score, boolean, format_score
 from quorate.cib.scheduler.runner import simulate
@@ -53,6 +65,9 @@ class Explainer:
         if violation.invariant == ORDERED:
             yield from self._ordering_causes(violation)
             return
+        if violation.invariant == TRAFFIC:
+            yield from self._traffic_causes(violation.subject)
+            return
         if violation.invariant == PROGRESS:
             return  # The message names the constraints.
         owner = self.owner(violation.subject)
@@ -90,6 +105,14 @@ class Explainer:
                     continue
                 if not any(operation.on_fail for operation in primitive.operations):
                     yield "a failed stop leads to fencing unless on-fail overrides it"
+
+    def _traffic_causes(self, address: str) -> Iterator[str]:
+        if requires_fencing(self._cib, address):
+            yield f"{address} lacks the meta attribute requires=quorum"
+            return
+        for edge in resource_edges(self._cib, self._cib.orders):
+            if address in (edge.first, edge.then):
+                yield f"it may wait through the order {edge.id} from {edge.first} to {edge.then}"
 
     def _ordering_causes(self, violation: Violation) -> Iterator[str]:
         for edge in promoted_colocations(self._cib):
@@ -142,7 +165,7 @@ class Explainer:
         return self._cib.top_level_id(name)
 
     def _scores(self, violation: Violation, case: Case) -> Iterator[str]:
-        if violation.invariant in (FENCING, ORDERED, PROGRESS):
+        if violation.invariant in (FENCING, ORDERED, PROGRESS, TRAFFIC):
             return
         state = self._start
         phases: list[Phase] = []

@@ -14,7 +14,8 @@ UNIQUE = "unique"
 RECOVERY = "recovery"
 ORDERED = "ordered"
 PROGRESS = "progress"
-NAMES = (ACTIVE, UNDISTURBED, FENCING, UNIQUE, RECOVERY, ORDERED, PROGRESS)
+TRAFFIC = "traffic"
+NAMES = (ACTIVE, UNDISTURBED, FENCING, UNIQUE, RECOVERY, ORDERED, PROGRESS, TRAFFIC)
 
 DESCRIPTIONS: Mapping[str, str] = {
     ACTIVE: "at least k instances of each service stay active",
@@ -24,6 +25,7 @@ DESCRIPTIONS: Mapping[str, str] = {
     RECOVERY: "all instances return after the fault is healed",
     ORDERED: "a resource that must run with a promoted instance starts after the promotion",
     PROGRESS: "every action that the scheduler plans can begin",
+    TRAFFIC: "the addresses of an active/active service leave a node that is lost together with its fencing device",
 }
 
 
@@ -47,6 +49,7 @@ class Invariants:
     recovery: bool = True
     ordered: bool = True
     progress: bool = True
+    traffic: bool = True
     even_split: str | None = None
 
     def min_active(self, service: str, resources: tuple[str, ...] = ()) -> int:
@@ -75,5 +78,6 @@ def from_topology(topology: Topology) -> Invariants:
         recovery=declared.recovery,
         ordered=declared.ordered,
         progress=declared.progress,
+        traffic=declared.traffic,
         even_split="one" if topology.two_node else "stop",
     )

@@ -41,6 +41,7 @@ class Result:
         active: The placement after the last event. *promoted* and *counts* (instances per service) describe the same
             state.
         recovered: The placement after all faults are healed.
+        waiting_for_fencing: The primitives that are not recovered from the first event while fencing fails.
     """
 
     case: Case
@@ -54,6 +55,7 @@ class Result:
     counts: Mapping[str, int] = field(default_factory=dict)
     fenced: tuple[str, ...] = ()
     recovered: Placement = field(default_factory=dict)
+    waiting_for_fencing: tuple[str, ...] = ()
 
     def violates(self, invariant: str) -> bool:
         """Return whether this case violates *invariant*."""
@@ -130,6 +132,11 @@ class Proof:
     def checked(self) -> int:
         """The number of selected cases whose verdict is known."""
         return self.selected - self.tally(UNKNOWN)
+
+    @property
+    def waiting_for_fencing(self) -> list[str]:
+        """The primitives that are not recovered while a lost node cannot be fenced."""
+        return sorted({name for result in self.results for name in result.waiting_for_fencing})
 
     @property
     def proven(self) -> bool:

@@ -51,6 +51,7 @@ def _case(result: Result) -> dict[str, object]:
         "promoted": {resource: list(nodes) for resource, nodes in result.promoted.items()},
         "instances": dict(result.counts),
         "fenced": list(result.fenced),
+        "waiting_for_fencing": list(result.waiting_for_fencing),
         "recovered": {resource: list(nodes) for resource, nodes in result.recovered.items()},
         "violations": [_violation(violation) for violation in result.violations],
     }

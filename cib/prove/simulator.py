@@ -7,6 +7,7 @@ import threading
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 
 from lxml import etree
 
@@ -16,6 +17,7 @@ from quorate.cib.prove.invariants import Invariants
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
+from quorate.cib.scheduler.graph import TransitionGraph
 from quorate.cib.scheduler.result import ActiveInstance, Simulation
 from quorate.cib.scheduler.runner import (
     DEFAULT_TIME,
@@ -89,6 +91,17 @@ class Phase:
     def fenced(self) -> frozenset[str]:
         """The nodes fenced during the phase."""
         return frozenset().union(*(transition.fenced for transition in self.transitions))
+
+    @cached_property
+    def waiting_for_fencing(self) -> frozenset[tuple[str, str]]:
+        """The (resource id, ``start`` or ``stop``) pairs that never begin if the lost nodes cannot be fenced.
+
+        crm_simulate cannot fail a fencing action. The controller would run all of the graph that does not follow it.
+        """
+        first = self.transitions[0]
+        if not (self.quorate and self.lost & first.fenced):
+            return frozenset()
+        return frozenset(TransitionGraph(first.graph).waiting_for_fencing())
 
     def affects(self, item: ActiveInstance) -> bool:
         """Return whether the event itself hit *item*, an instance of the state before it."""

@@ -15,13 +15,22 @@ class TransitionGraph:
         self._inputs: dict[str, list[str]] = {}
         self._actions: dict[tuple[str, str], dict[str, str]] = {}
         self._durations: dict[str, int] = {}
+        self._fencing: set[str] = set()
+        self._recoveries: dict[str, tuple[str, str]] = {}
         for synapse in parse_xml(xml).iterfind("synapse"):
             for action in synapse.iterfind("action_set/*"):
                 identifier = action.get("id", "")
                 self._inputs[identifier] = [trigger.get("id", "") for trigger in synapse.iterfind("inputs/trigger/*")]
                 self._durations[identifier] = int(action.tag != "pseudo_event" and action.get("operation") != "cancel")
+                operation = action.get("operation", "")
+                if action.tag == "crm_event" and operation == "stonith":
+                    self._fencing.add(identifier)
+                elif operation in ("start", "stop"):
+                    # The stop on a lost node is a pseudo-action, which names its resource only in this key.
+                    resource = base_id(action.get("operation_key", "").removesuffix(f"_{operation}_0"))
+                    self._recoveries[identifier] = resource, operation
                 for primitive in action.iterfind("primitive"):
-                    key = base_id(primitive.get("id", "")), action.get("operation", "")
+                    key = base_id(primitive.get("id", "")), operation
                     self._actions.setdefault(key, {})[identifier] = action.get("on_node", "")
 
     def actions(self, resource: str, operation: str) -> dict[str, str]:
@@ -41,6 +50,10 @@ class TransitionGraph:
         except CycleError:
             return {}
         return {(*key, node): times[action] for key, nodes in self._actions.items() for action, node in nodes.items()}
+
+    def waiting_for_fencing(self) -> set[tuple[str, str]]:
+        """Return (resource id, ``start`` or ``stop``) for each such action that never begins if fencing fails."""
+        return {key for action, key in self._recoveries.items() if self._fencing & self.predecessors(action)}
 
     def predecessors(self, action: str) -> set[str]:
         """Return the ids of all actions that must complete before *action* begins."""

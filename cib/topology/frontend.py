@@ -108,6 +108,8 @@ def _address_resources(
         raise items["addresses"].place.problem("must list at least one address")
     members = {node.name: node for node in nodes if isinstance(node, Node)}
     used_addresses = {node.address for node in nodes} | {node.ring1_address for node in members.values()}
+    # Both halves of a two-node cluster have quorum, so only fencing keeps an address on one of them.
+    meta = () if len(members) == 2 else _ADDRESS_META
     resources = {}
     for key, name, item in _numbered(given):
         parameters = _address_parameters(item, items)
@@ -124,7 +126,7 @@ def _address_resources(
             raise item.place.problem(f"{name!r} may contain only letters, digits, '_', '-' and '.'")
         resources[name] = Resource(
             name=identifier,
-            primitives=(_address_primitive(identifier, parameters),),
+            primitives=(_address_primitive(identifier, parameters, meta),),
             grouped=False,
             meta=(),
             clone=None,
@@ -139,7 +141,7 @@ def _address_resources(
     return resources
 
 
-def _address_primitive(identifier: str, parameters: dict[str, str]) -> Primitive:
+def _address_primitive(identifier: str, parameters: dict[str, str], meta: Pairs) -> Primitive:
     """Return an IPaddr2 resource that can take its address from a node that has not been fenced and still has it."""
     refresh: Pairs = ()
     if ":" in parameters["ip"]:
@@ -155,7 +157,7 @@ def _address_primitive(identifier: str, parameters: dict[str, str]) -> Primitive
         provider="heartbeat",
         type="IPaddr2",
         parameters=with_address_defaults(ADDRESS_AGENT, tuple(parameters.items())),
-        meta=_ADDRESS_META,
+        meta=meta,
         operations=(
             Operation("monitor", "5s", "20s", parameters=refresh),
             Operation("start", "0s", "20s"),

@@ -28,7 +28,7 @@ def read_invariants(entry: Entry, instance_counts: Mapping[str, int]) -> Invaria
         active[name] = count
     flags = {
         name: options.FLAG.check(items[name]) == "true"
-        for name in ("undisturbed", "fencing", "unique", "recovery", "ordered", "progress")
+        for name in ("undisturbed", "fencing", "unique", "recovery", "ordered", "progress", "traffic")
         if name in items
     }
     default = active.pop(DEFAULT, Invariants.default)

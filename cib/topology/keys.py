@@ -275,6 +275,7 @@ INVARIANTS = Record(
         "recovery": Key(_FLAG, "All instances run again after the fault ends."),
         "ordered": Key(_FLAG, "A resource that runs with a promoted instance starts after the promotion."),
         "progress": Key(_FLAG, "Every action that the scheduler plans can begin."),
+        "traffic": Key(_FLAG, "Floating addresses leave a lost node even if it cannot be fenced."),
     }
 )
 

@@ -242,6 +242,7 @@ class Invariants:
     recovery: bool = True
     ordered: bool = True
     progress: bool = True
+    traffic: bool = True
 
 
 @dataclass(frozen=True)

@@ -157,6 +157,8 @@ def _print(proof: Proof, quiet: bool) -> None:
     console = Console(width=None if Console().is_terminal else 150, soft_wrap=True)
     if not quiet:
         console.print(matrix(proof))
+        if waiting := ", ".join(proof.waiting_for_fencing):
+            _print_line(console, f"not recovered while a lost node cannot be fenced: {waiting}", style="dim")
         for line in proof.assumptions:
             _print_line(console, f"assumed: {line}", style="dim")
         for line in proof.not_checked:

@@ -7,12 +7,25 @@ from collections.abc import Iterator
 
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
-from quorate.cib.query.addresses import front_end_addresses
+from quorate.cib.query.addresses import front_end_addresses, requires_fencing
+from quorate.cib.query.cluster import CibView
 from quorate.cib.query.fencing import WATCHDOG, Level
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.values import boolean
 
 _TEST_AGENTS = ("ssh", "null", "external/ssh", "external/null", "dummy", "fence_dummy")
+_BMC_AGENTS = (
+    "external/ipmi",
+    "fence_amt",
+    "fence_drac",
+    "fence_idrac",
+    "fence_ilo",
+    "fence_imm",
+    "fence_ipmi",
+    "fence_irmc",
+    "fence_redfish",
+)
+"""Prefixes of the agents for devices that are powered by the node that they fence."""
 
 
 @rule(
@@ -230,9 +243,66 @@ def fencing_not_required(context: Context) -> Iterator[Violation]:
         if pair is not None and pair.value.lower() == "quorum" and primitive.id in addresses:
             continue
         cloned = any(cib.container_by_id[name].kind != "group" for name in primitive.containers)
-        if pair is not None and pair.value.lower() in ("nothing", "quorum") and not cloned:
+        if pair is not None and pair.value.lower() in ("nothing", "quorum") and not (cloned or primitive.has_data):
             connection = primitive.agent == "ocf:pacemaker:remote"
             yield Violation(pair.element, f"{primitive.id} has requires={pair.value}", advisory=connection)
+
+
+@rule(
+    "fencing-not-required-for-data",
+    ERROR,
+    "a database or broker is recovered without waiting for fencing",
+    why="Its agent relies on a lost node being off. If that node is only cut off, two copies of the data can diverge.",
+    fix="remove the requires meta attribute from the resource, its clone and the resource defaults",
+)
+def fencing_not_required_for_data(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    for primitive in cib.services if cib.fencing_enabled else ():
+        if primitive.has_data and not requires_fencing(cib, primitive.id):
+            yield Violation(primitive.element, f"{primitive.id} holds data, but does not require fencing")
+
+
+@rule(
+    "address-waits-for-fencing",
+    WARNING,
+    "the floating address of an active/active service waits for fencing",
+    why="The other instances work, but clients cannot reach them until the lost node is fenced. If its fencing device "
+    "has lost power too, that takes an operator.",
+    fix="set the meta attribute requires=quorum on the address",
+)
+def address_waits_for_fencing(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    if cib.fencing_enabled:
+        for address in front_end_addresses(cib):
+            if requires_fencing(cib, address.id):
+                yield Violation(address.element, f"{address.id} leaves a lost node only after that has been fenced")
+
+
+@rule(
+    "fencing-shares-power",
+    NOTE,
+    "a node can be fenced only through its own BMC",
+    why="A BMC loses power together with its node, so fencing then fails. Running instances keep serving, and "
+    "addresses with requires=quorum move. No other service is started or restarted, on any node.",
+    fix="add a second fencing level with a PDU or a watchdog",
+)
+def fencing_shares_power(context: Context) -> Iterator[Violation]:
+    cib = context.cib
+    if cib.fencing_enabled and (nodes := [node for node in cib.members if _depends_on_bmc(cib, node)]):
+        yield Violation(
+            cib.devices[0].primitive.element,
+            f"{', '.join(nodes)} cannot be fenced after a loss of power; no service is then started or restarted on "
+            "any node until an operator has seen that the node is off and runs `stonith_admin --confirm NODE`",
+        )
+
+
+def _depends_on_bmc(cib: CibView, node: str) -> bool:
+    """Return whether every way to fence *node* includes a BMC. A level for a pattern or attribute counts for all."""
+    devices = [device for device in cib.devices if device.can_fence(node) is not False]
+    bmcs = {device.id for device in devices if device.primitive.type.startswith(_BMC_AGENTS)}
+    if levels := [level for level in cib.levels if level.target in (node, None)]:
+        return all(bmcs.intersection(level.devices) for level in levels)
+    return bool(bmcs) and len(bmcs) == len(devices) and not cib.watchdog
 
 
 @rule(
@@ -306,6 +376,9 @@ RULES = (
     fencing_watchdog_missing,
     fencing_startup_off,
     fencing_not_required,
+    fencing_not_required_for_data,
+    address_waits_for_fencing,
+    fencing_shares_power,
     fencing_action_parameter,
     fencing_host_map_bad,
     fencing_without_unfencing,

@@ -10,6 +10,8 @@ C = A.replace("primitive a", "primitive c")
 CLONES = f"{N3}{A}{B}clone ac a meta interleave=true\n"
 FENCE = "primitive f stonith:fence_x params pcmk_host_list='n1 n2 n3' op monitor interval=60s\n"
 BROKER = "primitive mq rabbitmq-cluster\nclone mq-clone mq"
+ADDRESS = f"{CLONES}{FENCE}colocation c inf: vip ac\nprimitive vip IPaddr2 params ip=192.0.2.9"
+BMC_AND_PDU = f"{N3}{FENCE}{FENCE.replace('f stonith:fence_x', 'bmc stonith:fence_ipmilan')}"
 REMOTE = "primitive r ocf:pacemaker:remote\n"
 PROMOTABLE = (
     "primitive a ocf:pacemaker:Stateful op monitor interval=10s role=Promoted op monitor interval=11s role=Unpromoted\n"
@@ -69,6 +71,9 @@ PAIRS: dict[str, tuple[str, str]] = {
         f"{N3}{FENCE}{A.replace('meta', 'meta requires=nothing')}",
         f"{N3}{FENCE}{A.replace('meta', 'meta requires=fencing')}",
     ),
+    "fencing-not-required-for-data": (f"{N3}{FENCE}{BROKER}\nrsc_defaults requires=quorum", f"{N3}{FENCE}{BROKER}"),
+    "address-waits-for-fencing": (ADDRESS, f"{ADDRESS} meta requires=quorum"),
+    "fencing-shares-power": (f"{BMC_AND_PDU}fencing_topology n1: bmc,f", f"{BMC_AND_PDU}fencing_topology n1: bmc f"),
     "fencing-action-parameter": (f"{N3}{FENCE.replace('params', 'params action=off')}", f"{N3}{FENCE}"),
     "fencing-host-map-bad": (
         f"{N3}{FENCE.replace('params', 'params pcmk_host_map=n1:1;n2')}",

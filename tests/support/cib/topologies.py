@@ -38,6 +38,9 @@ extra:
       <instance_attributes id="vip-instance_attributes">
         <nvpair id="vip-instance_attributes-ip" name="ip" value="172.30.77.10"/>
       </instance_attributes>
+      <meta_attributes id="vip-meta_attributes">
+        <nvpair id="vip-meta_attributes-requires" name="requires" value="quorum"/>
+      </meta_attributes>
     </primitive>
   constraints: |
     <rsc_colocation id="vip-with-keystone" score="INFINITY" rsc="vip" with-rsc="keystone-clone"/>

@@ -146,7 +146,7 @@ def test_front_end(root: etree._Element) -> None:
         "ip": "203.0.113.10",
     }
     assert root.xpath("//rsc_colocation[@rsc='vip-public']/@with-rsc") == ["haproxy-clone"]
-    assert set(root.xpath("//rsc_order[@first='haproxy-clone']/@then")) >= {"vip-public", "vip-internal"}
+    assert set(root.xpath("//rsc_order[@then='haproxy-clone']/@first")) >= {"vip-public", "vip-internal"}
 
 
 def test_round_robin_addresses_fail_back() -> None:

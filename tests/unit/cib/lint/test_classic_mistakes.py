@@ -169,7 +169,8 @@ GENERATED = {
 
 
 @pytest.mark.parametrize("name", GENERATED)
-def test_generated_cib_has_no_finding(name: str) -> None:
+def test_generated_cib_has_only_the_note_about_bmcs(name: str) -> None:
     findings = lint(document_of_text(GENERATED[name], name), agents=agent_metadata.InstalledCatalogue())
     # Some of these have no HAProxy, which only `quorate deploy` requires.
-    assert [each.message for each in findings] == []
+    expected = ["fencing-shares-power"] if name in ("init", "mandatory", "haproxy") else []
+    assert [finding.rule.id for finding in findings] == expected
