@@ -7,12 +7,12 @@ the node leaves. :mod:`quorate.agents.network.records` has the rules for changin
 from __future__ import annotations
 
 from quorate.agents.common.parameters import check_timeout_parameter
-from quorate.agents.network.records import Update, decide
+from quorate.agents.network.records import Update, decide, unusable_on_peers
 from quorate.lib.ocf import sentinel_client
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, Action, NodeAttribute, Parameter, StateFile
 from quorate.lib.probes.dns import address_records, parse_name
-from quorate.lib.probes.tcp import HealthCheckError, accepts
+from quorate.lib.probes.tcp import HealthCheckError, accepts, refuses
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError, Rc
 from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, numeric, parse_host, with_port
 from quorate.lib.system.deadline import Deadline
@@ -22,6 +22,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 KEY_FILE = "/etc/quorate/dns-alias.key"
+NO_ADDRESSES = "none"
+# Seconds between two queries for this node's own attribute.
+ECHO_INTERVAL = 0.2
 
 ALIAS_STARTED = StateFile(
     "{run}/{id}.alias",
@@ -32,9 +35,15 @@ ALIAS_STARTED = StateFile(
 )
 ADDRESSES_ATTRIBUTE = NodeAttribute(
     "quorate-{id}",
-    purpose="This node's addresses at which the service is usable.",
-    lifetime="While there are any, and until the stop.",
-    if_lost="Peers may remove this node's records until it publishes them again.",
+    purpose=f"This node's addresses at which the service is usable, or `{NO_ADDRESSES}`.",
+    lifetime="From the probe until the node leaves the cluster.",
+    if_lost="Peers remove this node's records only if it refuses connections, until a monitor publishes it again.",
+)
+ECHO_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-echo",
+    purpose="A time that the node writes and reads back before an update, to verify that its view is current.",
+    lifetime="Until the next update, or until the node leaves the cluster.",
+    if_lost="It is written again before the next update.",
 )
 
 
@@ -198,7 +207,7 @@ class DnsAlias(Agent):
             alias = Alias(self)
             answering = self._answering(alias)
             # Once this node has published its new addresses, the old ones look like somebody else's records.
-            for address in filter(None, self.host.attributes.all(self._attribute).get(self.node(), "").split(",")):
+            for address in self._published().get(self.node(), ()):
                 alias.owners.setdefault(address, self.node())
             self._publish(answering)
             self._converge(alias, answering)
@@ -207,21 +216,29 @@ class DnsAlias(Agent):
             self._best_effort(apply)
 
     def notify(self, event: str, nodes: tuple[str, ...]) -> None:
-        """Withdraw the records of fenced nodes without waiting for a monitor."""
+        """Withdraw the records of lost *nodes* without waiting for fencing or for a monitor.
+
+        The sentinel sends ``post-stop`` as soon as a node is lost. Pacemaker sends it only after fencing.
+        """
 
         def withdraw() -> None:
             # A member withdraws its own records. Trying again here could only delay the recovery of its service.
             if not self.host.attributes.members().issuperset(nodes):
-                self._synchronise(Alias(self), running=True)
+                self._converge(Alias(self), None)
 
-        if event == "post-stop" and self.host.files.exists(self._marker):
+        if not self.host.files.exists(self._marker):
+            return
+        if event == "post-stop" or (event == "pre-stop" and not sentinel_client.ask(self.host, "ping", RUN_DIR)):
             self._best_effort(withdraw)
 
     def monitor(self, depth: int) -> Rc:
         if not self.host.files.exists(self._marker):
+            if self.context.probe:
+                # The peers can then remove a record that is left from before a reboot.
+                self._best_effort(lambda: self._publish(set()))
             return NOT_RUNNING
         if self.context.probe:
-            # A restart of Pacemaker in maintenance mode loses the attribute, and peers would withdraw our records.
+            # A restart of Pacemaker in maintenance mode loses the attribute.
             self._best_effort(lambda: self._publish(self._answering(Alias(self))))
             return SUCCESS
         alias = Alias(self)
@@ -262,8 +279,11 @@ class DnsAlias(Agent):
         self._publish(answering)
         self._converge(alias, answering)
 
-    def _converge(self, alias: Alias, answering: set[str]) -> dict[str, int]:
-        """Update the records until nothing is left to change, and return them. Raises OcfError, HealthCheckError."""
+    def _converge(self, alias: Alias, answering: set[str] | None) -> dict[str, int]:
+        """Update the records until nothing is left to change, and return them. Raises OcfError, HealthCheckError.
+
+        If *answering* is None, this node's own records stay as they are.
+        """
         # An update is rejected only if another one has succeeded, and a node rarely sends more than one.
         for _ in range(len(alias.owners) + 2):
             # A peer publishes its attribute before it adds a record, so read them in the opposite order.
@@ -274,25 +294,78 @@ class DnsAlias(Agent):
             change = f"{update} for {alias.name}"
             if not self.may_change(change):
                 raise OcfError(DEGRADED, f"Not managed, or in maintenance: will not {change}")
-            if not self.host.attributes.quorate():
-                raise OcfError(DEGRADED, f"No quorum: will not {change}")
             self.log.info(f"{self.context.action}: sending an update to {change}")
             self._send(alias, update)
         raise OcfError(DEGRADED, f"Updates have no effect: cannot {change}; check for DNS views and other writers")
 
-    def _decide(self, alias: Alias, records: dict[str, int], answering: set[str]) -> Update:
-        attributes, node = self.host.attributes, self.node()
-        published = attributes.all(self._attribute)
-        usable = answering | {
+    def _decide(self, alias: Alias, records: dict[str, int], answering: set[str] | None) -> Update:
+        """Return the update that is due. Raises OcfError(DEGRADED) if one may be due, but this node may not decide."""
+        local = self._local(alias)
+        peers = {address: alias.owners[address] for address in records.keys() & alias.owners.keys() - local}
+
+        def update_without(unusable: set[str]) -> Update:
+            ours = unusable if answering is None else unusable | local
+            return decide(records, ours=ours, local=local, usable=answering or set(), ttl=alias.ttl)
+
+        # A stop leaves the peers alone. It also runs on a node that is rejoining, whose CIB may still be outdated.
+        doubtful: dict[str, str] = {}
+        if peers and self.context.action != "stop":
+            published = self._published()
+            doubtful = {address: peer for address, peer in peers.items() if address not in published.get(peer, ())}
+        update = update_without(set(doubtful))
+        if doubtful or update.add:
+            self._await_echo(alias)
+        if doubtful:
+            return update_without(self._unusable(alias, doubtful))
+        if update:
+            self._require_quorum(alias)
+        return update
+
+    def _unusable(self, alias: Alias, owners: dict[str, str]) -> set[str]:
+        """Return the addresses in *owners* (``{address: peer}``) whose records may be removed."""
+        attributes, port = self.host.attributes, self.params.number("service_port")
+        members = attributes.members()
+        self._require_quorum(alias)
+        published = self._published()
+        # Otherwise the members of a minority could be combined with the quorum that it has regained since.
+        if attributes.members() != members:
+            raise OcfError(DEGRADED, f"The membership is changing: will not update {alias.name}")
+        refusing = {
             address
-            for address, owner in alias.owners.items()
-            if owner != node and address in published.get(owner, "").split(",")
+            for address, peer in owners.items()
+            if port and peer in members - published.keys() and refuses(self.host, (address, port), self._timeout())
         }
+        unusable = unusable_on_peers(owners, members=members, published=published, refusing=refusing)
         # Pacemaker may be stopped on a node in maintenance while its services keep running.
-        absent = {alias.owners[address] for address in records.keys() & alias.owners.keys() - usable} - {node}
-        exempt = {peer for peer in absent if attributes.unmanaged_reason(self.context.instance, peer)}
-        ours = {address for address, owner in alias.owners.items() if owner not in exempt}
-        return decide(records, ours=ours, local=self._local(alias), usable=usable, ttl=alias.ttl)
+        peers = {owners[address] for address in unusable}
+        exempt = {peer for peer in peers if attributes.unmanaged_reason(self.context.instance, peer)}
+        return {address for address in unusable if owners[address] not in exempt}
+
+    def _await_echo(self, alias: Alias) -> None:
+        """Wait until this node has received all that its partition has sent so far. Raises OcfError(DEGRADED).
+
+        pacemaker-attrd applies even a local update only when Corosync delivers it (``attrd_client_update`` in
+        daemons/attrd/attrd_ipc.c). That needs a working ring, and follows all earlier messages and membership changes.
+        """
+        clock, name = self.host.clock, ECHO_ATTRIBUTE.name(self.context.instance)
+        deadline, sent = Deadline(clock, self._timeout()), int(clock.monotonic() * 1000)
+        while True:
+            self.host.attributes.set(name, str(sent))
+            echo = self.host.attributes.all(name).get(self.node(), "")
+            # An action that the sentinel runs at the same time may overwrite the value with a later or earlier one.
+            if echo.isdecimal() and sent <= int(echo) <= clock.monotonic() * 1000:
+                return
+            if deadline.passed():
+                raise OcfError(DEGRADED, f"Corosync delivers no messages: will not update {alias.name}")
+            clock.sleep(ECHO_INTERVAL)
+
+    def _require_quorum(self, alias: Alias) -> None:
+        if not self.host.attributes.quorate():
+            raise OcfError(DEGRADED, f"No quorum: will not update {alias.name}")
+
+    def _published(self) -> dict[str, set[str]]:
+        values = self.host.attributes.all(self._attribute)
+        return {node: set(value.split(",")) - {NO_ADDRESSES} for node, value in values.items()}
 
     def _local(self, alias: Alias) -> set[str]:
         return {address for address, owner in alias.owners.items() if owner == self.node()}
@@ -308,10 +381,7 @@ class DnsAlias(Agent):
         }
 
     def _publish(self, answering: set[str]) -> None:
-        if answering:
-            self.host.attributes.set(self._attribute, ",".join(sorted(answering)))
-        else:
-            self.host.attributes.clear(self._attribute)
+        self.host.attributes.set(self._attribute, ",".join(sorted(answering)) or NO_ADDRESSES)
 
     def _remember(self, observation: bytes) -> None:
         if self.host.files.read(self._marker) != observation:

@@ -9,6 +9,13 @@ The nodes decide independently, on observations that may be out of date. These i
 3. A node adds only its own usable addresses, so a late peer cannot undo a withdrawal.
 4. Once every running node has applied a current decision, each RRset holds the usable addresses and the foreign
    records. If that would be nothing, it keeps one record, because resolvers would cache the negative answer.
+5. A peer's record is removed only on evidence (:func:`unusable_on_peers`). A missing attribute is none: a node that has
+   just rejoined has quorum before it has its peers' attributes. Nor is a timeout, which a lossy link causes too.
+6. A node adds a record, or removes a peer's, only on a view that was the majority's after it had read the records.
+   The agent ensures this. A node that is cut off or was frozen still believes for some seconds that it has quorum.
+
+An update can still be delayed after its decision. If it then does harm, the next monitors correct that. Whether an
+absent peer is in maintenance comes from the local CIB, which lags until a returning node has joined the DC.
 """
 
 from __future__ import annotations
@@ -38,6 +45,27 @@ class Update:
         return " and ".join(f"{verb} {', '.join(addresses)}" for verb, addresses in parts if addresses)
 
 
+def unusable_on_peers(
+    owners: Mapping[str, str], *, members: Set[str], published: Mapping[str, Set[str]], refusing: Set[str]
+) -> set[str]:
+    """Return the addresses in *owners* (``{address: peer}``) that are known to be unusable.
+
+    Args:
+        owners: The addresses to judge.
+        members: The nodes in the partition that has quorum.
+        published: The usable addresses of each node that has stated them, possibly as an empty set.
+        refusing: The addresses that have answered a connection attempt with a refusal.
+    """
+    unusable = set()
+    for address, owner in owners.items():
+        if owner in published:
+            if address not in published[owner]:
+                unusable.add(address)
+        elif owner not in members or address in refusing:
+            unusable.add(address)
+    return unusable
+
+
 def decide(records: Mapping[str, int], *, ours: Set[str], local: Set[str], usable: Set[str], ttl: int) -> Update:
     """Return the update that this node should send. It is false if there is nothing to change.
 
@@ -45,7 +73,7 @@ def decide(records: Mapping[str, int], *, ours: Set[str], local: Set[str], usabl
         records: The name's current addresses, with their TTLs. All addresses are in canonical form.
         ours: The addresses of all nodes whose records may be changed.
         local: The addresses of this node.
-        usable: The addresses at which the service answers, on all nodes.
+        usable: The addresses among *ours* at which the service answers.
         ttl: The TTL that records should have.
     """
     add = sorted(address for address in local & usable if records.get(address) != ttl)

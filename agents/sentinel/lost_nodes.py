@@ -1,4 +1,4 @@
-"""Close this host's TCP connections to nodes that leave the cluster unexpectedly.
+"""Close this host's TCP connections to nodes that leave the cluster unexpectedly, and tell the DNS aliases.
 
 A node that loses power sends no FIN or RST. Its peers would wait for a TCP or heartbeat timeout, which takes a minute
 with RabbitMQ's defaults.
@@ -10,6 +10,7 @@ import threading
 import time
 from xml.etree import ElementTree
 
+from quorate.agents.sentinel import aliases
 from quorate.agents.sentinel.isolation import RULE_LIFETIME
 from quorate.agents.sentinel.pacemaker import node_names, unclean_nodes
 from quorate.lib.system.addresses import bracketed, lookup
@@ -29,6 +30,8 @@ COMMAND_TIMEOUT = 5.0
 PROPAGATION_DELAY = 0.3
 # Seconds before retrying after an error from Corosync or iptables.
 RETRY_INTERVAL = 10.0
+# Seconds by which all survivors but one delay the update of the aliases, so that they repeat it only if it has failed.
+ALIAS_BACKUP_DELAY = 2.0
 
 
 class LostNodeHandler:
@@ -98,7 +101,10 @@ class LostNodeHandler:
 
     def _on_membership(self, members: frozenset[int]) -> None:
         if gone := self._members - members:
-            self._disconnect(gone)
+            cib = ElementTree.fromstring(self._cluster.query())
+            is_first = self._cluster.known_node in node_names(cib, sorted(members)[:1])
+            aliases.notify_of_loss(self._cluster, cib, node_names(cib, gone), 0.0 if is_first else ALIAS_BACKUP_DELAY)
+            self._disconnect(cib, gone)
         self._members = members
         self._unblocked &= members
         if members - self._unblocked:
@@ -141,8 +147,7 @@ class LostNodeHandler:
             if self._members - self._unblocked:
                 self._unblock_members(self._members, until)
 
-    def _disconnect(self, gone: frozenset[int]) -> None:
-        cib = ElementTree.fromstring(self._cluster.query())
+    def _disconnect(self, cib: ElementTree.Element, gone: frozenset[int]) -> None:
         lost = [node for node in unclean_nodes(cib, gone) if node in self._peers and self._is_managed(cib, node)]
         targets = [(node, address) for node in lost for address in self._addresses(node)]
         if [node for node, address in targets if self._isolation.block(node, address)]:

@@ -11,6 +11,7 @@ import threading
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
+from quorate.agents.sentinel import aliases
 from quorate.agents.sentinel.exchange import Exchange, read_key
 from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
 from quorate.lib.ocf import readiness
@@ -44,8 +45,6 @@ CIB_LIFETIME, CIB_RETRY = 60.0, 5.0
 MIN_PAUSE, RETURN_INTERVAL = 0.2, 1.0
 # Seconds after which a check that should have ended no longer vouches for anything.
 MAX_OVERRUN = 5.0
-DNS_ALIAS = "/usr/lib/ocf/resource.d/quorate/dns-alias"
-DNS_TIMEOUT = 10.0
 
 
 def assess(agent: Daemon) -> Verdict:
@@ -93,15 +92,7 @@ class Configuration:
     def aliases(self) -> dict[str, dict[str, str]]:
         """Return the parameters of each dns-alias resource by its id."""
         with self._lock:
-            primitives = self._cib.iterfind("configuration/resources//primitive") if self._cib is not None else ()
-            return {
-                primitive.get("id", ""): {
-                    pair.get("name", ""): pair.get("value", "")
-                    for pair in primitive.iterfind("instance_attributes/nvpair")
-                }
-                for primitive in primitives
-                if (primitive.get("provider"), primitive.get("type")) == ("quorate", "dns-alias")
-            }
+            return {} if self._cib is None else aliases.configured(self._cib)
 
     def _refresh(self) -> None:
         try:
@@ -417,7 +408,4 @@ class Readiness:
             return
         for alias, parameters in self._configuration.aliases().items():
             if parameters.get("service_port") == str(instance.port):
-                variables = {f"OCF_RESKEY_{name}": value for name, value in parameters.items()}
-                variables |= {"OCF_RESOURCE_INSTANCE": alias, "OCF_RESKEY_CRM_meta_interval": "10000"}
-                argv = ["env", *map("=".join, variables.items()), DNS_ALIAS, "monitor"]
-                threading.Thread(target=self._cluster.run, args=(argv, DNS_TIMEOUT), daemon=True).start()
+                aliases.start_action(self._cluster, alias, "monitor", parameters | {"CRM_meta_interval": "10000"})

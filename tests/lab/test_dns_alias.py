@@ -83,7 +83,7 @@ def test_stops_keep_the_last_record_and_a_start_replaces_it(bind: Bind, nodes: l
 
 def test_simultaneous_stops_leave_one_record_of_each_type(bind: Bind, nodes: list[Node]) -> None:
     # Each node sees the others as usable, and no update is sent before all three have decided.
-    bind.sandbox.sh("""sed -i '/^\\*-D)/d' /usr/sbin/attrd_updater; mv /usr/bin/nsupdate /tmp; mkdir /tmp/decided
+    bind.sandbox.sh("""sed -i '/^\\*-U)/d' /usr/sbin/attrd_updater; mv /usr/bin/nsupdate /tmp; mkdir /tmp/decided
         install /dev/stdin /usr/bin/nsupdate <<'END'
 #!/bin/sh
 touch /tmp/decided/$(uname -n); until [ $(ls /tmp/decided | wc -l) = 3 ]; do sleep 0.05; done; exec /tmp/nsupdate "$@"

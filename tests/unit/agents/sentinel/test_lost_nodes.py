@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.sentinel import membership
+from quorate.agents.sentinel import aliases, membership
 from quorate.agents.sentinel.isolation import Isolation
 from quorate.agents.sentinel.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.membership import View, views
@@ -290,3 +290,29 @@ def test_missing_corosync_raises_oserror() -> None:
     """This holds whether or not libquorum is installed."""
     with pytest.raises(OSError, match=r"cannot get the membership|libquorum"):
         next(views())
+
+
+@pytest.mark.parametrize(
+    ("properties", "quorate", "notified"),
+    [
+        ("", True, True),
+        ("stonith-enabled=false", True, True),
+        ("maintenance-mode=true", True, False),
+        ("", False, False),
+    ],
+)
+def test_aliases_learn_of_a_loss_before_fencing(
+    monkeypatch: pytest.MonkeyPatch, properties: str, quorate: bool, notified: bool
+) -> None:
+    started = []
+
+    def record(cluster: Cluster, alias: str, action: str, parameters: dict[str, str], delay: float) -> None:
+        started.append((alias, action, parameters["CRM_meta_notify_stop_uname"], delay))
+
+    monkeypatch.setattr(aliases, "start_action", record)
+    monkeypatch.setattr(FakeCluster, "known_node", "n1")
+    alias = '<primitive id="api" provider="quorate" type="dns-alias"/></resources>'
+    cluster, log = FakeCluster(cib_with_state(MEMBER, properties).replace("</resources>", alias)), RecordingLog()
+    memberships = [View(frozenset({1, 2, 3}), quorate=True), View(frozenset({1, 3}), quorate=quorate)]
+    LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log).follow(lambda: iter(memberships))
+    assert started == ([("api", "notify", "n2", 0.0)] if notified else [])

@@ -1,0 +1,50 @@
+"""Run actions of the DNS aliases earlier than Pacemaker would. The agent alone decides what to change."""
+
+from __future__ import annotations
+
+import threading
+from typing import TYPE_CHECKING
+
+from quorate.lib.system.cib import unmanaged_reason
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+    from xml.etree.ElementTree import Element
+
+    from quorate.agents.sentinel.pacemaker import Cluster
+
+AGENT = "/usr/lib/ocf/resource.d/quorate/dns-alias"
+# Seconds after which an action is killed.
+TIMEOUT = 20.0
+
+
+def configured(cib: Element) -> dict[str, dict[str, str]]:
+    """Return the parameters of each dns-alias resource by its id."""
+    return {
+        primitive.get("id", ""): {
+            pair.get("name", ""): pair.get("value", "") for pair in primitive.iterfind("instance_attributes/nvpair")
+        }
+        for primitive in cib.iterfind("configuration/resources//primitive[@provider='quorate'][@type='dns-alias']")
+    }
+
+
+def start_action(cluster: Cluster, alias: str, action: str, parameters: Mapping[str, str], delay: float = 0.0) -> None:
+    """Run *action* of the resource *alias* in the background after *delay* seconds. The agent logs its own errors."""
+    variables = [f"OCF_RESKEY_{name}={value}" for name, value in parameters.items()]
+    argv = ["env", *variables, f"OCF_RESOURCE_INSTANCE={alias}", AGENT, action]
+    timer = threading.Timer(delay, cluster.run, (argv, TIMEOUT))
+    timer.daemon = True
+    timer.start()
+
+
+def notify_of_loss(cluster: Cluster, cib: Element, nodes: Collection[str], delay: float) -> None:
+    """Tell each managed alias after *delay* seconds that *nodes* have left, as Pacemaker does after fencing them."""
+    notification = {
+        "CRM_meta_on_node": cluster.known_node,
+        "CRM_meta_notify_type": "post",
+        "CRM_meta_notify_operation": "stop",
+        "CRM_meta_notify_stop_uname": " ".join(sorted(nodes)),
+    }
+    for alias, parameters in configured(cib).items():
+        if not unmanaged_reason(cib, alias, cluster.known_node):
+            start_action(cluster, alias, "notify", parameters | notification, delay)
