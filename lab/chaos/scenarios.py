@@ -20,6 +20,7 @@ from quorate.lab.faults import incidents, partitions
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.disk import DiskFull, SlowDisk
+from quorate.lab.faults.lossy_node import LossyNode
 from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.operations import Ban, Move
@@ -281,6 +282,8 @@ REGRESSIONS = (
         name="kill-galera-on-all-without-stall",
         description="kill-galera-on-all; no start may run into its timeout",
     ),
+    # A node that had just regained quorum removed both of its peers from an alias.
+    _for_fault(LossyNode(), _APIS, _INCIDENT_HOLD, _LONG_RECOVERY),
     # The broker confirmed messages between losing its mirrors and pausing.
     _for_fault(incidents.ISOLATED_QUEUE_LEADER, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
     # Clients reconnected to that broker before it had paused, and got more such confirms.

@@ -196,6 +196,9 @@ heartbeat:
   - test_heartbeat_agents.py
   - test_node_boot.py::test_lab_falls_back_to_direct_supervision
 
+address:
+  - test_floating_address.py
+
 khepri:
   - test_khepri.py
 
