@@ -23,6 +23,7 @@ from quorate.lab.drill.targets import Targets
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.report.conclusion import by_reason
 from quorate.lab.report.model import Weakness
+from quorate.lab.workloads.rpc import RPC
 from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Failed, Problem
 
@@ -62,6 +63,13 @@ access_options = _combined(
 )
 run_options = _combined(
     click.option("--dashboard", metavar="URL", default="", help="Also log in to Horizon at this URL."),
+    click.option(
+        "--hypervisor",
+        "hypervisors",
+        metavar="[USER@]HOST",
+        multiple=True,
+        help="Run RPC clients on this hypervisor, with Nova's settings. Can be repeated.  [default: the controllers]",
+    ),
     click.option(plan.POWER, is_flag=True, help="Accept faults that power off a node, or make the cluster fence one."),
     click.option(
         plan.OUTAGE, is_flag=True, help="Accept faults that affect several nodes, or that the cluster cannot survive."
@@ -71,22 +79,40 @@ run_options = _combined(
 )
 
 
-def connect(hosts: Sequence[str], ssh: str, clouds: Path | None, cloud: str | None, dashboard: str = "") -> RealCluster:
+def connect(
+    hosts: Sequence[str],
+    ssh: str,
+    clouds: Path | None,
+    cloud: str | None,
+    dashboard: str = "",
+    hypervisors: Sequence[str] = (),
+) -> RealCluster:
     """Return the cluster that the options name. Raises Problem."""
     clouds = clouds or (_SITE_CLOUDS if _SITE_CLOUDS.exists() else None)
     if dashboard and (not clouds or urlsplit(dashboard).scheme not in ("http", "https")):
         raise Problem("--dashboard needs a URL such as https://cloud.example.com/horizon, and a login from --clouds")
     login = read_cloud(clouds, cloud) if clouds else None
     remote = SshRemote(hosts, ssh)
-    cluster = RealCluster(NamedRemote(remote), login, dashboard)
+    cluster = RealCluster(NamedRemote(remote), login, dashboard, _reach_hypervisors(hypervisors, ssh))
     for host in remote.nodes:
         if addresses_of(host) & set(cluster.floating_addresses.values()):
             raise Problem(f"--host {host}: this is a floating address, which a fault would move; name a node instead")
     if unknown := sorted(set(cluster.remote.nodes) - set(cluster.nodes)):
         raise Problem(f"{cluster} has no node {unknown[0]!r}, or Pacemaker does not answer there; correct --host")
     if others := [node for node in cluster.nodes if node not in cluster.remote.nodes]:
-        return connect([*hosts, *_confirmed_hosts(hosts[0], others)], ssh, clouds, cloud, dashboard)
+        return connect([*hosts, *_confirmed_hosts(hosts[0], others)], ssh, clouds, cloud, dashboard, hypervisors)
     return cluster
+
+
+def _reach_hypervisors(hypervisors: Sequence[str], ssh: str) -> NamedRemote | None:
+    """Raises Problem or Failed unless each of them answers, and has Nova."""
+    if not hypervisors:
+        return None
+    remote = NamedRemote(SshRemote(hypervisors, ssh))
+    for host in remote.nodes:
+        if remote.run(host, ["test", "-e", "/etc/nova/nova.conf"], timeout=30).rc:
+            raise Problem(f"--hypervisor {host}: it has no /etc/nova/nova.conf, which the RPC clients would use")
+    return remote
 
 
 def _confirmed_hosts(first: str, members: Sequence[str]) -> list[str]:
@@ -147,6 +173,9 @@ def _show_clients(cluster: RealCluster, runs: Sequence[Scenario]) -> None:
             for endpoint in path
         )
         echo(f"Clients of {name} connect to {cluster.url(name) or ', '.join(dict.fromkeys(places))}")
+    if any(RPC in run.workloads for run in runs):
+        hint = "" if cluster.hypervisors else " To test the path of a hypervisor, name some with --hypervisor."
+        echo(f"RPC clients run on {', '.join(sorted(cluster.rpc_projects))}, with the services' own settings.{hint}")
     if not cluster.cloud:
         echo("There are no API clients, because there is no clouds.yaml: name one with --clouds.")
     elif "dashboard" in cluster.services and not cluster.url("dashboard"):

@@ -54,14 +54,14 @@ class RpcHost(NamedTuple):
 
     Attributes:
         address: Where a program on it may listen for the workload.
-        config: The options with which oslo.config reads those settings.
+        config: The file with those settings. The directory of that name plus ``.d`` is read too, if it exists.
         run: Takes a command, ``stdin`` and ``timeout``, like ``Remote.run``. Its user can read the settings.
         reach: Returns how this host connects to a port on *address*.
     """
 
     name: str
     address: str
-    config: tuple[str, ...]
+    config: str
     run: Callable[..., Result]
     reach: Callable[[int], Endpoint]
 

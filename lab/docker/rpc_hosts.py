@@ -11,6 +11,7 @@ from urllib.parse import quote
 import docker.errors
 
 from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.nodeconfig import amqp_proxy
 from quorate.admin.workstation.nodeconfig.openstack import hypervisor_messaging
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
@@ -28,9 +29,8 @@ if TYPE_CHECKING:
     from quorate.lab.docker.lab import Lab
 
 NAMES = ("hv1", "hv2", "hv54")
-"""The proxy chooses a broker by the host name. With HAProxy 2.6 and 3.0, each of these prefers another of three."""
+"""The proxy hashes the host name. With HAProxy 2.6 and 3.0, each of these prefers another of three."""
 ROLE = "client"
-_PROXY_CONFIG = "/etc/quorate/amqp-proxy.cfg"
 _OSLO_CONFIG = "/etc/quorate/rpc.conf"
 _LIFETIME = "4h"
 _FAILOVER_OPTIONS = ("kombu_", "heartbeat_", "rabbit_interval_", "rabbit_retry_")
@@ -42,7 +42,7 @@ def running(lab: Lab, *, stock: bool) -> Iterator[Sequence[RpcHost]]:
     containers = {name: lab.layout.container(f"stock-{name}" if stock else name) for name in NAMES}
     stock = stock or not any(declared.name == "rabbitmq" for declared in lab.topology.services)
     files = _files(lab, stock=stock)
-    command = ["sleep", _LIFETIME] if stock else ["timeout", _LIFETIME, "haproxy", "-f", _PROXY_CONFIG]
+    command = ["sleep", _LIFETIME] if stock else ["timeout", _LIFETIME, "haproxy", "-f", amqp_proxy.CONFIGURATION]
     try:
         yield list(call_each(lambda name: _start(lab, name, containers[name], command, files), NAMES).values())
     finally:
@@ -62,7 +62,9 @@ def _files(lab: Lab, *, stock: bool) -> list[File]:
         kept.pop("ssl_enforce_hostname_verification", None)
         sections = {"DEFAULT": {"transport_url": f"rabbit://{brokers}/"}, "oslo_messaging_rabbit": kept}
     else:
-        files += [file for file in host_files(render(topology, secrets), HYPERVISORS) if file.path == _PROXY_CONFIG]
+        files += [
+            file for file in host_files(render(topology, secrets), HYPERVISORS) if file.path == amqp_proxy.CONFIGURATION
+        ]
     if lab.ca_file:
         authority = ca_file(secrets)
         files.append(File(authority.path, authority.content))
@@ -86,7 +88,7 @@ def _start(lab: Lab, name: str, container_name: str, command: list[str], files: 
         container.reload()
     address = container.attrs["NetworkSettings"]["Networks"][lab.layout.network]["IPAddress"]
     run = partial(docker_exec.run, lab.client, container_name)
-    return RpcHost(name, address, ("--config-file", _OSLO_CONFIG), run, lambda port: Endpoint(name, address, port=port))
+    return RpcHost(name, address, _OSLO_CONFIG, run, lambda port: Endpoint(name, address, port=port))
 
 
 def _remove(lab: Lab, container_name: str) -> None:

@@ -7,19 +7,20 @@ import secrets
 import ssl
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, closing, suppress
+from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from dataclasses import replace
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from urllib.parse import urlsplit
 
 from quorate.admin.node.rabbitmq.ctl import Ctl, Row
 from quorate.admin.workstation import bundle, cluster_health, node_files
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK
 from quorate.agents.rabbitmq.server import cluster_status
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import read_cib
 from quorate.lab import paths
 from quorate.lab.cluster import database
-from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.clients import Endpoint, Login, RpcHost
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.drill import arrival, discovery, hosts, review, settings
@@ -47,13 +48,21 @@ DATABASES = ("galera", "ndb-sql")
 class RealCluster(ClusterUnderTest):
     """The cluster behind *remote*. Its users log in to *cloud*, and open the URL *dashboard*. Either may be missing.
 
+    The RPC clients run on the *hypervisors*, or else on the controllers.
     Creating it changes nothing. It raises Failed or Unavailable if no node returns the CIB.
     """
 
     disposable = False
     prefix = "quorate_drill_"
 
-    def __init__(self, remote: NamedRemote, cloud: Cloud | None = None, dashboard: str = "") -> None:
+    def __init__(
+        self,
+        remote: NamedRemote,
+        cloud: Cloud | None = None,
+        dashboard: str = "",
+        hypervisors: NamedRemote | None = None,
+    ) -> None:
+        self.hypervisors = hypervisors
         first = first_answering(remote, ["cibadmin", "--query"]).node
         text = run_checked(remote, first, ["cibadmin", "--query"], timeout=30).out
         self.view = read_cib(parse_xml(text))
@@ -438,6 +447,28 @@ class RealCluster(ClusterUnderTest):
         """A user may validate and revoke its own tokens, so one login is enough."""
         assert self.cloud, "without a cloud, no HTTP workload is selected"
         return self.cloud.login
+
+    @cached_property
+    def rpc_projects(self) -> dict[str, str]:
+        """The machines for the RPC workload, each with the project whose account and settings it uses there."""
+        if self.hypervisors:
+            return dict.fromkeys(self.hypervisors.nodes, "nova")
+        # Glance only sends notifications.
+        usable = [client for client in self.clients if client.brokers and client.project != "glance"]
+        # The last one for a node counts, which is the least able to fail over.
+        return {client.node: client.project for client in sorted(usable, key=self.bypasses_proxy)}
+
+    def rpc_hosts(self, *, stock: bool = False) -> AbstractContextManager[Sequence[RpcHost]]:
+        remote = self.hypervisors or self._named
+
+        def host(name: str, project: str) -> RpcHost:
+            def reach(port: int) -> Endpoint:
+                return remote.reach(Endpoint(name, LOOPBACK, port=port), [name])[0]
+
+            run = partial(remote.run, name, user=project)
+            return RpcHost(name, LOOPBACK, f"/etc/{project}/{project}.conf", run, reach)
+
+        return nullcontext([host(name, project) for name, project in sorted(self.rpc_projects.items())])
 
     def amqp_login(self) -> tuple[str, str]:
         return f"{self.prefix}client", self._amqp_password

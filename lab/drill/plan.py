@@ -26,6 +26,7 @@ from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Resta
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Processes, Signal
 from quorate.lab.services import service
+from quorate.lab.workloads.rpc import RPC, STOCK_RPC
 
 POWER, OUTAGE = "--allow-power", "--allow-outage"
 _EFFECTS = {POWER: "a node is powered off or may be fenced", OUTAGE: "it affects more than one node at a time"}
@@ -157,8 +158,10 @@ def _refusal(fault: Fault, needed: frozenset[str] | None) -> str:
 
 def _has_workload(cluster: RealCluster, name: str) -> bool:
     target = workloads.make(name).service
-    if name in (*SERVER_WORKLOADS, "sql-proxy"):
+    if name in (*SERVER_WORKLOADS, "sql-proxy", STOCK_RPC):
         return False
+    if name == RPC:
+        return target in cluster.services and bool(cluster.rpc_projects)
     if target in ("keystone", "nova-api", "dashboard"):
         return bool(cluster.url(target))
     if name.startswith("queue-"):

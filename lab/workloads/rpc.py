@@ -87,7 +87,7 @@ class Rpc:
         except (Refused, OSError, ValueError) as failure:
             error = str(failure)
         if error:
-            raise Failed(f"{host.name}: an RPC server does not start with {' '.join(host.config)}: {printable(error)}")
+            raise Failed(f"{host.name}: an RPC server does not start with {host.config}: {printable(error)}")
 
     def _stop(self, endpoint: Endpoint) -> None:
         with suppress(Refused, OSError, ValueError):

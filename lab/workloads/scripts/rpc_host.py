@@ -41,8 +41,8 @@ class Service:
         import oslo_messaging as messaging
         from oslo_config import cfg
 
-        # Without its own arguments, oslo.config would look for files in the home directory too.
-        cfg.CONF(job["config"], default_config_files=[], default_config_dirs=[])
+        directories = [path for path in [f"{job['config']}.d"] if os.path.isdir(path)]
+        cfg.CONF([], default_config_files=[job["config"]], default_config_dirs=directories)
         self._transport = messaging.get_rpc_transport(cfg.CONF)
         # With stable names, this program could take the reply queue of the service whose settings it reads.
         with contextlib.suppress(cfg.NoSuchOptError):
