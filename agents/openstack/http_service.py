@@ -70,6 +70,7 @@ class HttpService(Daemon):
     errors_may_come_from_backend = True
     # Every request is logged, and rendering Horizon's login page takes 9 ms.
     full_check_every = 5
+    ignores_empty_connections = True
     process_markers = (ENDPOINT,)
 
     _server: Server | None = None

@@ -13,6 +13,7 @@ class NovaNovncproxy(ApiService):
     # Debian's unit exits at once unless /etc/default/nova-consoleproxy selects noVNC. The default is SPICE.
     runs_own_command = True
     forks_per_connection = True
+    ignores_empty_connections = False
     full_check_every = 10
     port = 6080
     health_path = "/vnc_lite.html"

@@ -68,6 +68,7 @@ class RabbitMQ(Clustered):
     )
     # RabbitMQ logs a warning for every abandoned handshake, but not for a bare TCP connection.
     full_check_every = 10
+    ignores_empty_connections = True
     readiness_interval = 1.0
 
     def __init__(self, context: Context, params: Params) -> None:

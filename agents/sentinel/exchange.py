@@ -18,6 +18,7 @@ from quorate.lib.system.addresses import is_ipv6
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from quorate.agents.sentinel.reachability import View
     from quorate.lib.system.host import Clock, Files
 
 COROSYNC_CONF, COROSYNC_KEY = "/etc/corosync/corosync.conf", "/etc/corosync/authkey"
@@ -37,8 +38,10 @@ def read_key(files: Files) -> bytes:
     return options.get(b"key") or (files.read_secret(COROSYNC_KEY) if files.exists(COROSYNC_KEY) else b"")
 
 
-def encode(key: bytes, node: str, reports: Mapping[str, Report], now: float, unix_time: float) -> bytes:
-    """Return the datagram with the *reports* of *node* by resource id. *now* is the monotonic time."""
+def encode(
+    key: bytes, node: str, reports: Mapping[str, Report], now: float, unix_time: float, view: View | None = None
+) -> bytes:
+    """Return the datagram with the *reports* of *node* by resource id, and its *view*. *now* is the monotonic time."""
     instances = {
         instance: [
             report.agent,
@@ -47,15 +50,17 @@ def encode(key: bytes, node: str, reports: Mapping[str, Report], now: float, uni
             report.verdict.fault,
             report.withdrawn,
             None if report.ready_at == NEVER else round(now - report.ready_at, 3),
+            report.port,
         ]
         for instance, report in reports.items()
     }
-    body = json.dumps({"node": node, "time": unix_time, "instances": instances}).encode()
+    reaches = [[*pair, connects] for pair, connects in (view or {}).items()]
+    body = json.dumps({"node": node, "time": unix_time, "instances": instances, "reaches": reaches}).encode()
     return _sign(key, body) + body
 
 
-def decode(key: bytes, datagram: bytes, now: float) -> tuple[str, float, dict[str, Report]]:
-    """Return the sender, its Unix time and its reports. Raises ValueError if *datagram* is forged or malformed."""
+def decode(key: bytes, datagram: bytes, now: float) -> tuple[str, float, dict[str, Report], View]:
+    """Return the sender, its Unix time, reports and view. Raises ValueError if *datagram* is forged or malformed."""
     signature, body = datagram[:_SIGNATURE_SIZE], datagram[_SIGNATURE_SIZE:]
     if not hmac.compare_digest(signature, _sign(key, body)):
         raise ValueError("wrong signature")
@@ -67,11 +72,13 @@ def decode(key: bytes, datagram: bytes, now: float) -> tuple[str, float, dict[st
                 Verdict(state if state in (READY, NOT_READY) else UNKNOWN, str(reason), str(fault)),
                 bool(withdrawn),
                 NEVER if age is None else now - age,
+                int(rest[0]) if rest and rest[0] in range(65536) else 0,
             )
-            # A later version may append fields.
-            for instance, (agent, state, reason, fault, withdrawn, age, *_) in message["instances"].items()
+            # Version 0.2.0 sends no port, and a later one may append fields.
+            for instance, (agent, state, reason, fault, withdrawn, age, *rest) in message["instances"].items()
         }
-        return str(message["node"]), float(message["time"]), reports
+        view = {(str(agent), str(node)): bool(connects) for agent, node, connects in message.get("reaches", ())}
+        return str(message["node"]), float(message["time"]), reports, view
     except (AttributeError, KeyError, OverflowError, TypeError, RecursionError):
         raise ValueError("malformed") from None
 
@@ -94,6 +101,7 @@ class Exchange:
         self._address, self._port = peers[node], port
         # For each node: when its last datagram arrived, the time in it, and its reports.
         self._received: dict[str, tuple[float, float, dict[str, Report]]] = {}
+        self._views: dict[str, View] = {}
         self.set_peers(peers)
         self.socket = socket.socket(socket.AF_INET6 if is_ipv6(peers[node]) else socket.AF_INET, socket.SOCK_DGRAM)
         try:
@@ -110,9 +118,9 @@ class Exchange:
         self._peers = {name: (address, self._port) for name, address in peers.items() if name != self._node}
         self._received = {name: received for name, received in self._received.items() if name in peers}
 
-    def send(self, reports: Mapping[str, Report]) -> None:
-        """Send *reports* to every peer. A peer that misses them treats them as unknown, so errors are ignored."""
-        datagram = encode(self._key, self._node, reports, self._clock.monotonic(), self._clock.time())
+    def send(self, reports: Mapping[str, Report], view: View | None = None) -> None:
+        """Send *reports* and *view* to every peer. Errors are ignored, because what a peer misses is unknown to it."""
+        datagram = encode(self._key, self._node, reports, self._clock.monotonic(), self._clock.time(), view)
         for address in self._peers.values():
             try:
                 self.socket.sendto(datagram, address)
@@ -124,7 +132,7 @@ class Exchange:
         for _ in range(MAX_BATCH):
             now = self._clock.monotonic()
             try:
-                node, sent, reports = decode(self._key, self.socket.recv(MAX_DATAGRAM), now)
+                node, sent, reports, view = decode(self._key, self.socket.recv(MAX_DATAGRAM), now)
             except BlockingIOError:
                 return
             except (OSError, ValueError):
@@ -134,8 +142,17 @@ class Exchange:
             is_new = sent > previous or now - arrived > LIFETIME
             if node in self._peers and is_new and abs(sent - self._clock.time()) < MAX_CLOCK_OFFSET:
                 self._received[node] = (now, sent, reports)
+                self._views[node] = view
 
     def reports(self) -> dict[str, dict[str, Report]]:
         """Return the current reports by node and resource id. Silent peers are left out."""
         now = self._clock.monotonic()
         return {node: reports for node, (arrived, _, reports) in self._received.items() if now - arrived <= LIFETIME}
+
+    def views(self) -> dict[str, View]:
+        """Return what each peer can connect to. Silent peers are left out."""
+        return {node: self._views[node] for node in self.reports()}
+
+    def address(self, node: str) -> str:
+        """Return the IP address of the peer *node*. Raises KeyError."""
+        return self._peers[node][0]

@@ -49,12 +49,14 @@ class Report(NamedTuple):
     Attributes:
         agent: The name of the resource agent.
         ready_at: When the last successful check began.
+        port: The TCP port on which the peers may test whether they reach the instance, or 0.
     """
 
     agent: str
     verdict: Verdict = Verdict(UNKNOWN, "Not checked yet")
     withdrawn: bool = False
     ready_at: float = NEVER
+    port: int = 0
 
 
 class Tracker:

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import os
 import threading
+from contextlib import suppress
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
-from quorate.agents.sentinel import aliases
+from quorate.agents.sentinel import aliases, reachability
 from quorate.agents.sentinel.exchange import Exchange, read_key
 from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
 from quorate.lib.ocf import readiness
@@ -45,6 +46,11 @@ CIB_LIFETIME, CIB_RETRY = 60.0, 5.0
 MIN_PAUSE, RETURN_INTERVAL = 0.2, 1.0
 # Seconds after which a check that should have ended no longer vouches for anything.
 MAX_OVERRUN = 5.0
+# Seconds between the tests of which peers' instances this node reaches, and for each connection.
+REACH_INTERVAL, CONNECT_TIMEOUT = 2.0, 0.9
+# Seconds for which the peers' views may still show the time before an instance began to work.
+VIEW_DELAY = 6.0
+ATTRIBUTE_TIMEOUT = 5.0
 
 
 def assess(agent: Daemon) -> Verdict:
@@ -126,11 +132,15 @@ class _Instance:
         self.wake = threading.Event()
         self.valid_until = now + MAX_OVERRUN
         self.port = 0
+        self.works_since = now
+        # The peers that cannot connect to it, and whether that is the only cause of its last failed check.
+        self.witnesses: list[str] = []
+        self.is_unreachable = False
 
     def report(self, now: float) -> Report:
         if now > self.valid_until:
             return Report(self.record.agent, Verdict(UNKNOWN, "The readiness check has not returned"))
-        return self.tracker.report
+        return self.tracker.report._replace(port=self.port if self.agent.ignores_empty_connections else 0)
 
 
 class Readiness:
@@ -163,6 +173,10 @@ class Readiness:
         self._exchange_error = ""
         self._withdrawn: frozenset[tuple[str, str]] = frozenset()
         self._failing_peers: set[tuple[str, str]] = set()
+        self._view: reachability.View = {}
+        # None until the first update, because an earlier sentinel may have left the node attribute behind.
+        self._marked_unreachable: bool | None = None
+        self._closed = threading.Event()
 
     # --- called by the event loop
 
@@ -182,6 +196,7 @@ class Readiness:
         if not key:
             # Then Corosync itself trusts the network, so this is no reason to do without steering.
             self._log.warning(f"Corosync has no key, so anyone who reaches UDP port {self._port} can forge readiness")
+        threading.Thread(target=self._run_reachability, args=(self._exchange,), name="reach", daemon=True).start()
         return self._exchange.socket.fileno()
 
     def set_peers(self, peers: Mapping[str, str]) -> None:
@@ -248,6 +263,7 @@ class Readiness:
         """Send this node's reports. Return the instances to report to Pacemaker, each with the reason."""
         with self._lock:
             self._publish()
+            self._note_witnesses()
             return [
                 (instance.record.key, instance.tracker.report.verdict.reason)
                 for instance in self._instances.values()
@@ -256,6 +272,7 @@ class Readiness:
 
     def close(self) -> None:
         """Stop the checks, and give the withdrawn instances their traffic back on this node."""
+        self._closed.set()
         with self._lock:
             instances, self._instances = list(self._instances.values()), {}
             withdrawn, self._withdrawn = self._withdrawn, frozenset()
@@ -316,9 +333,17 @@ class Readiness:
 
     def _publish(self) -> None:
         if self._exchange:
-            self._exchange.send(self._own_reports())
+            self._exchange.send(self._own_reports(), self._view)
         if self._instances:
             self._note_withdrawals()
+
+    def _note_witnesses(self) -> None:
+        views, now = self._exchange.views() if self._exchange else {}, self._host.clock.monotonic()
+        for instance in self._instances.values():
+            witnesses = reachability.witnesses(instance.record.agent, self._cluster.known_node, views)
+            if witnesses != instance.witnesses and now - instance.works_since >= VIEW_DELAY:
+                instance.witnesses = witnesses
+                instance.wake.set()
 
     def _note_withdrawals(self) -> None:
         everywhere = {self._cluster.known_node: self._own_reports(), **self._peer_reports()}
@@ -333,6 +358,52 @@ class Readiness:
             for instance in self._instances.values():
                 if instance.agent.steers_traffic:
                     instance.wake.set()
+
+    # --- the thread that tests the connections to the peers
+
+    def _run_reachability(self, exchange: Exchange) -> None:
+        last_error = ""
+        while not self._closed.wait(REACH_INTERVAL):
+            try:
+                previous, self._view = self._view, self._test_connections(exchange)
+                if previous != self._view:
+                    with self._lock:
+                        self._publish()
+                self._mark_node()
+            except Exception as error:
+                self._view = {}
+                if str(error) != last_error:
+                    self._log.error(f"Cannot test the connections to the peers: {type(error).__name__}: {error}")
+                last_error = str(error)
+
+    def _test_connections(self, exchange: Exchange) -> reachability.View:
+        """Return which instances this node reaches. It connects only to those for which HAProxy has no result."""
+        with self._lock:
+            agents = [instance.agent for instance in self._instances.values()]
+            endpoints = {
+                (report.agent, node): (exchange.address(node), report.port)
+                for node, reports in exchange.reports().items()
+                for report in reports.values()
+                if report.port
+            }
+        view: reachability.View = {}
+        for agent in agents:
+            with suppress(HealthCheckError):
+                view |= reachability.seen_by_proxy(agent.servers(Deadline(self._host.clock, CONNECT_TIMEOUT)))
+        untested = {pair: endpoint for pair, endpoint in endpoints.items() if pair not in view}
+        accepted = reachability.accepting(untested.values(), CONNECT_TIMEOUT)
+        return view | {pair: endpoint in accepted for pair, endpoint in untested.items()}
+
+    def _mark_node(self) -> None:
+        """Set or delete the node attribute that the floating addresses avoid. The next call repeats a failed update."""
+        with self._lock:
+            unreachable = any(
+                instance.is_unreachable and instance.tracker.report.withdrawn for instance in self._instances.values()
+            )
+        if unreachable != self._marked_unreachable:
+            change = ["--update", "true"] if unreachable else ["--delete"]
+            argv = ["attrd_updater", "--name", reachability.UNREACHABLE.pattern, *change]
+            self._marked_unreachable = None if self._cluster.run(argv, ATTRIBUTE_TIMEOUT).rc else unreachable
 
     # --- the thread of one instance
 
@@ -364,6 +435,15 @@ class Readiness:
         if unmanaged:
             # Nothing measures them now, and an old value could keep an alert firing or hide one.
             agent.gauges.clear()
+        elif verdict.state == NOT_READY:
+            instance.is_unreachable = False
+            instance.works_since, instance.witnesses = self._host.clock.monotonic(), []
+        elif witnesses := instance.witnesses:
+            instance.is_unreachable = True
+            verdict = Verdict(NOT_READY, f"Unreachable: {' and '.join(witnesses)} cannot connect to it")
+        if agent.ignores_empty_connections:
+            with suppress(OcfError, OSError):
+                instance.port = (agent.listens_on() or ("", 0))[1]
         if self._record(instance, verdict, started, peers) and verdict.state == READY:
             self._steer(instance, self._withdrawn)
         return verdict.state

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.agents.sentinel.reachability import UNREACHABLE
 from quorate.cib.generate.model import (
     Cib,
     Clone,
@@ -11,11 +12,13 @@ from quorate.cib.generate.model import (
     Colocation,
     Constraint,
     Defaults,
+    Expression,
     Group,
     Location,
     Order,
     Pairs,
     Primitive,
+    Rule,
 )
 from quorate.cib.generate.model import Resource as CibResource
 from quorate.cib.generate.walk import OPERATION_DEFAULTS, RESOURCE_DEFAULTS
@@ -58,6 +61,8 @@ def build(topology: Topology) -> Cib:
 
 
 _DEFAULTS = (RESOURCE_DEFAULTS, OPERATION_DEFAULTS)
+_REACHABLE = Rule((Expression(UNREACHABLE.pattern, "not_defined"),), "10000")
+"""Outweighs an address's stickiness and home node. Unlike a negative score, it cannot leave the address stopped."""
 
 
 def _nodes(topology: Topology) -> Iterator[ClusterNode]:
@@ -74,6 +79,7 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
     top_ids = {service.name: service.clone_id for service in topology.services}
     top_ids |= {resource.name: resource.top_id for resource in topology.resources}
     by_name = {service.name: service for service in topology.services}
+    addresses = {address for _, address in topology.frontend.addresses}
     for device in topology.fencing:
         if device.avoids:
             yield Location(f"{device.name}-not-on-{device.avoids}", device.name, device.avoids, "-INFINITY")
@@ -84,6 +90,8 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
     for resource in topology.resources:
         top = resource.top_id
         yield from locations(top, resource.placement, nodes)
+        if topology.has_sentinel and dict(resource.primitives[0].parameters).get("ip") in addresses:
+            yield Location(f"{top}-on-reachable-node", top, rule=_REACHABLE)
         yield from _resource_orders(resource, top_ids)
         for name, role in resource.colocated_with:
             yield Colocation(f"{resource.name}-with-{name}", "INFINITY", top, top_ids[name], role)

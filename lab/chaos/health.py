@@ -37,6 +37,12 @@ HEALTH = (
     _scenario(unready.HUNG_PROXY, _WRITES, r"haproxy on \S+: "),
     _scenario(unready.CRASHED_VHOST, _QUEUES, r"rabbitmq on \S+: .*virtual host.* down"),
     _scenario(unready.API_WITHOUT_DATABASE, ("nova-api",), r"nova-api on \S+: ", everywhere=True),
+    _scenario(
+        unready.UNREACHABLE_NODE,
+        _WRITES,
+        *(rf"{name} on \S+: .*unreachable" for name in ("galera", "rabbitmq")),
+        hold=15,
+    ),
     _scenario(unready.KILLED_SENTINEL, _WRITES, r"galera on \S+: .*read.only", hold=30, everywhere=True),
     _scenario(unready.TWO_PRIMARY_COMPONENTS, _WRITES, r"CRITICAL: galera on \S+: .*(diverged|primary comp)", hold=20),
     _scenario(unready.REPLICATION_OFF, _WRITES, r"galera on \S+: (?=.*wsrep_on)(?=.*rows)"),

@@ -142,6 +142,27 @@ BUSY_HOST = Incident(
     ends_with_boot=True,
 )
 
+# -- Clients cannot use a service that runs ------------------------------------------------------------------------------
+
+_NEW_CONNECTIONS = "INPUT ! -i lo -p tcp --syn -j DROP"
+_NOTE_ALL_PIDS = "cat /run/quorate/*.pid >/run/chaos.pid"
+_NOTHING_RESTARTED = (
+    "cat /run/quorate/*.pid | cmp -s - /run/chaos.pid || { echo 'a service was restarted' >&2; exit 1; }"
+)
+UNREACHABLE_NODE = Incident(
+    "unreachable-node",
+    "drop all new TCP connections to one node",
+    "keystone",
+    1,
+    f"""
+    {_NOTE_ALL_PIDS}; iptables -I {_NEW_CONNECTIONS}
+    {_await_weight("keystone", zero=True)}
+    {command_for("await_no_clients.sh")}
+    """,
+    f"iptables -D {_NEW_CONNECTIONS}",
+    expectation=f"{_await_weight('keystone', zero=False)}\n{_NOTHING_RESTARTED}",
+)
+
 # -- RabbitMQ ----------------------------------------------------------------------------------------------------------
 
 CRASHED_VHOST = Incident(

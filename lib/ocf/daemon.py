@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from quorate.lib.ocf.params import Params
     from quorate.lib.ocf.startup import Startup
     from quorate.lib.ocf.supervisors.base import Supervisor
+    from quorate.lib.probes.haproxy import Server
     from quorate.lib.system.port_block import PortBlock
     from quorate.lib.system.process import Process
 
@@ -64,6 +65,8 @@ class Daemon(Agent):
     full_check_every = 1
     # If true, even a bare connection is expensive, so the sentinel and HAProxy connect less often.
     forks_per_connection = False
+    # Whether the other nodes' sentinels may open and close connections. A database would count them as errors.
+    ignores_empty_connections = False
     # Seconds that a stop waits for open connections to finish.
     drain_timeout = 3.0
     # If false, port_block() is applied only during a stop.
@@ -214,6 +217,10 @@ class Daemon(Agent):
 
     def end_readiness_checks(self) -> None:
         """Close what :meth:`check_readiness` keeps open between its calls."""
+
+    def servers(self, deadline: Deadline) -> list[Server]:
+        """Return a load balancer's view of the servers of all its backends. Raises HealthCheckError."""
+        return []
 
     def steer_traffic(self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline) -> None:
         """Make a load balancer avoid exactly the *withdrawn* (agent, node) pairs. Raises HealthCheckError."""

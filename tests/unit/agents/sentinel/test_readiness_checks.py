@@ -48,8 +48,11 @@ class Pacemaker(Cluster):
         self.name = name
         self.xml = cib(("db", "")).replace("</resources>", f"{ALIASES}</resources>")
         self.ran: list[list[str]] = []
+        self.is_marked = False
 
     def run(self, argv: list[str], timeout: float) -> Result:
+        if argv[0] == "attrd_updater":
+            self.is_marked = "--update" in argv
         if argv[0] == "env":
             self.ran.append(argv)
         return Result(0, self.name, "") if argv[0] == "crm_node" else Result(int(not self.xml), self.xml, "")
@@ -63,7 +66,7 @@ class Node:
         self.steering_error: Exception | None = None
         self.may_return, self.ended = threading.Event(), threading.Event()
         self.may_return.set()
-        self.checks = 0
+        self.checks, self.port = 0, 3306
         self.avoided: frozenset[tuple[str, str]] | None = None
         self.log, self.pacemaker = RecordingLog(), Pacemaker(name)
         self.pacemaker.node()
@@ -75,7 +78,7 @@ class Node:
         class Small(Daemon):
             parameters = (Parameter("check_timeout", "time", "1s", shortdesc="Timeout"),)
             readiness_interval = 0.05
-            steers_traffic = True
+            steers_traffic = ignores_empty_connections = True
 
             def check_readiness(self, deadline: Deadline) -> None:
                 node.checks += 1
@@ -90,7 +93,7 @@ class Node:
                 node.avoided = withdrawn
 
             def listens_on(self) -> tuple[str, int]:
-                return "127.0.0.1", 3306
+                return "127.0.0.1", node.port
 
             def end_readiness_checks(self) -> None:
                 node.ended.set()
@@ -138,7 +141,7 @@ class Site:
 
 @pytest.fixture
 def site(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Site]:
-    for name, value in {"MIN_PAUSE": 0.01, "CIB_LIFETIME": 0.05, "CIB_RETRY": 0.05}.items():
+    for name, value in {"MIN_PAUSE": 0.01, "CIB_LIFETIME": 0.05, "CIB_RETRY": 0.05, "REACH_INTERVAL": 0.05}.items():
         monkeypatch.setattr(readiness_checks, name, value)
     for module, name in ((exchange, "COROSYNC_CONF"), (exchange, "COROSYNC_KEY"), (readiness_checks, "CIB_FILE")):
         monkeypatch.setattr(module, name, str(tmp_path / name))
@@ -151,6 +154,7 @@ def site(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Site]:
         node.readiness.forget("db")
         node.may_return.set()
         assert node.ended.wait(60)
+        node.readiness.close()
         assert node.readiness._exchange
         node.readiness._exchange.socket.close()
 
@@ -316,3 +320,20 @@ def test_only_a_ready_instance_has_an_age(site: Site) -> None:
     assert 0 <= site.n2.view("n1")["age"] < 60
     site.withdraw_n1()
     assert site.n1.view()["age"] is None
+
+
+def test_unreachable_instance_is_withdrawn_and_its_node_is_marked(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(readiness_checks, "VIEW_DELAY", 0.0)
+    monkeypatch.setitem(PEERS, "n3", "127.0.0.3")
+    n3 = Node("n3", site.port)
+    n3.readiness.connect()
+    assert n3.readiness._exchange
+    site.alive.append(n3)
+    with n3.readiness._exchange.socket, closing(n3.readiness), socket.create_server((PEERS["n2"], 0)) as listener:
+        for node in site.alive:
+            node.port = listener.getsockname()[1]
+            node.readiness.set_peers(PEERS)
+        site.until(lambda: site.n1.avoided == site.n2.avoided == N1 and site.n1.pacemaker.is_marked)
+        assert (site.n2.view()["reason"], site.reported) == ("Unreachable: n2 and n3 cannot connect to it", [])
+        with socket.create_server((PEERS["n1"], site.n1.port)):
+            site.until(lambda: not site.n2.avoided and not site.n1.pacemaker.is_marked)
