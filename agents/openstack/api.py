@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack import health, oslo_service, parameters
-from quorate.agents.openstack.http_service import ALIVE_ERRORS, HttpService
+from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR, Parameter
 from quorate.lib.probes.tcp import HealthCheckError
@@ -121,13 +121,10 @@ class ApiService(HttpService):
     def _backend_problem(self, *, deep: bool) -> str:
         return oslo_service.backend_problem(self.host, self.params, self.database_sections, self.deadline, deep=deep)
 
-    def diagnose(self, error: HealthCheckError) -> OcfError:
-        # If the workers are blocked on a dead database, a restart would only prolong the outage.
-        if not error.refused and not isinstance(error, ALIVE_ERRORS):
-            problem = self._backend_problem(deep=False) or self._database_rejection(error)
-            if problem:
-                return OcfError(DEGRADED, f"Not restarted, because {problem}; {error.detail}")
-        return super().diagnose(error)
+    def _diagnose_unfinished_start(self, error: HealthCheckError) -> OcfError:
+        if problem := self._backend_problem(deep=False) or self._database_rejection(error):
+            return OcfError(DEGRADED, f"Not restarted, because {problem}; {error.detail}")
+        return super()._diagnose_unfinished_start(error)
 
     def _database_rejection(self, error: HealthCheckError) -> str:
         """Describe a database that is up but rejects clients. Failed starts would soon reach migration-threshold."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from quorate.agents.common.parameters import supervision_parameters
 from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.endpoint import Endpoint
-from quorate.lib.ocf.daemon import Daemon
+from quorate.agents.openstack.stateless import UNRESPONSIVE, StatelessService
 from quorate.lib.ocf.declare import Action, Command, Parameter, StateFile, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError, WrongParameterError
-from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, OcfError, Rc
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError, Rc
 from quorate.lib.system.addresses import ANY_IPV4, connectable
 from quorate.lib.system.deadline import Deadline
 
@@ -40,7 +40,7 @@ ENDPOINT = StateFile(
 )
 
 
-class HttpService(Daemon):
+class HttpService(StatelessService):
     """A stateless HTTP service that is active on every node. It runs under Apache unless a subclass says otherwise.
 
     Attributes:
@@ -66,12 +66,10 @@ class HttpService(Daemon):
     client_requests: tuple[ClientRequest, ...] = ()
     apache_config_parameter = "config"
 
-    # Workers that are blocked on a dead database, or on a service that uses it, cannot respond.
-    errors_may_come_from_backend = True
     # Every request is logged, and rendering Horizon's login page takes 9 ms.
     full_check_every = 5
     ignores_empty_connections = True
-    process_markers = (ENDPOINT,)
+    process_markers = (ENDPOINT, UNRESPONSIVE)
 
     _server: Server | None = None
     # When the current series of bad responses during a start began, on the monotonic clock.
@@ -163,7 +161,12 @@ class HttpService(Daemon):
     def monitor(self, depth: int) -> Rc:
         if (self.context.probe or not self.processes.main()) and not self.server.attach():
             return NOT_RUNNING
-        return super().monitor(depth)
+        rc = super().monitor(0)
+        if rc == SUCCESS:
+            self.note_answer()
+            if depth >= 10:
+                self.in_time(self.deep_check)
+        return rc
 
     def start(self) -> None:
         # Not in spawn(), which a start in a running Apache does not call.
@@ -188,13 +191,15 @@ class HttpService(Daemon):
 
     def boot_log(self, lines: int) -> list[str]:
         """Include the other logs that the service has open: oslo.log names its file after the WSGI script."""
+        from quorate.lib.ocf.log_excerpt import is_about_a_request
         from quorate.lib.system.ownership import open_files
 
         in_use = {path for process in self.processes.members() for path in open_files(self.host, process.pid)}
         own = self.command().log
         paths = [*(path for path in self._log_files() if path in in_use and path != own), own]
         sizes = self._log_sizes or {}
-        return [line for path in paths for line in self.host.files.tail(path, lines, sizes.get(path, 0))]
+        logged = (line for path in paths for line in self.host.files.tail(path, lines, sizes.get(path, 0)))
+        return [line for line in logged if not is_about_a_request(line)]
 
     def prepare(self) -> None:
         if not self.uses_systemd():
@@ -230,10 +235,14 @@ class HttpService(Daemon):
         raise OcfError(ERR_GENERIC, f"Application error: {cause}; {problem}" if cause else problem)
 
     def leave_server_running(self) -> bool:
-        return self.server.leave_running()
+        is_shared = self.server.leave_running()
+        if is_shared:
+            self.note_answer()
+        return is_shared
 
     def after_stop(self, *, was_running: bool) -> None:
         self.server.after_stop()
+        super().after_stop(was_running=was_running)
 
     # --- the health check
 
@@ -252,7 +261,19 @@ class HttpService(Daemon):
         self.health.run(deadline)
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        return OcfError(DEGRADED, error.detail) if isinstance(error, ALIVE_ERRORS) else super().diagnose(error)
+        if isinstance(error, ALIVE_ERRORS):
+            self.note_answer()
+            return OcfError(DEGRADED, error.detail)
+        if error.refused:
+            return OcfError(ERR_GENERIC, error.detail)
+        # An application that could not be loaded gives server errors until it is restarted, even on all nodes.
+        has_worked = self.host.files.exists(self._marker(ENDPOINT))
+        if self.context.action == "start" or (isinstance(error, health.BadResponseError) and not has_worked):
+            return self._diagnose_unfinished_start(error)
+        return self.judge_silence(error.detail)
+
+    def _diagnose_unfinished_start(self, error: HealthCheckError) -> OcfError:
+        return OcfError(ERR_GENERIC, error.detail)
 
     # --- readiness
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.common.parameters import BLOCK_PORT, check_timeout_parameter, log_parameter, port_parameter
+from quorate.agents.openstack.stateless import unresponsive_timeout_parameter
 from quorate.lib.ocf.declare import Parameter
 
 APACHE_BINARY = "/usr/sbin/apache2"
@@ -30,13 +31,24 @@ def health_check(port: int, path: str) -> tuple[Parameter, ...]:
             "time",
             "5s",
             shortdesc="Readiness check interval",
-            longdesc="How often the sentinel sends the requests of the readiness check, most of which also reach "
-            "Keystone. A longer interval saves CPU time, but an instance that cannot work keeps its traffic longer. "
-            "It does not delay the detection of a crash or a hang.",
+            longdesc="How often the sentinel sends the request of the readiness check. "
+            "A longer interval saves CPU time, but an instance that cannot work keeps its traffic longer. "
+            "It does not delay the detection of a crash.",
             minimum=1,
             maximum=300,
             reloadable=True,
         ),
+        Parameter(
+            "readiness_timeout",
+            "time",
+            "4s",
+            shortdesc="Readiness check timeout",
+            longdesc="An instance that needs longer for the sentinel's check loses its traffic, if a peer is faster.",
+            minimum=1,
+            maximum=300,
+            reloadable=True,
+        ),
+        unresponsive_timeout_parameter("300s"),
         Parameter(
             "probe_path",
             default=path,
@@ -110,7 +122,7 @@ def api(name: str, project: str, binary: str, common: tuple[Parameter, ...]) -> 
         *common,
         *_apache_files("apache_config"),
         # When a database node dies, writes can block for 6 s and occupy all workers.
-        check_timeout_parameter("15s"),
+        check_timeout_parameter("10s"),
         log_parameter(f"/var/log/{project}/{name}.log", "The service's log"),
     )
 

@@ -1,10 +1,7 @@
 """The base class of OpenStack daemons that take their work from the message broker.
 
 Such a daemon has no port, and it stays alive when it has lost its queue or its event loop is blocked. Only a message
-shows whether it works. But a daemon is also silent while its broker or database is down and for some time afterwards,
-and restarting all daemons then would prolong the outage. So:
-
-    A monitor fails only if every check for ``unresponsive_timeout`` has found the daemon silent and its back ends up.
+shows whether it works. :mod:`.liveness` says when a daemon that does not answer is restarted.
 """
 
 from __future__ import annotations
@@ -12,10 +9,15 @@ from __future__ import annotations
 from quorate.agents.common.parameters import check_timeout_parameter, log_parameter, supervision_parameters
 from quorate.agents.openstack import oslo_service
 from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT
-from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.declare import Action, Command, Parameter, StateFile, UnitOverride
+from quorate.agents.openstack.stateless import (
+    UNRESPONSIVE,
+    StatelessService,
+    suspended_worker,
+    unresponsive_timeout_parameter,
+)
+from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -27,20 +29,12 @@ START_POLL_INTERVAL = 0.8
 # Seconds after which a start leaves a daemon that is silent, but not busy loading, to the monitor.
 SILENT_START_TIMEOUT = 15.0
 
-UNRESPONSIVE = StateFile(
-    "{run}/{id}.unresponsive",
-    purpose="The monotonic time since which an RPC daemon has been silent although its back ends work. A second line "
-    "has the first error of a daemon that has not answered since it started.",
-    lifetime="Until the daemon answers, or the stop.",
-    if_lost="The timer for `unresponsive_timeout` starts again, and the exit reason does not quote that error.",
-)
-
 
 class BackendDown(Exception):
     """The daemon cannot be checked, or a restart would not help. The message says why, without credentials."""
 
 
-class RpcService(Daemon):
+class RpcService(StatelessService):
     """A daemon that uses oslo.messaging. A subclass is a declaration, from which its metadata is derived.
 
     Attributes, besides those in :mod:`.oslo_service`:
@@ -101,17 +95,10 @@ class RpcService(Daemon):
                 longdesc="Command-line options for the daemon, separated by spaces. Do not put secrets here.",
             ),
             check_timeout_parameter("10s", "How long the depth-10 monitor waits for the reply to a ping."),
-            Parameter(
-                "unresponsive_timeout",
-                "time",
-                "80s",
-                shortdesc="Time until an unresponsive daemon is restarted",
-                longdesc="How long the daemon may fail the depth-10 check while the broker and the database work. It "
-                "is reported as degraded meanwhile. This must exceed the time that the daemon needs to notice a dead "
-                "broker (heartbeat_timeout_threshold, 60 s by default) and to reconnect.",
-                minimum=0,
-                maximum=3600,
-                reloadable=True,
+            unresponsive_timeout_parameter(
+                "120s",
+                "It must also exceed the time that the daemon needs to notice a dead broker "
+                "(heartbeat_timeout_threshold, 60 s by default) and to reconnect.",
             ),
             log_parameter(f"/var/log/{cls.project}/{cls.default_unit}.log", "The daemon's log"),
         )
@@ -177,35 +164,29 @@ class RpcService(Daemon):
         waited = self.deadline.length - self.deadline.remaining()
         if waited > SILENT_START_TIMEOUT and not is_busy(self.host, self.processes.members()):
             # It may still be retrying a back end, but Pacemaker recovers no other resource while this start runs.
-            self._save_silence("", self.startup.logged_error())
+            self._save_silence(None, self.startup.logged_error())
             self.log.warning(f"start: leaving the daemon to the depth-10 monitor: {problem}")
             return ""
         self.host.clock.sleep(self.deadline.at_most(START_POLL_INTERVAL))
         return problem
 
     def deep_check(self) -> None:
-        since, start_error = self._silence()
         try:
             problem = self._problem()
-            if database := self._backend_problem(deep=True):
-                raise BackendDown(f"The daemon is running, but {database}")
         except BackendDown as error:
-            if since:
-                self._save_silence("", start_error)
-            raise OcfError(DEGRADED, str(error)) from None
+            verdict = self.judge_silence(str(error), "it cannot be pinged")
+            raise (OcfError(DEGRADED, str(error)) if verdict.rc == DEGRADED else verdict) from None
         if not problem:
-            self._save_silence("", "")
-            return
-        problem = self._with_start_error(problem)
-        now = self.host.clock.monotonic()
+            self.note_answer()
+        problems: list[str] = []
         try:
-            elapsed = now - float(since)
-        except ValueError:
-            self._save_silence(f"{now:f}", start_error)
-            elapsed = 0.0
-        if elapsed < self.params.seconds("unresponsive_timeout"):
-            raise OcfError(DEGRADED, f"{problem}; waiting for unresponsive_timeout before a restart")
-        raise OcfError(ERR_GENERIC, f"{problem} for {elapsed:.0f} s, although its back ends work")
+            self.in_time(lambda: problems.append(self._backend_problem(deep=True)))
+        except OcfError as error:
+            problems.append(error.reason)
+        if problem:
+            raise self.judge_silence(self._with_start_error(problem), problems[0])
+        if problems[0]:
+            raise OcfError(DEGRADED, f"The daemon is running, but {problems[0]}")
 
     def inspect(self) -> str:
         try:
@@ -227,30 +208,15 @@ class RpcService(Daemon):
 
     def _with_start_error(self, problem: str) -> str:
         error = self._silence()[1]
-        return f"Application error: {error}; {problem}" if error else problem
-
-    def _silence(self) -> tuple[str, str]:
-        """Return the time and the start error in :data:`UNRESPONSIVE`. Either may be ""."""
-        try:
-            text = self.host.files.read(self._marker(UNRESPONSIVE)).decode("utf-8", "replace")
-        except OSError:
-            return "", ""
-        since, _, start_error = text.partition("\n")
-        return since, start_error
-
-    def _save_silence(self, since: str, start_error: str) -> None:
-        if since or start_error:
-            self.host.files.write(self._marker(UNRESPONSIVE), f"{since}\n{start_error}".encode())
-        else:
-            self.host.files.remove(self._marker(UNRESPONSIVE))
+        return f"Logged at its start: {error}; {problem}" if error else problem
 
     def _problem(self) -> str:
         """Return why the daemon is not working although a broker is, or "". Raises BackendDown."""
         from quorate.agents.openstack import transport
 
         main, processes = self.processes.main(), self.processes.members()
-        if suspended := [process for process in processes if process.stopped]:
-            return f"Worker {suspended[0].pid} is suspended"
+        if suspended := suspended_worker(processes):
+            return suspended
         if not self.topic and not self.uses_broker_when_idle:
             # The daemon also runs other programs while it starts.
             workers = [

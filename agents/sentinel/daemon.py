@@ -544,6 +544,9 @@ class Sentinel:
             return json.dumps(self._document()).encode() + b"\n"
         if len(args) == 2 and args[0] == "port" and args[1].isdecimal():
             return b"withdrawn\n" if self._readiness.is_port_withdrawn(int(args[1][:6])) else b"ok\n"
+        if len(args) == 2 and args[0] == "outage":
+            service = self._readiness.outage(args[1])
+            return f"outage {service}\n".encode() if service else b"ok\n"
         if len(args) == 2 and args[0] in ("watch", "forget"):
             if not is_valid_name(args[1]):
                 return b"error: invalid resource id\n"
@@ -555,7 +558,7 @@ class Sentinel:
             return f"ok {fault}".strip().encode() + b"\n"
         if args[:1] == ["peers"] and all(all(pair.partition("=")) for pair in args[1:]):
             return self._set_peers(dict(pair.partition("=")[::2] for pair in args[1:]))
-        return b"error: expected ping, status, port PORT, peers NODE=ADDRESS..., watch INSTANCE or forget INSTANCE\n"
+        return b"error: expected ping, status, port PORT, outage AGENT, peers NODE=ADDRESS..., watch ID or forget ID\n"
 
     def _set_peers(self, peers: dict[str, str]) -> bytes:
         """Replace the peers and return the reply. After an error, the agent restarts the daemon."""

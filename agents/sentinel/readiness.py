@@ -33,6 +33,8 @@ RELAPSE, MAX_RETURN_AFTER = 30.0, 80.0
 # this share of the stall's length to catch up, and at most MAX_CATCH_UP seconds.
 CATCH_UP_SHARE, MAX_CATCH_UP = 0.25, 60.0
 FAULTS_BEFORE_RESTART = 2
+# The agents for whose services the OpenStack services wait.
+BACK_ENDS = ("galera", "ndb-sql", "rabbitmq", "keystone")
 
 
 class Verdict(NamedTuple):
@@ -115,6 +117,19 @@ class Tracker:
         """Return whether one of *peers* is ready, by a check that began after this instance had started to fail."""
         since = self._failing_since
         return since is not None and any(peer.verdict.state == READY and peer.ready_at > since for peer in peers)
+
+
+def outage(agent: str, own: Collection[Report], peers: Collection[Report]) -> str:
+    """Return a back end, or else *agent*, that fails on some node and is ready on none. Return "" if there is neither.
+
+    *own* and *peers* are the reports of all instances on this node and on the others. Our own *agent* is left out.
+    """
+    reports = [*(report for report in own if report.agent != agent), *peers]
+    for service in (*BACK_ENDS, agent):
+        states = {report.verdict.state for report in reports if report.agent == service}
+        if NOT_READY in states and READY not in states:
+            return service
+    return ""
 
 
 def _is_rare(peers: Collection[Report]) -> bool:

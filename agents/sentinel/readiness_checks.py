@@ -14,7 +14,7 @@ from xml.etree import ElementTree
 
 from quorate.agents.sentinel import aliases, reachability
 from quorate.agents.sentinel.exchange import Exchange, read_key
-from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
+from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict, outage
 from quorate.lib.ocf import readiness
 from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.daemon import Daemon
@@ -288,6 +288,12 @@ class Readiness:
             return any(
                 instance.port == port and instance.report(now).withdrawn for instance in self._instances.values()
             )
+
+    def outage(self, agent: str) -> str:
+        """Return the service whose outage excuses the local instance of *agent* for not answering, or ""."""
+        with self._lock:
+            peers = [report for reports in self._peer_reports().values() for report in reports.values()]
+            return outage(agent, self._own_reports().values(), peers)
 
     def fault(self, name: str) -> str:
         """Return the kind of fault for which the resource *name* needs a restart on this node, or ""."""

@@ -43,6 +43,9 @@ HEALTH = (
         *(rf"{name} on \S+: .*unreachable" for name in ("galera", "rabbitmq")),
         hold=15,
     ),
+    # Together with the wait for the withdrawal, the fault outlasts one interval and timeout of the monitor.
+    _scenario(unready.BUSY_APACHE, ("dashboard",), r"dashboard on \S+: ", hold=35),
+    _scenario(unready.MISTYPED_PROBE_PATH, ("keystone",), r"keystone on \S+: .*probe_path", hold=20, everywhere=True),
     _scenario(unready.KILLED_SENTINEL, _WRITES, r"galera on \S+: .*read.only", hold=30, everywhere=True),
     _scenario(unready.TWO_PRIMARY_COMPONENTS, _WRITES, r"CRITICAL: galera on \S+: .*(diverged|primary comp)", hold=20),
     _scenario(unready.REPLICATION_OFF, _WRITES, r"galera on \S+: (?=.*wsrep_on)(?=.*rows)"),

@@ -162,6 +162,33 @@ UNREACHABLE_NODE = Incident(
     f"iptables -D {_NEW_CONNECTIONS}",
     expectation=f"{_await_weight('keystone', zero=False)}\n{_NOTHING_RESTARTED}",
 )
+_DASHBOARD_WITHDRAWN = "echo port 80 | socat - /run/quorate/sentinel.sock | grep -q withdrawn"
+BUSY_APACHE = Incident(
+    "busy-apache",
+    "hold 450 unfinished requests on one node's Apache",
+    "dashboard",
+    2,
+    f"""
+    {_NOTE_ALL_PIDS}; touch /run/chaos.requests
+    {command_for("hold_requests.py")} >/dev/null 2>&1 &
+    timeout 40 sh -c 'until {_DASHBOARD_WITHDRAWN}; do sleep 1; done' || {{ echo 'it was not withdrawn' >&2; exit 1; }}
+    {command_for("await_no_clients.sh", "80")}
+    """,
+    "rm -f /run/chaos.requests",
+    expectation=f"""
+    timeout 60 sh -c 'while {_DASHBOARD_WITHDRAWN}; do sleep 1; done' || {{ echo 'it stayed withdrawn' >&2; exit 1; }}
+    {_NOTHING_RESTARTED}
+    """,
+)
+MISTYPED_PROBE_PATH = Incident(
+    "mistyped-probe-path",
+    "give Keystone's monitor a path that does not exist",
+    "keystone",
+    1,
+    f"{_NOTE_ALL_PIDS}; crm_resource --resource keystone --set-parameter probe_path --parameter-value /helthcheck",
+    "crm_resource --resource keystone --delete-parameter probe_path",
+    expectation=f"crm_resource --wait --timeout=30 >&2\n{_NOTHING_RESTARTED}",
+)
 
 # -- RabbitMQ ----------------------------------------------------------------------------------------------------------
 

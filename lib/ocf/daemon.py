@@ -57,9 +57,6 @@ class Daemon(Agent):
     probes_tcp_port = True
     # Whether to register the service with the local sentinel.
     watched = True
-    # If true, a timeout or error response may be caused by a backend such as the database. The sentinel's check then
-    # fails only on a refused connection and leaves other errors to the monitor.
-    errors_may_come_from_backend = False
     # Every Nth sentinel check (one per second) runs check_health(); the others only open a TCP connection. Increase it
     # if the service logs each request or the check is expensive.
     full_check_every = 1
@@ -348,6 +345,10 @@ class Daemon(Agent):
         self._needs_full_check = bool(problem)
         return problem
 
+    def is_failure_urgent(self, error: HealthCheckError) -> bool:
+        """Return whether the sentinel reports a check that fails with *error*, instead of leaving it to the monitor."""
+        return self.diagnose(error).rc != DEGRADED
+
     def is_healthy(self) -> bool:
         """Return whether, as of the last sentinel check, a depth-0 monitor would succeed and have no work to do."""
         return self._healthy and not self.processes.is_take_over_pending()
@@ -363,11 +364,7 @@ class Daemon(Agent):
                 Connection(self.host, endpoint, deadline).close()
         except HealthCheckError as error:
             self._healthy = False
-            if not error.refused and self.errors_may_come_from_backend:
-                return ""
-            if self.diagnose(error).rc == DEGRADED:
-                return ""
-            return error.detail
+            return error.detail if self.is_failure_urgent(error) else ""
         return ""
 
     # --- OCF actions
@@ -589,8 +586,7 @@ class Daemon(Agent):
         """Return why the service has not answered since that Unix time (or ""), and whether that is only overload."""
         from quorate.lib.system.overload import explain_timeout
 
-        members = self.processes.members()
-        return explain_timeout(self.host, members, unresponsive_since, has_backends=self.errors_may_come_from_backend)
+        return explain_timeout(self.host, self.processes.members(), unresponsive_since)
 
     def _check_health(self, deadline: Deadline) -> None:
         """Run the health check. Raises HealthCheckError, also if the response came from another account's socket."""

@@ -30,6 +30,13 @@ _PYTHON_PREFIX = re.compile(r"^(?:Unhandled error: )?(?:(?:[a-z_]\w*\.)+(?=[A-Z]
 _RETRIED_ERROR = re.compile(r"\bWARNING [\w.]+ \[[^\]]*\] .*?\b(\w+Error: .*)")
 _REMOTE = re.compile(r"^\[(?:remote|client) [^\]]*\] *")
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
+# What oslo.log writes while an API handles a request. oslo.db also has a request id while the application loads.
+_REQUEST = re.compile(r"\b(?:ERROR|WARNING|INFO) (?:keystonemiddleware\.|(?!oslo_db\.)[\w.]+ \[[^\]]*\breq-)")
+
+
+def is_about_a_request(line: str) -> bool:
+    """Return whether an API has logged *line* for a client's request, so that it cannot explain a failed start."""
+    return bool(_REQUEST.search(line))
 
 
 def first_error(lines: list[str]) -> str:

@@ -1,4 +1,6 @@
-"""Distinguish an overloaded service from a hung one. Both let a health check time out.
+"""Distinguish an overloaded database, broker or proxy from a hung one. Both let a health check time out.
+
+A hung one stalls its peers or its node, so it cannot get the grace period of the OpenStack services.
 
 Restarting an overloaded instance would move its clients to the others, which then fail in the same way. The
 evidence comes from the service's own threads. The load average is not used, because it also counts the threads that
@@ -50,17 +52,13 @@ def record_timeout(host: Host, path: str) -> float:
     return first
 
 
-def explain_timeout(
-    host: Host, processes: Sequence[Process], unresponsive_since: float, *, has_backends: bool
-) -> tuple[str, bool]:
+def explain_timeout(host: Host, processes: Sequence[Process], unresponsive_since: float) -> tuple[str, bool]:
     """Return why a service does not answer (or "" if that is unknown), and whether to wait instead of restarting it.
 
     This takes CPU_SAMPLE_TIME, or up to HUNG_AFTER seconds while a thread waits for a disk.
 
     Args:
         unresponsive_since: The Unix time of the first timeout. Overload is tolerated for OVERLOAD_TIMEOUT from then.
-        has_backends: Whether its workers may be idle only because they wait for another service. On a host without
-            spare CPU time, that service is probably slow, and all instances would be restarted in vain.
     """
     if any(process.stopped for process in processes):
         return "", False
@@ -78,7 +76,7 @@ def explain_timeout(
         return f"Overloaded (CPU demand {cores:.1f} cores)", True
     if blocked:
         return "Overloaded (its disk is slow, but answers)", True
-    if has_backends and _is_host_saturated(host):
+    if _is_host_saturated(host):
         return "Overloaded (the host has no spare CPU time)", True
     return "", False
 

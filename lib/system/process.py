@@ -104,6 +104,23 @@ def read_recorded_process(host: Host, record: PidRecord) -> Process | None:
     return process
 
 
+def descendants(host: Host, pid: int) -> list[Process]:
+    """Return the processes that the main thread of *pid* has forked, and theirs, without reading all of ``/proc``.
+
+    The list is empty on a kernel without CONFIG_PROC_CHILDREN.
+    """
+    processes, parents = [], [pid]
+    while parents:
+        parent = parents.pop()
+        try:
+            children = [int(child) for child in host.files.read(f"/proc/{parent}/task/{parent}/children").split()]
+        except OSError:
+            continue
+        processes += [process for child in children if (process := read_process(host, child))]
+        parents += children
+    return processes
+
+
 def age(host: Host, process: Process) -> float:
     """Return the seconds since *process* was created."""
     return float(host.files.read("/proc/uptime").split()[0]) - process.start / os.sysconf("SC_CLK_TCK")

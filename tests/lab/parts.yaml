@@ -134,6 +134,7 @@ incidents:
   - test_galera_backup.py
   - test_galera_safety.py::test_account_changes_do_not_wait_for_a_start_script_that_hangs_after_the_upgrade
   - test_in_doubt_transactions.py
+  - test_busy_host.py
   - test_incidents.py
   - test_incidents.py::test_bugs_found_by_random_faults[hang-galera-without-outage]
   - test_incidents.py::test_bugs_found_by_random_faults[kill-galera-on-all-without-stall]

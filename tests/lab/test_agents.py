@@ -93,7 +93,7 @@ def test_monitor_fails_if_all_workers_are_suspended(maintenance: Lab) -> None:
     try:
         result = run_action(maintenance, "keystone", "monitor", params={"check_timeout": "2s"})
         assert result.rc == ERR_GENERIC
-        assert "did not answer within 2.0 s" in exit_reason(result)
+        assert "suspended by SIGSTOP" in exit_reason(result)
     finally:
         maintenance.exec(NODE, ["kill", "-CONT", *workers])
 

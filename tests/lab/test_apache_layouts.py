@@ -70,8 +70,8 @@ def test_a_redirect_to_https_does_not_hide_a_broken_horizon(node: Sandbox) -> No
     direct.expect("monitor", probe_path="/i18n/js/horizon/")
     node.sh(BREAK_HORIZON)
     assert status(node, "http://[fd00::1]/auth/login/") == 302
-    assert "500" in redirected.expect("monitor", ERR_GENERIC)
-    assert "500" in direct.expect("monitor", ERR_GENERIC)
+    assert "500" in redirected.expect("monitor", DEGRADED)
+    assert "500" in direct.expect("monitor", ERR_GENERIC, unresponsive_timeout="0")
     direct.expect("stop")
 
 

@@ -289,7 +289,7 @@ def test_cluster_restarts_after_a_crash_during_an_sst(lab: Lab) -> None:
 
 @pytest.mark.parametrize(
     ("fault", "reason"),
-    [(incidents.LOGIN_OVERLOAD, "Overloaded"), (incidents.ROOT_PASSWORD, "login refused")],
+    [(incidents.LOGIN_OVERLOAD, "did not answer"), (incidents.ROOT_PASSWORD, "login refused")],
     ids=["overload", "root-password"],
 )
 def test_working_instances_are_not_restarted(lab: Lab, fault: Incident, reason: str) -> None:

@@ -443,7 +443,7 @@ def _step_after_check(instance: Instance, check: Check | None) -> str:
         return f"its agent does not notice this, so run: crm_resource --restart --resource {target} --node {{node}}"
     if check.answers:
         return "correct the cause, and restart it if you change its files; see the troubleshooting guide"
-    return "wait for the next monitor, which restarts it unless it is overloaded or a back end is down"
+    return "wait for the monitors, which restart it unless it is only slow or a back end is down"
 
 
 def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:

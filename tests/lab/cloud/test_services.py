@@ -94,7 +94,7 @@ def test_daemon_that_no_longer_consumes_is_restarted(lab: Lab) -> None:
         rc, reason = deep_monitor(lab, node, target.name, check_timeout="2s")
         assert (rc, f"conductor.{node}" in reason) == (DEGRADED, True), reason
         assert deep_monitor(lab, node, target.name, check_timeout="2s", unresponsive_timeout="1s")[0] == ERR_GENERIC
-        wait_for(lambda: processes.find(lab, node) != before, 240)
+        wait_for(lambda: processes.find(lab, node) != before, 300)
     finally:
         lab.exec(node, ["iptables", "-D", *NO_BROKER.split()])
     health.wait_serving(lab)
@@ -117,7 +117,7 @@ def test_daemon_that_never_answers_does_not_block_pacemaker(lab: Lab) -> None:
     finally:
         lab.exec(node, ["rm", override])
     # The monitor restarts it after unresponsive_timeout.
-    wait_for(lambda: deep_monitor(lab, node, target.name)[0] == SUCCESS, 300)
+    wait_for(lambda: deep_monitor(lab, node, target.name)[0] == SUCCESS, 360)
     health.wait_serving(lab, 400)
     lab.cleanup()
 
@@ -143,7 +143,7 @@ def test_backend_outage_restarts_no_daemon(lab: Lab, backend: str) -> None:
     with stopped(lab, clone):
         rc, reason = deep_monitor(lab, "n1", "nova-conductor", unresponsive_timeout="0")
         assert (rc, backend in reason) == (DEGRADED, True), reason
-        time.sleep(130)
+        time.sleep(170)
     health.wait_serving(lab)
     for each in DAEMONS:
         for node in active_nodes(lab, each.clone):

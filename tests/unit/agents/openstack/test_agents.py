@@ -68,9 +68,11 @@ def test_failed_check_is_degraded_if_the_database_is_down(machine: Machine, answ
 
 
 @pytest.mark.parametrize("answers", [(), (b"HTTP/1.0 500 Oops\r\n\r\n",)], ids=["timeout", "500"])
-def test_failed_check_is_a_failure_if_the_database_is_up(machine: Machine, answers: tuple[bytes, ...]) -> None:
+def test_failed_check_fails_only_after_the_grace_period(machine: Machine, answers: tuple[bytes, ...]) -> None:
     machine.host.serve(machine.port, *answers, closes=bool(answers))
     machine.host.sockets[DATABASE] = lambda: mysql_handshake(machine.host)
+    assert machine.act("monitor")[0] == DEGRADED
+    machine.host.clock.sleep(300)
     assert machine.act("monitor")[0] == ERR_GENERIC
 
 
@@ -103,7 +105,7 @@ def test_a_hung_service_is_failed_when_only_its_configuration_cannot_be_read(mac
         machine.host.files.modes[machine.config] = 0o644
     else:
         machine.host.files.remove(machine.config)
-    assert machine.act("monitor")[0] == ERR_GENERIC
+    assert machine.act("monitor", unresponsive_timeout="0")[0] == ERR_GENERIC
 
 
 def test_a_deep_monitor_with_the_database_gone_is_degraded(machine: Machine) -> None:
@@ -133,6 +135,10 @@ def test_start_succeeds_while_the_database_is_down() -> None:
     machine = Machine(Keystone)
     machine.host.on_spawn = lambda process: machine.host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n")
     assert machine.act("start") == (SUCCESS, "")
+    machine.host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n", closes=True)
+    # The application has never loaded, so it needs a restart as soon as the database is back.
+    machine.host.sockets[DATABASE] = lambda: mysql_handshake(machine.host)
+    assert machine.act("monitor")[0] == ERR_GENERIC
 
 
 def test_start_fails_early_and_quotes_the_log_of_an_application_that_cannot_load() -> None:
@@ -144,6 +150,7 @@ def test_start_fails_early_and_quotes_the_log_of_an_application_that_cannot_load
     def on_spawn(process: FakeProcess) -> None:
         host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n", closes=True)
         host.files.put("/var/log/nova/nova-conductor.log", "2 CRITICAL nova [-] another daemon\n")
+        host.files.content[log] += b"2 ERROR nova.api [None req-1 - -] a client's mistake\n"
         host.files.content[log] += b"3 CRITICAL nova [-] the cause\n"
         host.files.put(descriptor := f"/proc/{process.pid}/fd/3")
         host.files.links[descriptor] = log
@@ -164,7 +171,7 @@ def test_start_tolerates_a_few_bad_responses() -> None:
     assert machine.act("start") == (SUCCESS, "")
 
 
-@pytest.mark.parametrize(("status", "rc"), [(200, SUCCESS), (302, DEGRADED), (404, DEGRADED), (500, ERR_GENERIC)])
+@pytest.mark.parametrize(("status", "rc"), [(200, SUCCESS), (302, DEGRADED), (404, DEGRADED), (500, DEGRADED)])
 def test_the_dashboard_must_show_its_login_page(status: int, rc: int) -> None:
     host = FakeHost()
     for path, mode in (("/usr/sbin/apache2", 0o755), ("/etc/apache2/apache2.conf", 0), ("/etc/apache2/envvars", 0)):

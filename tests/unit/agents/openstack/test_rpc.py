@@ -41,11 +41,11 @@ class Node(FakeHost):
         return run_action(self.agent, self, action, {"user": "root"}, depth=depth, timeout=60)
 
     def monitors(self, *replies: tuple[bool, str] | None) -> list[int]:
-        """Run a depth-10 monitor for each of *replies*, 45 s apart."""
+        """Run a depth-10 monitor for each of *replies*, 60 s apart."""
         codes = []
         for self.reply in replies:
             codes.append(self.act("monitor", 10)[0])
-            self.clock.sleep(45)
+            self.clock.sleep(60)
         return codes
 
 

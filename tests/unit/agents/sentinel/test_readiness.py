@@ -10,7 +10,16 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
-from quorate.agents.sentinel.readiness import MAX_RETURN_AFTER, NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict
+from quorate.agents.sentinel.readiness import (
+    MAX_RETURN_AFTER,
+    NOT_READY,
+    READY,
+    UNKNOWN,
+    Report,
+    Tracker,
+    Verdict,
+    outage,
+)
 
 # The simulation counts in tenths of a second.
 INTERVAL, PAUSE, TIMEOUT, HUNG_AFTER = 10, 2, 20, 30
@@ -228,3 +237,10 @@ def test_restart_needs_as_many_instances_without_the_fault_as_with_it(peers: lis
     for at in (0, 1):
         tracker.record(HUNG, at, at, reports, reports)
     assert tracker.needs_restart == expected
+
+
+def test_outage_needs_a_service_that_is_ready_nowhere() -> None:
+    api, locked = Report("nova-api", Verdict(NOT_READY)), Report("galera", Verdict(NOT_READY))
+    assert outage("nova-api", [api, locked], [Report("galera")]) == "galera"
+    assert outage("nova-api", [api, locked], [Report("galera", Verdict(READY))]) == ""
+    assert outage("nova-api", [api], [api]) == "nova-api"

@@ -329,11 +329,15 @@ def test_unreachable_instance_is_withdrawn_and_its_node_is_marked(site: Site, mo
     n3.readiness.connect()
     assert n3.readiness._exchange
     site.alive.append(n3)
-    with n3.readiness._exchange.socket, closing(n3.readiness), socket.create_server((PEERS["n2"], 0)) as listener:
+    with (
+        n3.readiness._exchange.socket,
+        closing(n3.readiness),
+        socket.create_server((PEERS["n2"], 0), backlog=4096) as listener,
+    ):
         for node in site.alive:
             node.port = listener.getsockname()[1]
             node.readiness.set_peers(PEERS)
         site.until(lambda: site.n1.avoided == site.n2.avoided == N1 and site.n1.pacemaker.is_marked)
         assert (site.n2.view()["reason"], site.reported) == ("Unreachable: n2 and n3 cannot connect to it", [])
-        with socket.create_server((PEERS["n1"], site.n1.port)):
+        with socket.create_server((PEERS["n1"], site.n1.port), backlog=4096):
             site.until(lambda: not site.n2.avoided and not site.n1.pacemaker.is_marked)

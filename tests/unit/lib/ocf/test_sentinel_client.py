@@ -8,10 +8,6 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from quorate.agents.openstack.dashboard import Dashboard
-from quorate.agents.openstack.keystone import Keystone
-from quorate.agents.openstack.nova_api import NovaApi
-from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.lib.ocf import watch_records
 from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD, Action
 from quorate.lib.ocf.dispatch import call
@@ -471,26 +467,12 @@ def test_check_respects_its_deadline(host: FakeHost) -> None:
     assert host.clock.now - began == pytest.approx(1, abs=0.05)
 
 
-def test_possible_backend_errors_are_left_to_the_monitor(host: FakeHost) -> None:
-    class WithBackend(Service):
-        errors_may_come_from_backend = True
-
-    host.serve(PORT)
-    assert sentinel_check(WithBackend, host) == ""
-    host.serve(PORT, b"HTTP/1.0 503 Busy\r\n\r\n")
-    assert sentinel_check(WithBackend, host) == ""
-    del host.sockets[PORT]
-    assert sentinel_check(WithBackend, host) == "127.0.0.1:8080: connection refused"
-    assert Keystone.errors_may_come_from_backend
-    assert NovaApi.errors_may_come_from_backend
-    assert Dashboard.errors_may_come_from_backend
-    assert not RabbitMQ.errors_may_come_from_backend
-
-
 def test_backend_error_is_unhealthy_until_a_full_check_passes(host: FakeHost) -> None:
     class WithBackend(Service):
-        errors_may_come_from_backend = True
         full_check_every = 5
+
+        def is_failure_urgent(self, error: HealthCheckError) -> bool:
+            return False
 
     agent = WithBackend(context(host, action="monitor"), Params(WithBackend.parameters, {}, lenient=True))
 

@@ -22,8 +22,8 @@ def machine(state: str) -> FakeHost:
     return host
 
 
-def explain(host: FakeHost, *, has_backends: bool = False, age: float = 0) -> tuple[str, bool]:
-    return explain_timeout(host, SERVICE, host.clock.time() - age, has_backends=has_backends)
+def explain(host: FakeHost, *, age: float = 0) -> tuple[str, bool]:
+    return explain_timeout(host, SERVICE, host.clock.time() - age)
 
 
 def test_hung_disk_is_named_and_not_tolerated_even_on_a_saturated_host() -> None:
@@ -32,7 +32,7 @@ def test_hung_disk_is_named_and_not_tolerated_even_on_a_saturated_host() -> None
     assert explain(host) == ("Hung disk (a thread is in state D, with working directory /var/lib/mysql)", False)
     host.files.put(f"{THREAD}/syscall", "74 0x1a 0x0 0x0 0x0 0x0 0x0 0x7ffc 0x7f12\n")
     host.files.links[f"{THREAD}/fd/26"] = "/srv/ib_logfile0"
-    assert explain(host, has_backends=True) == ("Hung disk (a thread is in state D on /srv/ib_logfile0)", False)
+    assert explain(host) == ("Hung disk (a thread is in state D on /srv/ib_logfile0)", False)
 
 
 def test_disk_that_finishes_a_request_is_only_slow() -> None:
@@ -50,9 +50,9 @@ def test_disk_that_finishes_a_request_is_only_slow() -> None:
         ("/proc/stat", "procs_running 1\nprocs_blocked 9000\n", False),
     ],
 )
-def test_idle_service_is_excused_only_by_back_ends_on_a_saturated_host(path: str, text: str, saturated: bool) -> None:
+def test_idle_service_is_excused_only_on_a_saturated_host(path: str, text: str, saturated: bool) -> None:
     host = machine("S")
     host.files.put(path, text)
-    assert explain(host, has_backends=True)[1] == saturated
+    assert explain(host)[1] == saturated
     assert is_idle(host, SERVICE) != saturated
-    assert explain(host) == explain(host, has_backends=True, age=OVERLOAD_TIMEOUT) == ("", False)
+    assert explain(host, age=OVERLOAD_TIMEOUT) == ("", False)
