@@ -158,7 +158,7 @@ class DnsAlias(Agent):
         # A failed stop must neither fence the node nor block the service's stop. The peers withdraw the records.
         Action("stop", 20, on_fail="ignore"),
         Action("monitor", 20, interval=10, depth=0, watched_interval=10),
-        Action("monitor", 20, interval=30, depth=10, watched_interval=30),
+        Action("monitor", 20, interval=30, depth=10, watched_interval=120),
         Action("notify", 20),
         Action("reload-agent", 20),
         Action("validate-all", 10),
@@ -262,6 +262,14 @@ class DnsAlias(Agent):
         if silent := sorted(self._local(alias) - answering):
             where = ", ".join(with_port(address, self.params.number("service_port")) for address in silent)
             raise OcfError(DEGRADED, f"The service is not ready, or does not accept connections, on {where}")
+
+    def is_settled(self) -> bool:
+        """Return whether a depth-0 monitor would find nothing to do. Raises HealthCheckError, OcfError, OSError."""
+        if not self.host.files.exists(self._marker):
+            return False
+        alias = Alias(self)
+        answering = self._answering(alias)
+        return answering == self._local(alias) and self._is_unchanged(alias, answering)
 
     def _is_unchanged(self, alias: Alias, answering: set[str]) -> bool:
         last = self.host.files.read(self._marker)

@@ -8,13 +8,13 @@ from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR, Parameter
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
+from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import PidRecord, Process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.openstack.server import Server
     from quorate.agents.openstack.service_token import ServiceToken
-    from quorate.lib.system.deadline import Deadline
 
 APACHE_NAMES = ("apache", "httpd")
 
@@ -23,6 +23,7 @@ class ApiService(HttpService):
     """An API that runs under uWSGI, under Apache or standalone. Parameters ``binary`` and ``unit`` select the server.
 
     Attributes, besides those in :mod:`.oslo_service`:
+        protected_path: What the readiness check reads with a token, relative to the path of the health check.
         config_name: The configuration file, if it is not ``PROJECT.conf``.
         listen_options: The options for the address and port of the standalone binary, if there is one.
         listen_section: The section of the configuration that has those options.
@@ -33,6 +34,7 @@ class ApiService(HttpService):
     default_binary = "/usr/bin/uwsgi_python3"
     default_file = ""
     database_sections: tuple[str, ...] = ("database",)
+    protected_path = ""
     config_name = ""
     listen_options: tuple[str, str] | None = None
     listen_section = "DEFAULT"
@@ -137,16 +139,47 @@ class ApiService(HttpService):
         return database_rejection(self.host, self.params.text("config"), self.database_sections, timeout)
 
     def check_readiness(self, deadline: Deadline) -> None:
-        super().check_readiness(deadline)
-        if not self.client_requests or not self.client_requests[0].accepts_token:
+        from quorate.lib.ocf.readiness import Unverified
+
+        if not self.protected_path:
+            super().check_readiness(deadline)
             return
+        try:
+            self._check_as_client(deadline)
+        except OcfError as error:
+            # The request uses the health check's parameters, so that check can tell whether those are the cause.
+            try:
+                super().check_readiness(deadline)
+            except HealthCheckError:
+                if isinstance(error, Unverified):
+                    raise
+            raise
+
+    def _check_as_client(self, deadline: Deadline) -> None:
         from quorate.agents.openstack.service_token import ServiceToken
+        from quorate.lib.ocf.readiness import ACTION
 
         self._token = self._token or ServiceToken(self.host, self.params.text("config"))
-        if token := self._token.get(deadline):
-            address, endpoint = self.listens_on()[0], self.health.endpoint()
-            if not self.client_requests[0].read_with(token, self.host, address, endpoint, deadline):
-                self._token.discard()
+        # The token may have been revoked.
+        for _ in range(2):
+            if self.context.action == ACTION:
+                # Hashing a password is slow by design, and does not count against this service.
+                token = self._token.get(Deadline(deadline.clock, self.params.seconds("check_timeout")))
+                deadline = Deadline(deadline.clock, deadline.length)
+            else:
+                token = self._token.get(deadline)
+            if self._accepts(token, deadline):
+                return
+            self._token.discard()
+        raise OcfError(DEGRADED, "It rejects a token that Keystone has just issued")
+
+    def _accepts(self, token: str, deadline: Deadline) -> bool:
+        from quorate.agents.openstack.client_check import accepts_token
+
+        # Another account's program must neither vouch for the service nor get a token.
+        self._require_own_listener()
+        endpoint = self.health.endpoint()
+        return accepts_token(self.host, self.listens_on()[0], endpoint, self.protected_path, token, deadline)
 
     def inspect(self) -> str:
         try:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authenticated_get
 
 
 class CinderApi(ApiService):
@@ -12,7 +11,7 @@ class CinderApi(ApiService):
     default_unit = "cinder-api"
     port = 8776
     health_path = "/"
-    client_requests = authenticated_get("v3/volumes?limit=1")
+    protected_path = "v3/volumes?limit=1"
     starts_after = ("keystone",)
     start_timeout = 120
     wsgi_scripts = ("*/cinder-wsgi", "*/cinder-api", "*/cinder/wsgi/api.py")

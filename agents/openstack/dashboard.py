@@ -2,22 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.agents.openstack.client_check import INVALID_CREDENTIAL, ClientRequest
 from quorate.agents.openstack.http_service import HttpService
+from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.rc import DEGRADED, OcfError
 
-# Django accepts any CSRF token that equals the cookie.
-CSRF_TOKEN = "0" * 32
-LOGIN = ClientRequest(
-    "Login",
-    "check Keystone and OPENSTACK_KEYSTONE_URL",
-    "",
-    f"Content-Type: application/x-www-form-urlencoded\r\nAccept-Language: en\r\nCookie: csrftoken={CSRF_TOKEN}\r\n",
-    f"csrfmiddlewaretoken={CSRF_TOKEN}&region=default&domain=Default"
-    f"&username={INVALID_CREDENTIAL}&password={INVALID_CREDENTIAL}",
-    # From openstack_auth/plugin/base.py in Horizon.
-    ("Unable to establish connection to keystone", "An error occurred authenticating"),
-    ("csrfmiddlewaretoken",),
-)
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.deadline import Deadline
 
 
 class Dashboard(HttpService):
@@ -26,17 +17,32 @@ class Dashboard(HttpService):
     port = 80
     health_path = "/horizon/auth/login/"
     health_text = b"csrfmiddlewaretoken"
-    client_requests = (LOGIN,)
     url_prefix = "/horizon"
     starts_after = ("nova-api",)
     wsgi_scripts = ("*openstack[-_]dashboard*", "*horizon*")
     shortdesc = "Manages OpenStack's dashboard (horizon) in Apache"
     longdesc = (
         "Runs Horizon in Apache on every node. The monitor requests the login page, which checks both Apache and "
-        "Horizon. At depth 10 it tries to log in as an unknown user, which checks that Horizon can use Keystone. Other "
+        "Horizon. At depth 10 it also connects to the address in OPENSTACK_KEYSTONE_URL. Other "
         "resources may share the same Apache. Sessions must be valid on all nodes: use signed cookies or a shared "
         "cache."
     )
+
+    _keystone: tuple[str, int] | None = None
+
+    def check_readiness(self, deadline: Deadline) -> None:
+        from quorate.agents.openstack import horizon_settings
+
+        super().check_readiness(deadline)
+        if self._keystone is None:
+            self._keystone = horizon_settings.keystone_address(self.host.files)
+        try:
+            if self._keystone[0]:
+                Connection(self.host, self._keystone, deadline).close()
+        except HealthCheckError as error:
+            # A reload of Apache may correct the setting.
+            self._keystone = None
+            raise OcfError(DEGRADED, f"Cannot connect to OPENSTACK_KEYSTONE_URL: {error.detail}") from None
 
     def choose_host(self, server_names: list[str]) -> str:
         from quorate.agents.openstack import horizon_settings

@@ -20,10 +20,19 @@ if TYPE_CHECKING:
 DEFAULT_REPOSITORY = "/etc/keystone/fernet-keys"
 
 
+def repository(files: Files, config: str) -> str:
+    """Return the directory of the keys in the file *config*, or "" if it selects other tokens. Raises OSError."""
+    options = oslo_config.parse(oslo_config.read(files, config))
+    if options.get(("token", "provider"), "fernet") != "fernet":
+        return ""
+    return options.get(("fernet_tokens", "key_repository"), DEFAULT_REPOSITORY).rstrip("/")
+
+
 def key_digests(files: Files, config: str) -> list[str]:
     """Return a short digest of each key that the file *config* refers to, primary key first. Raises OSError."""
-    options = oslo_config.parse(oslo_config.read(files, config))
-    path = options.get(("fernet_tokens", "key_repository"), DEFAULT_REPOSITORY).rstrip("/")
+    path = repository(files, config)
+    if not path:
+        return []
     indexes = sorted(filter(str.isdecimal, files.listdir(path)), key=int, reverse=True)
     keys = (files.read_secret(f"{path}/{index}").strip() for index in indexes)
     return [hashlib.sha256(key).hexdigest()[:8] for key in keys if key]

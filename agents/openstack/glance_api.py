@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authenticated_get
 
 
 class GlanceApi(ApiService):
@@ -14,7 +13,7 @@ class GlanceApi(ApiService):
     config_name = "glance-api.conf"
     port = 9292
     health_path = "/"
-    client_requests = authenticated_get("v2/images?limit=1")
+    protected_path = "v2/images?limit=1"
     starts_after = ("keystone",)
     wsgi_scripts = ("*/glance-wsgi-api", "*/glance/wsgi/api.py")
     listen_options = ("bind_host", "bind_port")

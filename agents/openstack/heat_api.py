@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authenticated_get
 
 
 class HeatApi(ApiService):
@@ -12,7 +11,7 @@ class HeatApi(ApiService):
     default_unit = "heat-api"
     port = 8004
     health_path = "/"
-    client_requests = authenticated_get("v1/-/stacks")
+    protected_path = "v1/-/stacks"
     starts_after = ("keystone",)
     start_timeout = 120
     wsgi_scripts = ("*/heat-wsgi-api", "*/heat-api", "*/heat/wsgi/api.py")

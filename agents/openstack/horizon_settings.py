@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+from urllib.parse import urlsplit
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,6 +36,18 @@ def allowed_hosts(files: Files) -> list[str]:
     for _, expression in assignments(files, "ALLOWED_HOSTS"):
         allowed = [value.lower() for value in _literals(expression) if isinstance(value, str)]
     return allowed
+
+
+def keystone_address(files: Files) -> tuple[str, int]:
+    """Return the host and port in OPENSTACK_KEYSTONE_URL. The host is "" unless the setting is a literal URL."""
+    text = ""
+    for _, expression in assignments(files, "OPENSTACK_KEYSTONE_URL"):
+        text = str(expression.value) if isinstance(expression, ast.Constant) else ""
+    try:
+        url = urlsplit(text)
+        return url.hostname or "", url.port or (443 if url.scheme == "https" else 80)
+    except ValueError:
+        return "", 0
 
 
 def _literals(expression: ast.AST) -> list[object]:

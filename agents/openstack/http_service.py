@@ -6,7 +6,7 @@ from quorate.agents.common.parameters import supervision_parameters
 from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.stateless import UNRESPONSIVE, StatelessService
-from quorate.lib.ocf.declare import Action, Command, Parameter, StateFile, UnitOverride
+from quorate.lib.ocf.declare import RUN_DIR, Action, Command, Parameter, StateFile, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError, WrongParameterError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError, Rc
 from quorate.lib.system.addresses import ANY_IPV4, connectable
@@ -14,7 +14,6 @@ from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.openstack.client_check import ClientRequest
     from quorate.agents.openstack.server import Server
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.params import Params
@@ -52,7 +51,6 @@ class HttpService(StatelessService):
         url_prefix: The part of *health_path* that depends on where Apache mounts the application.
         wsgi_scripts: Shell patterns that identify the application's script in a ``WSGIScriptAlias``.
         start_timeout: Seconds, which must allow for a busy host.
-        client_requests: What the readiness check sends.
     """
 
     default_unit: str
@@ -63,7 +61,6 @@ class HttpService(StatelessService):
     url_prefix = ""
     wsgi_scripts: tuple[str, ...] = ()
     start_timeout = 90
-    client_requests: tuple[ClientRequest, ...] = ()
     apache_config_parameter = "config"
 
     # Every request is logged, and rendering Horizon's login page takes 9 ms.
@@ -278,20 +275,7 @@ class HttpService(StatelessService):
     # --- readiness
 
     def check_readiness(self, deadline: Deadline) -> None:
-        if not self.client_requests:
-            self._require_expected_answer(deadline)
-        # Another account's program must neither vouch for the service nor get a token.
-        self._require_own_listener()
-        try:
-            for request in self.client_requests:
-                request.require_processed(self.host, self.listens_on()[0], self.health.endpoint(), deadline)
-        except OcfError:
-            # The requests use the health check's parameters, so that check can tell whether those are the cause.
-            try:
-                self._require_expected_answer(deadline)
-            except HealthCheckError:
-                pass
-            raise
+        self._require_expected_answer(deadline)
 
     def _require_expected_answer(self, deadline: Deadline) -> None:
         """Run the health check. Raises as :meth:`check_readiness` does, with Unverified for a wrong parameter."""
@@ -310,4 +294,9 @@ class HttpService(StatelessService):
         return super().inspect()
 
     def deep_check(self) -> None:
-        self.require_ready()
+        from quorate.lib.ocf import sentinel_client
+
+        # The sentinel has a token, whereas this process would have to log in.
+        request = f"ready {self.context.instance}"
+        if not self.context.recurring or sentinel_client.ask(self.host, request, RUN_DIR) != "yes":
+            self.require_ready()

@@ -3,25 +3,12 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import INVALID_CREDENTIAL, ClientRequest
 from quorate.lib.ocf.declare import NodeAttribute
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
-# Keystone has to load its keys to find that the token is invalid, and to query the database for the user.
-VALIDATION = ClientRequest(
-    "Token validation",
-    "check the Fernet keys",
-    "auth/tokens",
-    f"X-Auth-Token: {INVALID_CREDENTIAL}\r\nX-Subject-Token: {INVALID_CREDENTIAL}\r\n",
-)
-LOGIN = ClientRequest(
-    "Login",
-    "check [database] and [cache]",
-    "auth/tokens",
-    "Content-Type: application/json\r\n",
-    '{"auth": {"identity": {"methods": ["password"], '
-    '"password": {"user": {"id": "quorate-monitor", "password": "quorate-monitor"}}}}}',
-)
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.lib.system.deadline import Deadline
 
 KEYS_ATTRIBUTE = NodeAttribute(
     "quorate-{id}-keys",
@@ -37,17 +24,57 @@ class Keystone(ApiService):
     default_unit = "keystone"
     port = 5000
     health_path = "/v3"
-    client_requests = (VALIDATION, LOGIN)
+    # Even for a cached token, Keystone looks for revocations in its database.
+    protected_path = "auth/tokens?nocatalog"
     starts_after = ("galera", "ndb-sql", "rabbitmq")
     wsgi_scripts = ("*keystone*",)
     shortdesc = "Manages OpenStack's identity service (keystone)"
     longdesc = (
         "Runs Keystone under uWSGI or Apache on every node. The monitor requests the version document, which needs no "
         "database. At depth 10 it also logs in to the database with Keystone's credentials, and checks that "
-        "Keystone can validate a token and look up a user. If only the database is "
+        "Keystone has its keys. If only the database is "
         "down, the service is reported as degraded, because a restart would not help. All nodes must share the Fernet "
         "keys and the database. An instance whose keys do not match those of the majority fails, and does not start."
     )
+
+    _key_repository: str | None = None
+    _rejected: frozenset[str] = frozenset()
+
+    def _check_as_client(self, deadline: Deadline) -> None:
+        """Validate the token of another API's check. Without one, test the server and its database separately."""
+        from quorate.agents.openstack import oslo_service
+        from quorate.agents.openstack.service_token import tokens_in_use
+        from quorate.lib.ocf.readiness import Unverified
+
+        self._require_keys()
+        tokens = frozenset(tokens_in_use(self.host))
+        if token := min(tokens - self._rejected, default=""):
+            if self._accepts(token, deadline):
+                return
+            # It may have been revoked, or come from another Keystone.
+            self._rejected = self._rejected & tokens | {token}
+        self._require_expected_answer(deadline)
+        try:
+            oslo_service.validate_config(self.host, self.params)
+        except OcfError as error:
+            raise Unverified(error.reason) from None
+        if problem := self._backend_problem(deep=True):
+            raise OcfError(DEGRADED, f"The API responds, but {problem}")
+
+    def _require_keys(self) -> None:
+        """Raise OcfError(DEGRADED) if there is no Fernet key. The shared cache would hide that from a validation."""
+        from quorate.agents.openstack import fernet
+
+        files = self.host.files
+        try:
+            if self._key_repository is None:
+                self._key_repository = fernet.repository(files, self.params.text("config"))
+            path = self._key_repository
+            if path and not (files.exists(path) and any(map(str.isdecimal, files.listdir(path)))):
+                raise OcfError(DEGRADED, f"There are no Fernet keys in {path}")
+        except OSError:
+            # The running server may still have what this check cannot read.
+            return
 
     def prepare(self) -> None:
         try:

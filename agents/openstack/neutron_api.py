@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authenticated_get
 
 
 class NeutronApi(ApiService):
@@ -13,7 +12,7 @@ class NeutronApi(ApiService):
     default_file = "neutron-server"
     port = 9696
     health_path = "/"
-    client_requests = authenticated_get("v2.0/networks?name=quorate-monitor")
+    protected_path = "v2.0/networks?name=quorate-monitor"
     starts_after = ("keystone",)
     start_timeout = 180
     wsgi_scripts = ("*/neutron-api", "*/neutron/wsgi/api.py")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authenticated_get
 
 
 class NovaApi(ApiService):
@@ -12,7 +11,7 @@ class NovaApi(ApiService):
     default_unit = "nova-api"
     port = 8774
     health_path = "/"
-    client_requests = authenticated_get("v2.1/flavors?limit=1")
+    protected_path = "v2.1/flavors?limit=1"
     starts_after = ("keystone",)
     start_timeout = 120
     database_sections = ("api_database", "database")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.openstack.client_check import authenticated_get
 
 
 class Placement(ApiService):
@@ -12,7 +11,7 @@ class Placement(ApiService):
     default_unit = "placement-api"
     port = 8778
     health_path = "/"
-    client_requests = authenticated_get("resource_providers?name=quorate-monitor")
+    protected_path = "resource_providers?name=quorate-monitor"
     starts_after = ("keystone",)
     database_sections = ("placement_database",)
     wsgi_scripts = ("*/placement-api",)

@@ -11,9 +11,11 @@ import os
 import select
 import signal
 import sys
+import threading
 from collections import deque
 
 from quorate.agents.sentinel import reporter, server, status
+from quorate.agents.sentinel.alias_leases import AliasChecks
 from quorate.agents.sentinel.certificates import Certificates
 from quorate.agents.sentinel.check_scheduler import CheckScheduler
 from quorate.agents.sentinel.health_checks import HealthChecker
@@ -129,6 +131,7 @@ class Sentinel:
         self._scheduler = CheckScheduler(host.clock, self._post_check)
         self._readiness = Readiness(host, log, load, self._cluster, peers or {}, readiness_port)
         self._readiness_fd: int | None = None
+        self._aliases = AliasChecks(host, log, self._cluster, self._readiness.configured_aliases)
         self._certificates = Certificates(host, log, load)
         self._reporter = Reporter(
             self._cluster,
@@ -188,6 +191,7 @@ class Sentinel:
         signal.set_wakeup_fd(self._wake_write, warn_on_full_buffer=False)
         self._reporter.start()
         self._scheduler.start()
+        threading.Thread(target=self._aliases.run, name="aliases", daemon=True).start()
         if self._lost_nodes is not None:
             self._lost_nodes.start()
         clock = self._host.clock
@@ -275,6 +279,11 @@ class Sentinel:
             self._poll.register(fd, select.POLLIN)
         for key, reason in self._readiness.tick():
             self._machine.on_fault(key, reason, now)
+        for alias, is_settled in self._aliases.results(now).items():
+            if is_settled:
+                self._leases.renew(alias)
+            else:
+                self._leases.revoke(alias)
         for listener in (self._control, self._metrics):
             if listener is not None:
                 listener.expire(now)
@@ -442,7 +451,7 @@ class Sentinel:
                 self._machine.on_exit(record.key, now)
         tracked = self._machine.instances[record.instance]
         if record.agent and not tracked.dead and not tracked.reported:
-            self._scheduler.add(HealthChecker(self._host, self._log, self._load, record))
+            self._scheduler.add(HealthChecker(self._host, self._log, self._load, record, self._readiness.is_ready))
             self._readiness.watch(record)
 
     def _forget(self, instance: str) -> None:
@@ -544,6 +553,8 @@ class Sentinel:
             return json.dumps(self._document()).encode() + b"\n"
         if len(args) == 2 and args[0] == "port" and args[1].isdecimal():
             return b"withdrawn\n" if self._readiness.is_port_withdrawn(int(args[1][:6])) else b"ok\n"
+        if len(args) == 2 and args[0] == "ready":
+            return b"yes\n" if self._readiness.is_ready(args[1]) else b"no\n"
         if len(args) == 2 and args[0] == "outage":
             service = self._readiness.outage(args[1])
             return f"outage {service}\n".encode() if service else b"ok\n"
@@ -558,7 +569,9 @@ class Sentinel:
             return f"ok {fault}".strip().encode() + b"\n"
         if args[:1] == ["peers"] and all(all(pair.partition("=")) for pair in args[1:]):
             return self._set_peers(dict(pair.partition("=")[::2] for pair in args[1:]))
-        return b"error: expected ping, status, port PORT, outage AGENT, peers NODE=ADDRESS..., watch ID or forget ID\n"
+        return (
+            b"error: expected ping, status, port PORT, outage AGENT, peers NODE=ADDRESS..., or ready|watch|forget ID\n"
+        )
 
     def _set_peers(self, peers: dict[str, str]) -> bytes:
         """Replace the peers and return the reply. After an error, the agent restarts the daemon."""

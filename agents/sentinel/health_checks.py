@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 # Seconds, for agents without a check_timeout parameter.
 DEFAULT_CHECK_TIMEOUT = 5.0
+# How many of the agent's checks in a row are left out while the readiness check succeeds, which implies most of them.
+SKIPPED_WHILE_READY = 2
 
 
 class CheckResult:
@@ -72,12 +74,33 @@ class HealthChecker:
     """Checks one process of one instance. Not thread-safe.
 
     *load* returns the agent class for an agent name. An exception from it or from the agent is logged once and
-    otherwise ignored, because an error in the sentinel is not a failure of the service.
+    otherwise ignored, because an error in the sentinel is not a failure of the service. *is_ready* returns whether
+    an instance has passed its last readiness check.
     """
 
-    __slots__ = ("_agent", "_error_logged", "_host", "_load", "_log", "_record", "check_timeout", "watched")
+    __slots__ = (
+        "_agent",
+        "_error_logged",
+        "_host",
+        "_is_ready",
+        "_load",
+        "_log",
+        "_record",
+        "_skips",
+        "check_timeout",
+        "watched",
+    )
 
-    def __init__(self, host: Host, log: Log, load: Callable[[str], type[Agent]], watched: WatchRecord) -> None:
+    def __init__(
+        self,
+        host: Host,
+        log: Log,
+        load: Callable[[str], type[Agent]],
+        watched: WatchRecord,
+        is_ready: Callable[[str], bool] = lambda _: False,
+    ) -> None:
+        self._is_ready = is_ready
+        self._skips = 0
         self._host = host
         self._log = log
         self._load = load
@@ -97,7 +120,10 @@ class HealthChecker:
             gone = True
         elif process.stopped:
             detail = f"{process.comm} (pid {process.pid}) is suspended by SIGSTOP or a debugger"
+        elif self._skips and self._is_ready(self.watched.instance):
+            self._skips, healthy = self._skips - 1, True
         else:
+            self._skips = 0
             try:
                 agent = self._load_agent()
                 deadline = Deadline(clock, timeout)
@@ -106,6 +132,7 @@ class HealthChecker:
                 detail = agent.sentinel_check(deadline)
                 timed_out = bool(detail) and deadline.remaining() < 0.01
                 healthy = not detail and agent.is_healthy()
+                self._skips = SKIPPED_WHILE_READY if healthy else 0
             except Exception as error:
                 self._log_once(error)
                 return None

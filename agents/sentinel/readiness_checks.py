@@ -14,6 +14,7 @@ from xml.etree import ElementTree
 
 from quorate.agents.sentinel import aliases, reachability
 from quorate.agents.sentinel.exchange import Exchange, read_key
+from quorate.agents.sentinel.reachability import UNREACHABLE
 from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict, outage
 from quorate.lib.ocf import readiness
 from quorate.lib.ocf.agent import Context
@@ -289,6 +290,15 @@ class Readiness:
                 instance.port == port and instance.report(now).withdrawn for instance in self._instances.values()
             )
 
+    def is_ready(self, name: str) -> bool:
+        """Return whether the resource *name* has passed its last check on this node. Thread-safe."""
+        instance = self._instances.get(name)
+        return instance is not None and instance.report(self._host.clock.monotonic()).verdict.state == READY
+
+    def configured_aliases(self) -> dict[str, dict[str, str]]:
+        """Return the parameters of each dns-alias resource by its id. It may wait for a query of the CIB."""
+        return self._configuration.aliases()
+
     def outage(self, agent: str) -> str:
         """Return the service whose outage excuses the local instance of *agent* for not answering, or ""."""
         with self._lock:
@@ -408,7 +418,7 @@ class Readiness:
             )
         if unreachable != self._marked_unreachable:
             change = ["--update", "true"] if unreachable else ["--delete"]
-            argv = ["attrd_updater", "--name", reachability.UNREACHABLE.pattern, *change]
+            argv = ["attrd_updater", "--name", UNREACHABLE.pattern, *change]
             self._marked_unreachable = None if self._cluster.run(argv, ATTRIBUTE_TIMEOUT).rc else unreachable
 
     # --- the thread of one instance
@@ -494,4 +504,5 @@ class Readiness:
             return
         for alias, parameters in self._configuration.aliases().items():
             if parameters.get("service_port") == str(instance.port):
-                aliases.start_action(self._cluster, alias, "monitor", parameters | {"CRM_meta_interval": "10000"})
+                # Without an interval, the monitor ignores the health lease.
+                aliases.start_action(self._cluster, alias, "monitor", parameters)

@@ -52,7 +52,7 @@ def read_dns(
     targets |= {
         candidate.name: _Target(candidate.name, candidate.placement, _http_port(candidate)) for candidate in services
     }
-    targets.pop(SENTINEL, None)
+    has_sentinel = targets.pop(SENTINEL, None) is not None
     floating = tuple(resource for resource in resources if resource.fails_back)
     aliases: dict[str, Resource] = {}
     for label, item in sorted(items["aliases"].mapping().items()):
@@ -69,7 +69,9 @@ def read_dns(
         parameters = common | {"name": name, "addresses": addresses, "service_port": port}
         first = [resource.name for resource in floating] + ([] if service == server.name else [service])
         identifier = f"dns-{name.removesuffix('.' + common['zone'])}"
-        aliases[name] = _clone(identifier, tuple(sorted(parameters.items())), server, service, tuple(first))
+        aliases[name] = _clone(
+            identifier, tuple(sorted(parameters.items())), server, service, tuple(first), has_sentinel
+        )
     if not aliases:
         raise items["aliases"].place.problem("must list at least one alias")
     targets_by_name = tuple((name, alias.alias_of) for name, alias in aliases.items())
@@ -133,8 +135,10 @@ def _addresses(entry: Entry, server: _Target, nodes: Nodes, floating: tuple[Reso
     return " ".join(pairs)
 
 
-def _clone(identifier: str, parameters: Pairs, server: _Target, service: str, first: tuple[str, ...]) -> Resource:
-    operations = read_operations(DnsAlias, None, with_sentinel=False)
+def _clone(
+    identifier: str, parameters: Pairs, server: _Target, service: str, first: tuple[str, ...], has_sentinel: bool
+) -> Resource:
+    operations = read_operations(DnsAlias, None, with_sentinel=has_sentinel)
     primitive = Primitive(identifier, "ocf", QUORATE_PROVIDER, DnsAlias.name, parameters, operations=operations)
     needs = ((server.name, ""),)
     return Resource(

@@ -142,7 +142,7 @@ BUSY_HOST = Incident(
     ends_with_boot=True,
 )
 
-# -- Clients cannot use a service that runs ------------------------------------------------------------------------------
+# -- Clients cannot use a service that runs ----------------------------------------------------------------------------
 
 _NEW_CONNECTIONS = "INPUT ! -i lo -p tcp --syn -j DROP"
 _NOTE_ALL_PIDS = "cat /run/quorate/*.pid >/run/chaos.pid"

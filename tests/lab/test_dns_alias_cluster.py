@@ -70,7 +70,7 @@ class Cluster:
             cibadmin --replace --scope configuration --xml-pipe""")
 
     def wait(self, condition: Callable[[], object]) -> None:
-        deadline = time.monotonic() + 120
+        deadline = time.monotonic() + 180
         while not condition():
             assert time.monotonic() < deadline, self.sh(f"{STATUS}; grep dns-alias /var/log/pacemaker/pacemaker.log")
             time.sleep(0.3)
@@ -209,7 +209,7 @@ def test_partitions_without_quorum_change_nothing(cluster: Cluster) -> None:
 def test_survivors_withdraw_a_dead_node_and_serve_its_address(cluster: Cluster) -> None:
     """This must be the last test, because n3 does not return."""
     # Only the notification can cause the withdrawal then.
-    for interval in ("10s", "30s"):
+    for interval in ("10s", "120s"):
         cluster.sh(f"""cibadmin --modify --xml-text '<op id="dns-api-monitor-{interval}" enabled="false"/>'""")
     cluster.settle()
     killed = time.time()

@@ -7,7 +7,7 @@ import pytest
 from quorate.agents.openstack import db_check, horizon_settings, oslo_config
 from quorate.agents.openstack.apache.config import Config
 from quorate.agents.openstack.dashboard import Dashboard
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, SUCCESS
+from quorate.lib.rc import DEGRADED, ERR_ARGS, SUCCESS
 from quorate.lib.system.listeners import Listener
 from tests.support.calling import run_action
 from tests.support.fake_host import HORIZON_SITE, HTTP_OK, FakeHost, FakeSocket
@@ -48,7 +48,7 @@ def test_the_monitor_follows_a_reload_to_another_port(host: FakeHost) -> None:
     [
         (b"https://cloud.test/login", b"200 OK\r\n\r\ncsrfmiddlewaretoken", SUCCESS),
         (b"../login", b"200 OK\r\n\r\ncsrfmiddlewaretoken", SUCCESS),
-        (b"https://cloud.test/login", b"500 Error\r\n\r\n", ERR_GENERIC),
+        (b"https://cloud.test/login", b"500 Error\r\n\r\n", DEGRADED),
         (b"/maintenance.html", b"200 OK\r\n\r\nBack soon", DEGRADED),
         (b"/a?token=sesame", b"302 Found\r\nLocation: /b?token=sesame\r\n\r\n", DEGRADED),
         (b"http://[/", b"200 OK\r\n\r\n", DEGRADED),

@@ -9,14 +9,13 @@ import pytest
 
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.dashboard import Dashboard
-from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
-from quorate.agents.openstack.service_token import RETRY_AFTER_ERROR, RETRY_AFTER_REFUSAL, ServiceToken
+from quorate.agents.openstack.service_token import RENEW_AFTER, RETRY_AFTER_ERROR, RETRY_AFTER_REFUSAL, ServiceToken
 from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN
 from quorate.agents.sentinel.readiness_checks import assess
 from quorate.lib.ocf.params import Params
-from quorate.lib.ocf.readiness import ACTION, Unverified
+from quorate.lib.ocf.readiness import ACTION
 from quorate.lib.rc import DEGRADED, SUCCESS, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
@@ -30,18 +29,21 @@ ACCOUNT = (
     "[keystone_authtoken]\nauth_url = http://192.0.2.10:5000/v3/\nusername = nova\npassword = ses$$ame\n"
     "project_name = service\nuser_domain_name = Services\n"
 )
-ISSUED = b"HTTP/1.0 201 Created\r\nX-Subject-Token: valid\r\n\r\n"
+ISSUED = (
+    b"HTTP/1.0 201 Created\r\nX-Subject-Token: valid\r\n\r\n"
+    b'{"token": {"issued_at": "2020-01-01T00:00:00.000000Z", "expires_at": "2020-01-01T01:00:00.000000Z"}}'
+)
 REJECTED = b'HTTP/1.0 401 Unauthorized\r\nWWW-Authenticate: Keystone uri="http://cloud"\r\n\r\n'
 UNAVAILABLE = b"HTTP/1.0 503 Unavailable\r\n\r\n"
 
 
 class Nova(Machine):
-    """A running API. It gives the answer *anonymous* to an invalid token, and *authenticated* to a valid one."""
+    """A running API. It gives the answer *authenticated* to a request with a token."""
 
     def __init__(self) -> None:
         super().__init__(NovaApi, FakeHost("n1", FakeCluster(("n1", "n2"))))
         assert self.act("start") == (SUCCESS, "")
-        self.anonymous, self.authenticated = REJECTED, HTTP_OK
+        self.authenticated = HTTP_OK
         self.tokens: list[bytes] = []
         self.host.files.put(self.config, ACCOUNT, 0o640)
         self.host.serve(KEYSTONE, ISSUED, closes=True)
@@ -60,7 +62,7 @@ class Api(FakeSocket):
     def sendall(self, data: bytes, /) -> None:
         nova, tokens = self._nova, re.findall(rb"X-Auth-Token: (\S+)", data)
         nova.tokens += tokens
-        self._pending = HTTP_OK if not tokens else nova.authenticated if tokens == [b"valid"] else nova.anonymous
+        self._pending = nova.authenticated if tokens else HTTP_OK
         self._closes = bool(self._pending)
 
 
@@ -69,30 +71,53 @@ def nova() -> Nova:
     return Nova()
 
 
-def test_api_gets_a_token_that_no_cache_knows_and_then_a_valid_one(nova: Nova) -> None:
-    assert [assess(nova.checked).state for _ in range(2)] == [READY] * 2
-    first, valid, second, again = nova.tokens
-    assert (first != second, valid, again, nova.logins()) == (True, b"valid", b"valid", 1)
+def test_token_is_exchanged_every_minute_and_replaced_before_it_expires(nova: Nova) -> None:
+    for pause in (0, 5, RENEW_AFTER, 3000):
+        nova.host.clock.sleep(pause)
+        assert assess(nova.checked).state == READY
+    sent = b"".join(connection.sent for connection in nova.host.opened)
+    assert re.findall(rb'"methods": \["(\w+)', sent) == [b"password", b"token", b"password"]
+    assert nova.tokens == [b"valid"] * 4
 
 
-@pytest.mark.parametrize("step", ["anonymous", "authenticated"])
-@pytest.mark.parametrize("answer", [UNAVAILABLE, b"", b"garbage\r\n\r\n"], ids=["503", "timeout", "invalid"])
-def test_api_without_keystone_or_its_database_is_not_ready(nova: Nova, step: str, answer: bytes) -> None:
-    setattr(nova, step, answer)
-    assert assess(nova.checked)[::2] == (NOT_READY, "")
+@pytest.mark.parametrize(
+    ("answer", "state"),
+    [
+        *((answer, NOT_READY) for answer in (UNAVAILABLE, REJECTED, b"", b"garbage\r\n\r\n")),
+        (b"HTTP/1.0 404 Not Found\r\n\r\n", UNKNOWN),
+        (b"HTTP/1.0 403 Forbidden\r\nX-Openstack-Request-Id: req-1\r\n\r\n", READY),
+    ],
+)
+def test_answer_to_a_valid_token(nova: Nova, answer: bytes, state: str) -> None:
+    nova.authenticated = answer
+    assert assess(nova.checked)[::2] == (state, "")
 
 
-def test_expired_token_is_replaced(nova: Nova) -> None:
-    nova.authenticated = REJECTED
-    assert assess(nova.checked).state == READY
-    nova.host.clock.sleep(RETRY_AFTER_ERROR)
+def test_keystone_validates_the_token_of_another_check_and_needs_its_keys(nova: Nova) -> None:
+    host = nova.host
+    keystone = Keystone(context(host, ACTION), Params(Keystone.parameters, {"port": "5000"}))
+    host.files.put("/etc/keystone/keystone.conf", "", 0o640)
+    host.files.directories.add("/etc/keystone/fernet-keys")
+    host.files.put("/etc/keystone/fernet-keys/0")
+    host.sockets["127.0.0.1", 5000] = lambda: Api(nova)
+    assert (assess(keystone).state, nova.tokens) == (READY, [])
     assess(nova.checked)
-    assert nova.logins() == 2
+    nova.authenticated = UNAVAILABLE
+    assert assess(keystone).state == NOT_READY
+    nova.authenticated, nova.tokens = REJECTED, []
+    assert ([assess(keystone).state for _ in range(2)], nova.tokens) == ([READY] * 2, [b"valid"])
+    host.files.remove("/etc/keystone/fernet-keys/0")
+    assert "no Fernet keys" in assess(keystone).reason
 
 
-def test_another_web_server_is_unverified_and_gets_no_token(nova: Nova) -> None:
-    nova.anonymous = b"HTTP/1.0 404 Not Found\r\n\r\n"
-    assert (assess(nova.checked).state, nova.logins()) == (UNKNOWN, 0)
+def test_dashboard_needs_the_keystone_in_its_settings() -> None:
+    host = FakeHost()
+    host.serve(("127.0.0.1", 80), HTTP_OK, closes=True)
+    host.files.put("/etc/openstack-dashboard/local_settings.py", 'OPENSTACK_KEYSTONE_URL = "http://192.0.2.10:5000/v3"')
+    dashboard = Dashboard(context(host, ACTION), Params(Dashboard.parameters, {}))
+    assert assess(dashboard).state == NOT_READY
+    host.serve(KEYSTONE)
+    assert assess(dashboard).state == READY
 
 
 def test_another_accounts_program_gets_no_request(nova: Nova) -> None:
@@ -104,7 +129,7 @@ def test_another_accounts_program_gets_no_request(nova: Nova) -> None:
 def test_no_peer_can_make_an_api_stop(nova: Nova, peer: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     """Regression: another web server on a peer made every instance fail while Keystone was down, and stay stopped."""
     monkeypatch.setattr(ApiService, "_backend_problem", lambda self, **options: "")
-    host, nova.anonymous = nova.host, UNAVAILABLE
+    host, nova.authenticated = nova.host, UNAVAILABLE
     host.commands["crm_resource"] = Result(0, "n1\nn2\n", "")
     host.serve(("n2", nova.port[1]), peer, closes=True)
     host.on_spawn = lambda process: host.sockets.update({nova.port: lambda: Api(nova)})
@@ -117,32 +142,8 @@ def test_no_peer_can_make_an_api_stop(nova: Nova, peer: bytes, monkeypatch: pyte
     del host.sockets[nova.port]
     assert act("start") == SUCCESS
     assert ("n2", nova.port[1]) not in host.connections
-    nova.anonymous = REJECTED
+    nova.authenticated = HTTP_OK
     assert act("monitor") == SUCCESS
-
-
-@pytest.mark.parametrize(
-    ("agent", "response", "expected"),
-    [
-        (NovaApi, b'401 Unauthorized\r\nWWW-Authenticate: Keystone uri="http://cloud"\r\n\r\n', None),
-        (Keystone, b'404 Not Found\r\n\r\n{"error":{"code":404}}', None),
-        (Dashboard, b'200 OK\r\n\r\n<form><input name="csrfmiddlewaretoken"></form>', None),
-        (Dashboard, b"200 OK\r\n\r\ncsrfmiddlewaretoken Unable to establish connection to keystone</form>", OcfError),
-        (NovaApi, b"401 Unauthorized\r\nWWW-Authenticate: Basic\r\n\r\n", Unverified),
-        (Keystone, b"404 Not Found\r\n\r\n<h1>Error response</h1>", Unverified),
-        (Dashboard, b"200 OK\r\n\r\nIt works!", Unverified),
-    ],
-)
-def test_only_the_applications_own_answer_shows_that_it_works(
-    agent: type[ApiService], response: bytes, expected: type | None
-) -> None:
-    host, endpoint, raised = FakeHost(), Endpoint("", 80, False, "", "/"), None
-    host.serve(("127.0.0.1", 80), b"HTTP/1.0 " + response, closes=True)
-    try:
-        agent.client_requests[0].require_processed(host, "127.0.0.1", endpoint, Deadline(host.clock, 5))
-    except OcfError as error:
-        raised = type(error)
-    assert raised is expected
 
 
 # --- the service's token
@@ -171,7 +172,9 @@ def test_failed_login_is_not_repeated_soon(nova: Nova, answer: bytes, delay: flo
     token, clock = ServiceToken(nova.host, nova.config), nova.host.clock
     for pause, logins in ((0, 1), (delay - 1, 1), (1, 2)):
         clock.sleep(pause)
-        assert (token.get(Deadline(clock, 5)), nova.logins()) == ("", logins)
+        with pytest.raises(OcfError, match="fails for nova"):
+            token.get(Deadline(clock, 5))
+        assert nova.logins() == logins
 
 
 @pytest.mark.parametrize(
@@ -180,11 +183,12 @@ def test_failed_login_is_not_repeated_soon(nova: Nova, answer: bytes, delay: flo
         "",
         ACCOUNT.replace("password", "#"),
         ACCOUNT.replace(":5000", ":port"),
-        ACCOUNT.replace(":5000", ":9"),
         ACCOUNT.replace("http:", "https:") + "cafile = /missing\n",
     ],
-    ids=["empty", "no password", "invalid URL", "refused", "no CA file"],
+    ids=["empty", "no password", "invalid URL", "no CA file"],
 )
-def test_unusable_account_gives_no_token(nova: Nova, config: str) -> None:
+def test_unusable_account_is_unknown(nova: Nova, config: str) -> None:
     nova.host.files.put(nova.config, config)
-    assert ServiceToken(nova.host, nova.config).get(Deadline(nova.host.clock, 5)) == ""
+    assert assess(nova.checked).state == UNKNOWN
+    nova.host.serve(nova.port)
+    assert assess(nova.checked).state == NOT_READY

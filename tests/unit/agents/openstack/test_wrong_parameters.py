@@ -13,7 +13,7 @@ from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from tests.support.calling import context, run_action
 from tests.support.fake_host import FakeHost, FakeSocket
-from tests.unit.agents.openstack.test_agents import DATABASE, Machine, mysql_handshake
+from tests.unit.agents.openstack.test_agents import Machine
 
 
 class KeystoneSocket(FakeSocket):
@@ -32,7 +32,9 @@ class KeystoneSocket(FakeSocket):
 def node() -> Machine:
     node = Machine(Keystone)
     host = node.host
-    host.sockets[DATABASE] = lambda: mysql_handshake(host)
+    host.files.put(node.config, "", 0o640)
+    host.files.directories.add("/etc/keystone/fernet-keys")
+    host.files.put("/etc/keystone/fernet-keys/0")
     host.on_spawn = lambda _: host.sockets.update({node.port: lambda: KeystoneSocket(host.clock, [])})
     return node
 

@@ -326,3 +326,15 @@ def test_stall_is_detected_at_any_point_in_the_loop(monkeypatch: pytest.MonkeyPa
     assert results.count(None) == 1
     assert fake.threads == {"checks"}
     runner.remove("a")
+
+
+def test_successful_readiness_check_replaces_most_health_checks(monkeypatch: pytest.MonkeyPatch) -> None:
+    host, calls, ready = FakeHost(), [], {"a"}
+    process, agent = host.add("keystone"), stub_agent(lambda agent, deadline: calls.append(deadline) or "")
+    monkeypatch.setattr(agent, "is_healthy", lambda self: True)
+    record = WatchRecord("a", "stub", process.pid, process.start, {})
+    runner = HealthChecker(host, RecordingLog(), lambda name: agent, record, ready.__contains__)
+    assert ([not_none(runner.check(1.0)).healthy for _ in range(4)], len(calls)) == ([True] * 4, 2)
+    ready.clear()
+    runner.check(1.0)
+    assert len(calls) == 3

@@ -161,13 +161,14 @@ def site(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Site]:
 
 def test_instance_that_alone_fails_is_withdrawn_and_returns(site: Site) -> None:
     site.withdraw_n1()
-    expected = {"agent": "small", "state": NOT_READY, "reason": "locked", "withdrawn": True}
+    expected = {"agent": "small", "state": NOT_READY, "reason": "locked", "withdrawn": True, "age": None}
     assert (site.n2.view(), site.n1.view()) == (expected, expected | {"gauges": {"size": 3}})
     assert not site.n1.readiness.is_port_withdrawn(5000)
     assert not site.n2.readiness.is_port_withdrawn(3306)
     site.until(lambda: site.n1.pacemaker.ran)
     ((*variables, _, action),) = site.n1.pacemaker.ran
     assert ("OCF_RESOURCE_INSTANCE=alias-3306" in variables, action) == (True, "monitor")
+    assert "CRM_meta_interval" not in " ".join(variables), "a health lease would answer a recurring monitor"
     site.n1.error = None
     site.until(lambda: site.n2.avoided == frozenset() and not site.n1.readiness.is_port_withdrawn(3306))
     assert (site.reported, site.n1.readiness.fault("db")) == ([], "")
@@ -337,7 +338,7 @@ def test_unreachable_instance_is_withdrawn_and_its_node_is_marked(site: Site, mo
         for node in site.alive:
             node.port = listener.getsockname()[1]
             node.readiness.set_peers(PEERS)
-        site.until(lambda: site.n1.avoided == site.n2.avoided == N1 and site.n1.pacemaker.is_marked)
+        site.until(lambda: site.n2.avoided == N1 and site.n1.pacemaker.is_marked)
         assert (site.n2.view()["reason"], site.reported) == ("Unreachable: n2 and n3 cannot connect to it", [])
         with socket.create_server((PEERS["n1"], site.n1.port), backlog=4096):
             site.until(lambda: not site.n2.avoided and not site.n1.pacemaker.is_marked)

@@ -203,9 +203,9 @@
             <op id="dns-compute-start-0s" name="start" interval="0s" timeout="20s" on-fail="ignore"/>
             <op id="dns-compute-stop-0s" name="stop" interval="0s" timeout="20s" on-fail="ignore"/>
             <op id="dns-compute-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
-            <op id="dns-compute-monitor-30s" name="monitor" interval="30s" timeout="20s">
-              <instance_attributes id="dns-compute-monitor-30s-instance_attributes">
-                <nvpair id="dns-compute-monitor-30s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+            <op id="dns-compute-monitor-120s" name="monitor" interval="120s" timeout="20s">
+              <instance_attributes id="dns-compute-monitor-120s-instance_attributes">
+                <nvpair id="dns-compute-monitor-120s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
               </instance_attributes>
             </op>
             <op id="dns-compute-notify-0s" name="notify" interval="0s" timeout="20s"/>
@@ -232,9 +232,9 @@
             <op id="dns-dashboard-start-0s" name="start" interval="0s" timeout="20s" on-fail="ignore"/>
             <op id="dns-dashboard-stop-0s" name="stop" interval="0s" timeout="20s" on-fail="ignore"/>
             <op id="dns-dashboard-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
-            <op id="dns-dashboard-monitor-30s" name="monitor" interval="30s" timeout="20s">
-              <instance_attributes id="dns-dashboard-monitor-30s-instance_attributes">
-                <nvpair id="dns-dashboard-monitor-30s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+            <op id="dns-dashboard-monitor-120s" name="monitor" interval="120s" timeout="20s">
+              <instance_attributes id="dns-dashboard-monitor-120s-instance_attributes">
+                <nvpair id="dns-dashboard-monitor-120s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
               </instance_attributes>
             </op>
             <op id="dns-dashboard-notify-0s" name="notify" interval="0s" timeout="20s"/>
@@ -261,9 +261,9 @@
             <op id="dns-identity-start-0s" name="start" interval="0s" timeout="20s" on-fail="ignore"/>
             <op id="dns-identity-stop-0s" name="stop" interval="0s" timeout="20s" on-fail="ignore"/>
             <op id="dns-identity-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
-            <op id="dns-identity-monitor-30s" name="monitor" interval="30s" timeout="20s">
-              <instance_attributes id="dns-identity-monitor-30s-instance_attributes">
-                <nvpair id="dns-identity-monitor-30s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
+            <op id="dns-identity-monitor-120s" name="monitor" interval="120s" timeout="20s">
+              <instance_attributes id="dns-identity-monitor-120s-instance_attributes">
+                <nvpair id="dns-identity-monitor-120s-instance_attributes-OCF_CHECK_LEVEL" name="OCF_CHECK_LEVEL" value="10"/>
               </instance_attributes>
             </op>
             <op id="dns-identity-notify-0s" name="notify" interval="0s" timeout="20s"/>

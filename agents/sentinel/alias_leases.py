@@ -1,0 +1,60 @@
+"""Grant health leases to the DNS aliases. Their depth-0 check costs far less here than in a new Python process."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from quorate.agents.network.dns_alias import DnsAlias
+from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.params import Params
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import OcfError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from quorate.agents.sentinel.pacemaker import Cluster
+    from quorate.lib.ocf.log import Log
+    from quorate.lib.system.host import Host
+
+# Seconds between the checks of an alias, and for one check.
+CHECK_INTERVAL, CHECK_TIMEOUT = 5.0, 1.0
+
+
+class AliasChecks:
+    """Checks the aliases whose parameters *configured* returns by resource id. It changes no record."""
+
+    def __init__(
+        self, host: Host, log: Log, cluster: Cluster, configured: Callable[[], dict[str, dict[str, str]]]
+    ) -> None:
+        self._host = host
+        self._log = log
+        self._cluster = cluster
+        self._configured = configured
+        self._settled_until: dict[str, float] = {}
+
+    def run(self) -> None:
+        """Repeat the checks for ever. If this thread ends or hangs, the real monitors run again."""
+        while True:
+            self._host.clock.sleep(CHECK_INTERVAL)
+            self.check()
+
+    def check(self) -> None:
+        """Check each alias once."""
+        until = self._host.clock.monotonic() + CHECK_INTERVAL + CHECK_TIMEOUT
+        self._settled_until = {
+            alias: until if self._is_settled(alias, parameters) else 0.0
+            for alias, parameters in self._configured().items()
+        }
+
+    def results(self, now: float) -> dict[str, bool]:
+        """Return by resource id whether a depth-0 monitor can be skipped at the monotonic time *now*."""
+        return {alias: now < until for alias, until in self._settled_until.items()}
+
+    def _is_settled(self, alias: str, parameters: dict[str, str]) -> bool:
+        node = self._cluster.known_node
+        context = Context(self._host, self._log, instance=alias, action="monitor", timeout=CHECK_TIMEOUT, node=node)
+        try:
+            return DnsAlias(context, Params(DnsAlias.parameters, parameters, lenient=True)).is_settled()
+        except (HealthCheckError, OcfError, OSError):
+            return False

@@ -1,0 +1,34 @@
+"""A DNS alias gets a health lease only while its monitor would have nothing to do."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorate.agents.network.dns_alias import DnsAlias
+from quorate.agents.sentinel.alias_leases import AliasChecks
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.rc import SUCCESS
+from tests.support.calling import RecordingLog, run_action
+from tests.support.fake_host import FakeCluster, FakeHost
+
+GIVEN = {"name": "api.test", "zone": "test", "server": "192.0.2.53", "addresses": "n1=192.0.2.1", "service_port": "80"}
+
+
+@pytest.mark.parametrize("change", ["records", "withdrawn", "stopped"])
+def test_any_change_ends_the_lease(change: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    host, records = FakeHost("n1", FakeCluster(("n1",))), {"192.0.2.1": 5}
+    monkeypatch.setattr(DnsAlias, "_query", lambda *_: dict(records))
+    monkeypatch.setattr(DnsAlias, "_send", lambda *_: None)
+    host.serve(("192.0.2.1", 80))
+    assert [run_action(DnsAlias, host, action, GIVEN)[0] for action in ("start", "monitor")] == [SUCCESS] * 2
+    checks, now = AliasChecks(host, RecordingLog(), Cluster(), lambda: {"r1": GIVEN}), host.clock.monotonic()
+    checks.check()
+    assert (checks.results(now), checks.results(now + 10)) == ({"r1": True}, {"r1": False})
+    if change == "records":
+        records.clear()
+    elif change == "withdrawn":
+        host.serve("/run/quorate/sentinel.sock", b"withdrawn\n")
+    else:
+        run_action(DnsAlias, host, "stop", GIVEN)
+    checks.check()
+    assert checks.results(now) == {"r1": False}
