@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.agents.network.dns_alias import DnsAlias
 from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError
@@ -52,6 +51,8 @@ class AliasChecks:
         return {alias: now < until for alias, until in self._settled_until.items()}
 
     def _is_settled(self, alias: str, parameters: dict[str, str]) -> bool:
+        from quorate.agents.network.dns_alias import DnsAlias
+
         node = self._cluster.known_node
         context = Context(self._host, self._log, instance=alias, action="monitor", timeout=CHECK_TIMEOUT, node=node)
         try:

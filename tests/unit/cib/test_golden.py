@@ -30,3 +30,9 @@ def test_lab_topologies_match_golden_files(name: str) -> None:
     cib = build(read_topology(TOPOLOGIES[name]))
     assert render_cib(cib) == (GOLDEN / f"{name}.xml").read_text()
     assert render_crm(cib) == (GOLDEN / f"{name}.crm").read_text()
+
+
+def test_floating_address_prefers_reachable_nodes_but_is_banned_from_none() -> None:
+    assert "rule 10000: not_defined quorate-unreachable" in render_crm(
+        build(read_topology(LAB / "topologies/vip.yaml"))
+    )

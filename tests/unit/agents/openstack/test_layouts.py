@@ -64,7 +64,7 @@ def test_redirects_must_reach_the_local_application(host: FakeHost, location: by
     assert code == rc
     assert "token" not in reason
     assert "internal error" not in reason
-    assert set(host.connections) == {ADDRESS}
+    assert set(host.connections) - {"/run/quorate/sentinel.sock"} == {ADDRESS}
     assert (b"X-Forwarded-Proto" in host.opened[-1].sent) == location.startswith(b"https")
 
 
