@@ -30,7 +30,7 @@ class SqlMonitor:
     ) -> list[list[str]]:
         """Return the rows of *statement*. For *before* and *pipelined*, see :func:`mysql.query`.
 
-        Raises HealthCheckError. A ``mysql.LoginRefused`` names the fix.
+        Raises HealthCheckError. A ``mysql.LoginRefused`` names the account and the fix, also for one of its limits.
         """
         fix = f"correct {self._path} (parameter credentials_file)" if self._path else "set parameter credentials_file"
         try:
@@ -49,13 +49,18 @@ class SqlMonitor:
                 before=before,
                 pipelined=pipelined,
             )
-        except mysql.LoginRefused as error:
+        except mysql.SqlError as error:
+            if error.code == mysql.MISSING_PRIVILEGE:
+                error.detail = f"The monitor's account {user}@localhost needs a GRANT: {error.detail}"
+            if not isinstance(error, mysql.LoginRefused) and error.code not in mysql.ACCOUNT_LIMITS:
+                raise
             if error.code == mysql.UNSUPPORTED_PLUGIN:
                 fix = "use an account with socket, mysql_native_password or caching_sha2_password authentication"
             elif error.code not in mysql.WRONG_CREDENTIALS:
                 fix = "repair the account with ALTER USER"
-            error.detail = f"Monitor login refused: {fix}; {error.detail}"
-            raise
+            refusal = mysql.LoginRefused(error.code, "")
+            refusal.detail = f"Monitor login refused: {fix}; account {user}@localhost, {error.detail}"
+            raise refusal from None
 
     def validate(self, deadline: Deadline) -> None:
         """Raise OcfError (ERR_ARGS or ERR_PERM) if the file is unusable, or a running server refuses the login."""

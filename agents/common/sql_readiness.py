@@ -6,10 +6,13 @@ The design follows ``pt-heartbeat``.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from quorate.agents.common.sql_monitor import read_account
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.readiness import Unverified
 from quorate.lib.probes import mysql
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -19,19 +22,29 @@ TABLE = "quorate_readiness.writes"
 WRITE = f"INSERT INTO {TABLE} (node, checks) VALUES (X'{{node}}', 1) ON DUPLICATE KEY UPDATE checks = checks + 1"
 # Without a limit, the writes would wait for a lock long after the check has gone, and pile up.
 LIMIT_WAITS = "SET SESSION autocommit = 1, lock_wait_timeout = {seconds}, innodb_lock_wait_timeout = {seconds}"
-LOCK_WAIT_TIMEOUT, USER_LIMIT_REACHED = 1205, 1226
-# No such database, table or column, or no privilege for it.
-NOT_SET_UP = (1044, 1049, 1054, 1142, 1143, 1146)
+LOCK_WAIT_TIMEOUT = 1205
+# The account's MAX_USER_CONNECTIONS. Only unfinished test writes can reach it. Any other limit is not ours.
+CONNECTIONS = 8
+PILED_UP = f"'max_user_connections' resource (current value: {CONNECTIONS})"
+# No such database, table or column, no privilege for it, or a further column that needs a value.
+NOT_SET_UP = (1044, 1049, 1054, 1142, 1143, 1146, 1364)
 SET_UP = "run 'quorate config render', install.sh and accounts.sql again"
+REPAIR = "run 'mariadb < /etc/quorate/accounts.sql'"
+# Seconds for the server to say why a write waits. They delay the verdict.
+DIAGNOSIS_TIMEOUT = 0.5
+
+
+class WriteWaits(HealthCheckError):
+    """The test write has not committed. Unless it *timed_out*, the server ended its wait for a lock."""
 
 
 def commit_write(agent: Daemon, evidence: str, deadline: Deadline) -> str:
     """Commit a write on the local server, and return the last value of the query *evidence* in the same session.
 
     Raises:
-        Unverified: The resource is unmanaged, or the account or its table is missing.
+        Unverified: The resource is unmanaged, or the account or its table is unusable.
         OcfError: DEGRADED, if the server refuses the write.
-        HealthCheckError: It does not answer in time.
+        HealthCheckError: It does not answer. :class:`WriteWaits` if the write does not finish in time.
     """
     path = agent.params.text("readiness_file")
     try:
@@ -46,12 +59,40 @@ def commit_write(agent: Daemon, evidence: str, deadline: Deadline) -> str:
     try:
         rows = mysql.query(agent.host, socket, user, evidence, deadline, password=password, before=before)
     except mysql.SqlError as error:
-        if isinstance(error, mysql.LoginRefused) or error.code in NOT_SET_UP:
-            raise Unverified(f"Writes are not verified: {error.detail}; {SET_UP}") from None
-        if error.code == USER_LIMIT_REACHED:
-            raise mysql.SqlError(error.code, "earlier test writes have not finished", timed_out=True) from None
+        if error.code in mysql.ACCOUNT_LIMITS and PILED_UP in error.detail:
+            raise WriteWaits("Earlier test writes have not finished", timed_out=True) from None
+        if isinstance(error, mysql.LoginRefused) or error.code in (*NOT_SET_UP, *mysql.ACCOUNT_LIMITS):
+            reason = f"Writes are not verified: to repair the account {user}@localhost, {REPAIR}; {error.detail}"
+            raise Unverified(reason) from None
         if error.code == LOCK_WAIT_TIMEOUT:
-            cause = "A lock blocks writes, such as a backup's FLUSH TABLES WITH READ LOCK: see SHOW PROCESSLIST"
-            raise OcfError(DEGRADED, cause) from None
-        raise OcfError(DEGRADED, f"The server refuses writes: {error.detail}") from None
+            raise WriteWaits("A test write timed out waiting for a lock") from None
+        raise OcfError(DEGRADED, with_disk_state(agent, f"The server refuses writes: {error.detail}")) from None
+    except HealthCheckError as error:
+        if error.timed_out:
+            raise WriteWaits(f"A test write did not commit within {deadline.length:.0f} s", timed_out=True) from None
+        raise
     return rows[0][-1] if rows else ""
+
+
+def explain_wait(agent: Daemon, error: WriteWaits, find_cause: Callable[[str, Deadline], str]) -> OcfError:
+    """Return the DEGRADED result for *error*. *find_cause* asks the server about a write to a table."""
+    try:
+        cause = find_cause(TABLE, Deadline(agent.host.clock, DIAGNOSIS_TIMEOUT))
+    except HealthCheckError as failure:
+        cause = f"{error.detail}, and the server did not say why: {failure.detail}"
+    return OcfError(DEGRADED, with_disk_state(agent, cause or f"{error.detail}, and no blocking session was found"))
+
+
+def disk_shortage(agent: Daemon) -> str:
+    """Say that the file system of the parameter ``datadir`` lacks space or inodes or is read-only, or return ""."""
+    datadir = agent.params.text("datadir")
+    try:
+        obstacle = agent.host.files.write_obstacle(datadir)
+    except OSError:
+        return ""
+    return f"The disk of {datadir} {obstacle}" if obstacle else ""
+
+
+def with_disk_state(agent: Daemon, problem: str) -> str:
+    """Return *problem*, which may be "", after the :func:`disk_shortage` if there is one."""
+    return ". ".join(filter(None, (disk_shortage(agent), problem)))

@@ -38,6 +38,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
+    from quorate.agents.common.sql_waits import Waits
     from quorate.agents.galera.client import Component
     from quorate.agents.galera.datadir import Datadir
     from quorate.agents.galera.divergence import Guard
@@ -511,8 +512,18 @@ class Galera(Clustered):
         from quorate.agents.galera.readiness import ReadinessCheck
 
         self.require_not_diverged()
-        self._readiness = self._readiness or ReadinessCheck(self, self.client())
+        self._readiness = self._readiness or ReadinessCheck(self, self.client(), self._waits())
         return self._readiness.run(deadline)
+
+    def _waits(self) -> Waits:
+        from quorate.agents.common.sql_waits import MARIADB, Waits
+
+        return Waits(SqlMonitor(self.host, self.params), MARIADB, self.node())
+
+    def hindrance(self) -> str:
+        from quorate.agents.common.sql_readiness import with_disk_state
+
+        return with_disk_state(self, self._waits().of_clients(self.check_deadline()))
 
     def deep_check(self) -> None:
         from quorate.agents.galera.monitor import deep_check

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Diverged
-from quorate.agents.common.sql_readiness import commit_write
+from quorate.agents.common.sql_readiness import WriteWaits, commit_write, disk_shortage, explain_wait, with_disk_state
+from quorate.agents.common.sql_waits import Waits
 from quorate.agents.common.state import parse_integer
 from quorate.agents.galera.client import Component, GaleraClient, NotServing, ReplicationOff
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.readiness import require_working_disk
+from quorate.lib.ocf.readiness import LocalFault, require_working_disk
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -18,19 +19,20 @@ from quorate.lib.system.disk import DiskProbe
 EVIDENCE = "SHOW GLOBAL STATUS LIKE 'wsrep_replicated'"
 # Seconds for the disk to show that it is not the cause of a timeout.
 DISK_TIMEOUT = 0.3
+FLOW_CONTROL = "SHOW GLOBAL STATUS LIKE 'wsrep_flow_control_%'"
 
 
 class ReadinessCheck:
     """Checks the server of *agent* through *client*. Keep the object between checks, so that it notices a hung disk."""
 
-    def __init__(self, agent: Daemon, client: GaleraClient) -> None:
+    def __init__(self, agent: Daemon, client: GaleraClient, waits: Waits) -> None:
+        self._waits = waits
         self._agent = agent
         self._client = client
         self._disk = DiskProbe(agent.params.text("datadir"))
 
     def run(self, deadline: Deadline) -> Component:
         """Return the server's primary component. See :meth:`Daemon.check_readiness` for the errors."""
-        component = None
         try:
             # A server that is outside the cluster must not be written to.
             component = self._measure(deadline)
@@ -38,20 +40,41 @@ class ReadinessCheck:
         except ReplicationOff:
             raise Diverged(DEGRADED, "Replication is off (wsrep_on), so it may have rows that its peers lack") from None
         except NotServing as error:
-            raise OcfError(DEGRADED, error.detail) from None
+            raise OcfError(DEGRADED, with_disk_state(self._agent, error.detail)) from None
         except HealthCheckError as error:
-            if not error.timed_out:
-                raise
             # A monitor could not exit during a stall that all nodes share, and its timeout would restart every server.
-            if self._agent.context.action != "monitor":
-                require_working_disk(self._disk, DISK_TIMEOUT)
-            if component is None:
-                raise
-            cause = "flow control from a slow member, a lock or a long DDL statement can cause this"
-            raise OcfError(DEGRADED, f"A test write did not commit within {deadline.length:.0f} s: {cause}") from None
+            if error.timed_out and self._agent.context.action != "monitor":
+                self._require_working_disk()
+            if isinstance(error, WriteWaits):
+                raise explain_wait(self._agent, error, self._find_cause) from None
+            raise
         if replicated <= component.replicated:
             raise OcfError(DEGRADED, "A test write was committed, but not replicated")
         return component
+
+    def _require_working_disk(self) -> None:
+        try:
+            require_working_disk(self._disk, DISK_TIMEOUT)
+        except LocalFault:
+            raise
+        except OcfError:
+            # The error ENOSPC does not say whether space or inodes are lacking.
+            if shortage := disk_shortage(self._agent):
+                raise OcfError(DEGRADED, shortage) from None
+            raise
+
+    def _find_cause(self, table: str, deadline: Deadline) -> str:
+        cause = self._waits.of_write(table, deadline)
+        try:
+            status = self._client.variables(FLOW_CONTROL, deadline)
+        except HealthCheckError:
+            return cause
+        if status.get("wsrep_flow_control_requested") == "true":
+            pause = f"Flow control from {self._agent.node()} pauses all members"
+            return f"{cause}. {pause}" if cause else pause
+        if not cause and status.get("wsrep_flow_control_active") == "true":
+            return "Writes wait for flow control that another member has requested"
+        return cause
 
     def _measure(self, deadline: Deadline) -> Component:
         """Return the primary component, and set the gauges. Another thread may read them during the query."""

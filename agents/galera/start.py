@@ -118,7 +118,7 @@ class Start:
 
     def _publish_initial_state(self) -> NodeState:
         if moved_to := self._datadir.move_truncated_tc_log():
-            self._log.warning(f"start: tc.log has no valid header, probably after a full disk; moved it to {moved_to}")
+            self._log.warning(f"start: tc.log has no valid header; moved it to {moved_to}")
         own = self._read_and_report()
         if self._datadir.disk_full and own.condition in (SAFE_TO_BOOTSTRAP, NORMAL):
             own = NodeState(WAIT, own.uuid, own.seqno, DISK_FULL, own.view, own.failures)

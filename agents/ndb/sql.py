@@ -30,6 +30,7 @@ from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.sql_waits import Waits
     from quorate.lib.system.port_block import PortBlock
 
 STATUS_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
@@ -156,6 +157,8 @@ class NdbSql(NdbNode):
             f"--bind-address={','.join(self._bind_addresses())}",
             f"--log-error={params.text('log')}",
             "--mysqlx=OFF",
+            # Otherwise, failed handshakes of HAProxy's check could block its address, and so all clients behind it.
+            "--max-connect-errors=4294967295",
             "--ndbcluster",
             f"--ndb-connectstring={self.connectstring()}",
             f"--ndb-nodeid={self.own_id()}",
@@ -216,18 +219,31 @@ class NdbSql(NdbNode):
         if self._is_in_another_cluster():
             raise OcfError(ERR_GENERIC, "Second cluster: this SQL node uses other data nodes than those of ndb-mgmd")
 
+    def _waits(self) -> Waits:
+        from quorate.agents.common.sql_waits import NDB, Waits
+
+        return Waits(SqlMonitor(self.host, self.params), NDB, self.node())
+
+    def hindrance(self) -> str:
+        from quorate.agents.common.sql_readiness import with_disk_state
+
+        return with_disk_state(self, self._waits().of_clients(self.check_deadline()))
+
     def deep_check(self) -> None:
         self._require_own_cluster()
         self.require_ready()
 
     def check_readiness(self, deadline: Deadline) -> None:
-        from quorate.agents.common.sql_readiness import commit_write
+        from quorate.agents.common.sql_readiness import WriteWaits, commit_write, explain_wait
 
         try:
             self.check_health(deadline)
+            epoch = commit_write(self, COMMIT_EPOCH_QUERY, deadline)
         except NoDataNodes as error:
             raise OcfError(DEGRADED, error.detail) from None
-        if commit_write(self, COMMIT_EPOCH_QUERY, deadline) in ("", "0"):
+        except WriteWaits as error:
+            raise explain_wait(self, error, self._waits().of_write) from None
+        if epoch in ("", "0"):
             raise OcfError(DEGRADED, "A test write did not reach the data nodes: its table must have ENGINE=NDB")
 
     def _is_in_another_cluster(self) -> bool:

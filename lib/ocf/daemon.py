@@ -219,8 +219,19 @@ class Daemon(Agent):
         """Return a load balancer's view of the servers of all its backends. Raises HealthCheckError."""
         return []
 
-    def steer_traffic(self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline) -> None:
-        """Make a load balancer avoid exactly the *withdrawn* (agent, node) pairs. Raises HealthCheckError."""
+    def steer_traffic(
+        self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline, writers: list[str | None] | None = None
+    ) -> str | None:
+        """Make a load balancer avoid exactly the *withdrawn* (agent, node) pairs. Raises HealthCheckError.
+
+        Returns the node whose database it prefers, "" if it has not chosen, or None if it cannot prefer one.
+        *writers* has these results of the other nodes, and is None without a sentinel.
+        """
+        return None
+
+    def hindrance(self) -> str:
+        """Return what holds up some clients although the service is ready, or "". Raises HealthCheckError."""
+        return ""
 
     def inspect_briefly(self) -> str:
         """Like :meth:`inspect`, for an instance in which the sentinel and the monitors have found no problem.

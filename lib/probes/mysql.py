@@ -21,8 +21,10 @@ NULL = 0xFB
 
 # Global and per-user connection limits. The server is working, and a restart would only move its load elsewhere.
 TOO_MANY_CONNECTIONS = (1040, 1203, 1226)
+# A resource limit of the account, and its MAX_STATEMENT_TIME.
+ACCOUNT_LIMITS = (1226, 1969)
 WRONG_CREDENTIALS = (1045, 1130, 1698)
-UNSUPPORTED_PLUGIN = 1251
+MISSING_PRIVILEGE, UNSUPPORTED_PLUGIN = 1227, 1251
 # The account's plugin is not loaded, its password has expired, it needs TLS, or it is locked or blocked.
 UNUSABLE_ACCOUNT = (1275, 1524, 1820, 1862, 3118, 3159, 3955, 4150, 4151)
 NATIVE_PASSWORD = b"mysql_native_password"
@@ -33,8 +35,8 @@ FAST_AUTH_SUCCESS, FULL_AUTH_REQUIRED = b"\x01\x03", b"\x01\x04"
 class SqlError(HealthCheckError):
     """The server is alive but returned an error packet."""
 
-    def __init__(self, code: int, message: str, *, timed_out: bool = False) -> None:
-        super().__init__(f"error {code}: {message}", timed_out=timed_out)
+    def __init__(self, code: int, message: str) -> None:
+        super().__init__(f"error {code}: {message}")
         self.code = code
 
 

@@ -23,6 +23,8 @@ MAX_ENTRIES = 500_000
 MAX_DEPTH = 16
 # Free bytes below which a file system counts as full. Some refuse writes before their last block is used.
 FULL_BELOW = 256 * 1024
+# The same for inodes, of which temporary files keep taking and freeing a few.
+FEWEST_INODES = 5
 
 
 class RealFiles:
@@ -167,7 +169,7 @@ class RealFiles:
         # A file system without such a limit reports a total of 0.
         if usage.f_blocks and usage.f_bavail * usage.f_frsize < FULL_BELOW:
             return "is full"
-        return "has no free inodes" if usage.f_files and not usage.f_favail else ""
+        return "has no free inodes" if usage.f_files and usage.f_favail < FEWEST_INODES else ""
 
     def link(self, path: str) -> str:
         try:

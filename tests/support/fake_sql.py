@@ -23,6 +23,7 @@ class FakeSqlServer:
 
     def __init__(self, host: FakeHost, answer: Callable[[str, str], Answer]) -> None:
         self.answer = answer
+        self.error_text = b"refused"
         self.ran: list[tuple[str, str]] = []
         host.files.put(READINESS_FILE, '[client]\nuser = checker\npassword = "sesame"\n', 0o400)
         host.sockets["/run/mysqld/mysqld.sock"] = lambda: _Session(host, self)
@@ -47,6 +48,6 @@ class _Session(FakeSocket):
             return
         answer = self._server.answer(self._user, statement)
         if isinstance(answer, int):
-            self._pending += packet(1, b"\xff" + answer.to_bytes(2, "little") + b"#HY000refused")
+            self._pending += packet(1, b"\xff" + answer.to_bytes(2, "little") + b"#HY000" + self._server.error_text)
         elif answer is not None:
             self._pending += result_set(answer) if answer else packet(1, OK)

@@ -39,6 +39,7 @@ class ReadinessCheck:
         self._disk = DiskProbe(broker.env().directory)
         self._session: amqp.Session | None = None
         self._count_at = 0.0
+        self._user = ""
 
     def run(self, deadline: Deadline) -> None:
         """See :meth:`Daemon.check_readiness`."""
@@ -73,14 +74,16 @@ class ReadinessCheck:
         try:
             if self._session is None:
                 queue = f"quorate-probe-{broker.node()}-{os.urandom(6).hex()}"
-                self._session = amqp.Session(broker.host, broker.endpoint(), self._login(path), queue, deadline)
+                login = self._login(path)
+                self._user = login.username
+                self._session = amqp.Session(broker.host, broker.endpoint(), login, queue, deadline)
             self._session.round_trip(deadline)
         except amqp.Blocked as error:
             self._gauges["rabbitmq_alarm"] = 1
             raise OcfError(DEGRADED, error.detail) from None
         except amqp.Closed as error:
             self.close()
-            raise _explain(error) from None
+            raise _explain(error, self._user) from None
         except HealthCheckError as error:
             if error.timed_out:
                 raise HealthCheckError(f"No test message was confirmed: {error.detail}", timed_out=True) from None
@@ -95,10 +98,11 @@ class ReadinessCheck:
             raise Unverified(f"Messages are not verified: {error.reason}") from None
 
 
-def _explain(error: amqp.Closed) -> OcfError:
+def _explain(error: amqp.Closed, user: str) -> OcfError:
     if error.code in (amqp.ACCESS_REFUSED, amqp.NOT_ALLOWED):
         # Clients may have other accounts.
-        return Unverified(f"Messages are not verified: correct the account in credentials_file; {error.detail}")
+        fix = f"correct the account in credentials_file, or repair the user {user} with rabbitmqctl"
+        return Unverified(f"Messages are not verified: {fix}; {error.detail}")
     if error.code == amqp.INTERNAL_ERROR and error.method == amqp.OPEN:
         # RabbitMQ has given up restarting it (rabbit_reader:is_vhost_alive).
         return LocalFault(f"A virtual host is down on this broker: {error.detail}", BROKEN_SERVICE)

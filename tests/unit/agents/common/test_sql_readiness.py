@@ -44,6 +44,7 @@ class Database:
             "wsrep_ready": "ON",
         }
         self.data_nodes = "3"
+        self.reports: dict[str, Answer] = {}
         self.server = FakeSqlServer(self.host, self.answer)
         self.agent = self.create(ACTION)
 
@@ -56,6 +57,9 @@ class Database:
         if statement.startswith("INSERT"):
             self.replicated += self.replicates
             return self.write
+        for keyword, report in self.reports.items():
+            if keyword in statement:
+                return report
         if "wsrep_cluster_status" in statement:
             return [*self.status.items(), ("wsrep_replicated", str(self.replicated))]
         if "ready_data_nodes" in statement:
@@ -96,12 +100,11 @@ def test_write_that_is_not_replicated_is_not_enough(database: Database) -> None:
     ("step", "answer", "reason"),
     [
         ("write", 1290, "refuses writes: error 1290"),
-        ("write", 1205, "A lock blocks writes"),
+        ("write", 1205, "waiting for a lock, and no blocking session was found"),
         ("write", None, "within"),
         ("login", 1040, "error 1040"),
-        ("login", 1226, "test write"),
     ],
-    ids=["read_only", "read lock", "timeout", "max_connections", "earlier checks"],
+    ids=["read_only", "read lock", "timeout", "max_connections"],
 )
 def test_failed_write_is_not_ready_but_restarts_nothing(
     database: Database, step: str, answer: Answer, reason: str
@@ -169,3 +172,36 @@ def test_galera_gauges_keep_their_values_during_a_check(galera: Database) -> Non
     assess(galera.agent)
     assert seen[-1] == {"galera_primary": 1, "galera_cluster_size": 3, "galera_local_state": 4}
     assert set(galera.agent.gauges.values()) == {0}
+
+
+@pytest.mark.parametrize("code", [1045, 1226, 1820, 1969, 4151])
+@pytest.mark.parametrize("account", ["checker", "root"])
+def test_unusable_account_is_named_and_restarts_nothing(database: Database, account: str, code: int) -> None:
+    database.server.answer = lambda user, statement: code if user == account else database.answer(user, statement)
+    verdict = assess(database.agent)
+    assert (verdict.state, f"{account}@localhost" in verdict.reason) == (UNKNOWN, True)
+    assert database.monitor()[0] in (SUCCESS, DEGRADED)
+
+
+def test_piled_up_test_writes_are_not_a_broken_account(database: Database) -> None:
+    database.login = 1226
+    database.server.error_text = b"User 'checker' has exceeded the 'max_user_connections' resource (current value: 8)"
+    assert assess(database.agent).state == NOT_READY
+
+
+def test_lock_on_another_table_explains_only_the_clients_waits(database: Database) -> None:
+    waiter = ("2", "nova", "5", "Waiting for table metadata lock", "DELETE FROM b", "a")
+    database.reports = {
+        "metadata_lock": [("1", "SHARED_READ_ONLY", "a", "b"), ("malformed", "", "", "")],
+        "processlist": [("1", "backup", "41", "", "", ""), waiter],
+    }
+    assert "wait for session 1 on n1" in database.agent.hindrance()
+    database.write = 1205
+    assert "no blocking session" in assess(database.agent).reason
+    database.reports["metadata_lock"] = [("1", "BACKUP_FTWRL2", "", "")]
+    assert "wait for session 1 on n1" in assess(database.agent).reason
+
+
+def test_member_that_causes_flow_control_names_itself(galera: Database) -> None:
+    galera.write, galera.reports = None, {"flow_control": [("wsrep_flow_control_requested", "true")]}
+    assert assess(galera.agent).reason == "Flow control from n1 pauses all members"

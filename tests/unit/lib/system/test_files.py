@@ -51,7 +51,7 @@ def test_short_writes_are_continued(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         ((1000, 900), (10, 5), 0, ""),
         ((0, 0), (0, 0), 0, ""),
         ((1000, 2), (10, 5), 0, "is full"),
-        ((1000, 900), (10, 0), 0, "has no free inodes"),
+        ((1000, 900), (10, 1), 0, "has no free inodes"),
         ((1000, 900), (10, 5), os.ST_RDONLY, "is read-only"),
     ],
 )

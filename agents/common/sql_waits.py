@@ -1,0 +1,114 @@
+"""Ask a database server what its statements wait for. It is only read, and only after a failed write or for a status.
+
+:mod:`quorate.agents.common.sql_blockers` has the rules.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from quorate.agents.common.sql_blockers import APPLIER, Lock, RowWait, Session, find_blocker
+from quorate.agents.common.sql_monitor import SqlMonitor
+from quorate.lib.probes.mysql import SqlError
+from quorate.lib.system.deadline import Deadline
+
+# Seconds from which a client's wait is worth a report.
+LONG_WAIT = 3
+SESSIONS = (
+    "SELECT id, user, IFNULL(time, 0), state, LEFT(info, 16000), db FROM information_schema.processlist"
+    " WHERE id <> CONNECTION_ID()"
+)
+UNKNOWN_TABLE = 1109
+
+
+class Queries(NamedTuple):
+    """One kind of server's queries for the fields of :class:`Lock`, and optionally of :class:`RowWait`.
+
+    *commit_state* is the state of a session that cannot commit there.
+    """
+
+    commit_state: str
+    locks: str
+    row_waits: str = ""
+
+
+MARIADB = Queries(
+    "Waiting for certification",
+    "SELECT thread_id, SUBSTRING(lock_mode, 5), table_schema, table_name FROM information_schema.metadata_lock_info"
+    " WHERE lock_type IN ('Backup lock', 'Table metadata lock')",
+    "SELECT waiter.trx_mysql_thread_id, holder.trx_mysql_thread_id, REPLACE(lock_table, '`', '')"
+    " FROM information_schema.innodb_lock_waits JOIN information_schema.innodb_locks ON lock_id = requested_lock_id"
+    " JOIN information_schema.innodb_trx waiter ON waiter.trx_id = requesting_trx_id"
+    " JOIN information_schema.innodb_trx holder ON holder.trx_id = blocking_trx_id",
+)
+# NDB itself ends a wait for a row after TransactionDeadlockDetectionTimeout.
+NDB = Queries(
+    "Waiting for commit lock",
+    "SELECT processlist_id, lock_type, object_schema, object_name FROM performance_schema.metadata_locks"
+    " JOIN performance_schema.threads ON thread_id = owner_thread_id"
+    " WHERE lock_status = 'GRANTED' AND object_type IN ('GLOBAL', 'TABLE') AND processlist_id IS NOT NULL",
+)
+
+
+class Waits:
+    """Explains the waits on the server of *node*. No result contains text from a statement."""
+
+    def __init__(self, monitor: SqlMonitor, queries: Queries, node: str) -> None:
+        self._monitor = monitor
+        self._queries = queries
+        self._node = node
+
+    def of_clients(self, deadline: Deadline) -> str:
+        """Describe what has kept a statement waiting for LONG_WAIT seconds, or return "". Raises HealthCheckError.
+
+        Unless a statement waits, this is two cheap queries. The second fails if the account cannot see all sessions.
+        """
+        sessions = self._sessions(deadline)
+        slow = {session.id: session for session in sessions if session.statement and session.seconds >= LONG_WAIT}
+        waiters = [session for session in slow.values() if session.waits_for_table or session.waits_to_commit]
+        row_waits = [wait for wait in self._row_waits(deadline) if wait.waiter in slow]
+        return self._explain("Statements", waiters, sessions, row_waits, deadline) if waiters or row_waits else ""
+
+    def of_write(self, table: str, deadline: Deadline) -> str:
+        """Describe what has just kept a write to *table* from committing, or return "". Raises HealthCheckError.
+
+        A lock that only other clients wait for is no explanation, unless it holds up replication.
+        """
+        sessions = self._sessions(deadline)
+        waiters = [session for session in sessions if session.user == APPLIER and session.waits_for_table]
+        # The write may have left the process list, so these stand for it.
+        states = (self._queries.commit_state, "Waiting for table metadata lock")
+        waiters += [Session(0, "", 0, state, table) for state in states]
+        return self._explain("Writes", waiters, sessions, [], deadline)
+
+    def _explain(
+        self, subject: str, waiters: list[Session], sessions: list[Session], rows: list[RowWait], deadline: Deadline
+    ) -> str:
+        locks, obstacle = [], ""
+        try:
+            locks = [Lock(int(row[0]), *row[1:]) for row in self._rows(self._queries.locks, 4, (0,), deadline)]
+        except SqlError as error:
+            obstacle = "load the plugin metadata_lock_info" if error.code == UNKNOWN_TABLE else error.detail
+        if blocker := find_blocker(waiters, sessions, locks, rows):
+            return f"{subject} wait for {blocker.describe(self._node)}"
+        if obstacle:
+            return f"{subject} wait, and the server on {self._node} does not list its locks: {obstacle}"
+        if waiter := next((waiter for waiter in waiters if waiter.id and waiter.waits_for_table), None):
+            return f"Session {waiter.id} on {self._node} has waited {waiter.seconds} s for a table; no holder was found"
+        return ""
+
+    def _sessions(self, deadline: Deadline) -> list[Session]:
+        rows = self._rows(SESSIONS, 6, (0, 2), deadline)
+        return [Session(int(row[0]), row[1], int(row[2]), *row[3:]) for row in rows]
+
+    def _row_waits(self, deadline: Deadline) -> list[RowWait]:
+        rows = self._rows(self._queries.row_waits, 3, (0, 1), deadline) if self._queries.row_waits else []
+        return [RowWait(int(waiter), int(holder), table) for waiter, holder, table in rows]
+
+    def _rows(self, query: str, width: int, numbers: tuple[int, ...], deadline: Deadline) -> list[list[str]]:
+        """Return the rows that have *width* columns, with a natural number in each of the columns *numbers*."""
+        return [
+            row
+            for row in self._monitor.query(query, deadline)
+            if len(row) == width and all(row[column].isdecimal() and len(row[column]) <= 20 for column in numbers)
+        ]
