@@ -6,7 +6,7 @@ from quorate.agents.common.parameters import check_timeout_parameter, supervisio
 from quorate.agents.registry import SERVICE_CLASSES
 from quorate.lib.ocf import sentinel_client
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.declare import RUN_DIR, Action, Command, Parameter
+from quorate.lib.ocf.declare import RUN_DIR, Action, Command, Parameter, ServiceFile
 from quorate.lib.probes import haproxy
 from quorate.lib.probes.tcp import HealthCheckError, WrongParameterError
 from quorate.lib.rc import DEGRADED, SUCCESS, OcfError, Rc
@@ -14,6 +14,13 @@ from quorate.lib.rc import DEGRADED, SUCCESS, OcfError, Rc
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
+
+WRITER_STATE = ServiceFile(
+    "{run}/haproxy.writer",
+    purpose="The database server that HAProxy prefers. A new process reads it after a reload or a restart.",
+    lifetime="Until the proxies choose another server.",
+    if_lost="A new process uses the first usable server for about a second, until the sentinel corrects that.",
+)
 
 
 class Haproxy(Daemon):
@@ -24,7 +31,8 @@ class Haproxy(Daemon):
         "hung HAProxy is restarted. The sentinel uses that socket to take out a server that alone is not ready: it "
         "sets the weight to 0, and closes the sessions unless they are HTTP requests. It changes only backends that "
         "are named after an ocf:quorate agent, and leaves the states drain and maint to you. If no sentinel is "
-        "running, the monitor restores the weights."
+        "running, the monitor restores the weights. The sentinels also make all proxies stay with one database server "
+        "when another one returns."
     )
     parameters = (
         *supervision_parameters("haproxy.service"),
@@ -93,11 +101,38 @@ class Haproxy(Daemon):
         """Return HAProxy's view of the servers of all backends. Raises HealthCheckError."""
         return haproxy.read_servers(self.host, self.params.text("socket"), deadline)
 
-    def steer_traffic(self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline) -> None:
+    def steer_traffic(
+        self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline, writers: list[str | None] | None = None
+    ) -> str | None:
         from quorate.agents.network.steering import commands
 
-        for command in commands(self.servers(deadline), withdrawn, SERVICE_CLASSES):
-            if self.may_change(command):
-                if reply := haproxy.ask(self.host, self.params.text("socket"), command, deadline):
-                    raise HealthCheckError(f"HAProxy refused '{command}': {reply}")
-                self.log.info(f"{self.context.instance}: {command}")
+        servers = self.servers(deadline)
+        if changes := list(commands(servers, withdrawn, SERVICE_CLASSES)):
+            for command in changes:
+                self._send(command, deadline)
+            servers = self.servers(deadline)
+        databases = [server for server in servers if server.is_writer is not None and server.service in SERVICE_CLASSES]
+        return self._prefer_writer(databases, writers, deadline) if databases else None
+
+    def _prefer_writer(self, servers: list[haproxy.Server], peers: list[str | None] | None, deadline: Deadline) -> str:
+        from quorate.agents.network import writer
+        from quorate.lib.untrusted import is_plain_name
+
+        service, marked = servers[0].service, {server.name for server in servers if server.is_writer}
+        usable = list(filter(is_plain_name, writer.usable_nodes(servers)))
+        chosen = writer.choose(usable, min(marked, default=""), peers)
+        if marked != {chosen} - {""} and self.may_change("prefer another database server"):
+            # The new mark comes first, so that no client goes to a third server in between.
+            for name in filter(None, (chosen, *sorted(marked - {chosen}))):
+                self._send(f"set server {service}{haproxy.WRITER}/{name} weight {int(name == chosen)}", deadline)
+            try:
+                self.host.files.write(WRITER_STATE.path(), writer.state_file(service, chosen))
+            except OSError as error:
+                self.log.warning(f"{self.context.instance}: cannot save the preferred database server: {error}")
+        return chosen
+
+    def _send(self, command: str, deadline: Deadline) -> None:
+        if self.may_change(command):
+            if reply := haproxy.ask(self.host, self.params.text("socket"), command, deadline):
+                raise HealthCheckError(f"HAProxy refused '{command}': {reply}")
+            self.log.info(f"{self.context.instance}: {command}")

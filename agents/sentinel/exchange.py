@@ -51,6 +51,7 @@ def encode(
             report.withdrawn,
             None if report.ready_at == NEVER else round(now - report.ready_at, 3),
             report.port,
+            report.writer,
         ]
         for instance, report in reports.items()
     }
@@ -73,8 +74,9 @@ def decode(key: bytes, datagram: bytes, now: float) -> tuple[str, float, dict[st
                 bool(withdrawn),
                 NEVER if age is None else now - age,
                 int(rest[0]) if rest and rest[0] in range(65536) else 0,
+                rest[1] if rest[1:] and isinstance(rest[1], str) else None,
             )
-            # Version 0.2.0 sends no port, and a later one may append fields.
+            # Version 0.2.0 sends no port or writer, and a later one may append fields.
             for instance, (agent, state, reason, fault, withdrawn, age, *rest) in message["instances"].items()
         }
         view = {(str(agent), str(node)): bool(connects) for agent, node, connects in message.get("reaches", ())}

@@ -52,6 +52,7 @@ class Report(NamedTuple):
         agent: The name of the resource agent.
         ready_at: When the last successful check began.
         port: The TCP port on which the peers may test whether they reach the instance, or 0.
+        writer: A proxy's choice of a database server. See :func:`quorate.agents.network.writer.choose`.
     """
 
     agent: str
@@ -59,6 +60,7 @@ class Report(NamedTuple):
     withdrawn: bool = False
     ready_at: float = NEVER
     port: int = 0
+    writer: str | None = ""
 
 
 class Tracker:

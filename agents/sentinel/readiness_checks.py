@@ -133,6 +133,7 @@ class _Instance:
         self.wake = threading.Event()
         self.valid_until = now + MAX_OVERRUN
         self.port = 0
+        self.writer: str | None = ""
         self.works_since = now
         # The peers that cannot connect to it, and whether that is the only cause of its last failed check.
         self.witnesses: list[str] = []
@@ -141,7 +142,8 @@ class _Instance:
     def report(self, now: float) -> Report:
         if now > self.valid_until:
             return Report(self.record.agent, Verdict(UNKNOWN, "The readiness check has not returned"))
-        return self.tracker.report._replace(port=self.port if self.agent.ignores_empty_connections else 0)
+        port = self.port if self.agent.ignores_empty_connections else 0
+        return self.tracker.report._replace(port=port, writer=self.writer)
 
 
 class Readiness:
@@ -488,8 +490,10 @@ class Readiness:
 
     def _steer(self, instance: _Instance, withdrawn: frozenset[tuple[str, str]]) -> None:
         if instance.agent.steers_traffic and not self._configuration.unmanaged_reason(instance.record.instance):
+            with self._lock:
+                writers = [report.writer for report in self._peers_of(instance.record.instance)]
             try:
-                instance.agent.steer_traffic(withdrawn, Deadline(self._host.clock, 1.0))
+                instance.writer = instance.agent.steer_traffic(withdrawn, Deadline(self._host.clock, 1.0), writers)
             except (HealthCheckError, OcfError) as error:
                 self._log.warning(f"{instance.record.instance}: cannot steer traffic: {error}")
 

@@ -11,6 +11,10 @@ if TYPE_CHECKING:
 
 MAJORITY = "-majority"
 """The suffix of a database's second backend, which has only the servers of a majority component."""
+WRITER = "-writer"
+"""The suffix of a backend without traffic, in which a weight of 1 marks the database server that HAProxy prefers."""
+CHECK_USER = "haproxy"
+"""The database user of HAProxy's own check."""
 # The servers of an HTTP backend that are used if all checks fail.
 UNCHECKED = "unchecked:"
 MAX_REPLY = 1 << 22
@@ -25,9 +29,23 @@ class Server:
         check: The result of HAProxy's own last check, such as ``L7OK``.
         is_up: Whether it passes that check, and the operator has not taken it out.
         is_http: Whether HAProxy chooses a server for each request, instead of once for each connection.
+        is_writer: Whether it is the preferred database server. None if its service has no :data:`WRITER` backend.
+        account_error: The MySQL error for which the last check passed without learning the server's state, or 0.
     """
 
-    __slots__ = ("backend", "check", "is_http", "is_up", "name", "service", "sessions", "status", "weight")
+    __slots__ = (
+        "account_error",
+        "backend",
+        "check",
+        "is_http",
+        "is_up",
+        "is_writer",
+        "name",
+        "service",
+        "sessions",
+        "status",
+        "weight",
+    )
 
     def __init__(self, row: dict[str, str]) -> None:
         self.backend, self.name, self.status = row["# pxname"], row["svname"], row["status"]
@@ -38,6 +56,16 @@ class Server:
         self.is_http = row.get("mode") == "http"
         # A server with a weight of 0 stays UP. DRAIN is always the operator's doing.
         self.is_up = self.status.startswith("UP")
+        self.is_writer: bool | None = None
+        self.account_error = _account_error(row.get("last_chk", ""))
+
+
+def _account_error(description: str) -> int:
+    """Decode the ``on-success`` text of the rendered check: ``error:`` and the rest of an error packet in hex."""
+    try:
+        return int.from_bytes(bytes.fromhex(description.partition("reply:error:")[2][:4]), "little")
+    except ValueError:
+        return 0
 
 
 def ask(host: Host, socket: str, command: str, deadline: Deadline) -> str:
@@ -59,4 +87,7 @@ def read_servers(host: Host, socket: str, deadline: Deadline) -> list[Server]:
         servers = [Server(dict(zip(heading, row, strict=False))) for row in rows]
     except (KeyError, ValueError):
         raise HealthCheckError(f"{socket} sent invalid statistics: {reply[:60]}") from None
-    return [server for server in servers if not server.name.startswith(UNCHECKED)]
+    marks = {(server.backend, server.name): bool(server.weight) for server in servers}
+    for server in servers:
+        server.is_writer = marks.get((server.service + WRITER, server.name))
+    return [server for server in servers if not (server.name.startswith(UNCHECKED) or server.backend.endswith(WRITER))]

@@ -77,7 +77,7 @@ def test_second_primary_component(lab: Lab, password: str, seen_running: bool) -
         write(lab, "n2", password, 50)
         assert_critical(lab, "n1")
         through_proxy = f"MYSQL_PWD={password} mariadb -h 127.0.0.1 -P 3307 -u {DATABASE} -NBe 'SELECT @@hostname'"
-        assert [shell(lab, node, through_proxy) for node in lab.nodes] == ["n2"] * 3
+        assert {shell(lab, node, through_proxy) for node in lab.nodes} in ({"n2"}, {"n3"})
         if not seen_running:
             shell(lab, "n1", "systemctl stop mariadb")
     assert rebuild(lab, "n1") == 20

@@ -218,7 +218,6 @@ def test_clients_without_an_account_cannot_block_the_proxy(systemd_sandbox: Sand
     node = systemd_sandbox
     install(node)
     node.sh("galera_new_cluster; systemctl start haproxy")
-    wait_for_check(node, "galera", "DOWN,L7RSP")
     node.sh("mariadb < /etc/quorate/accounts.sql")
     wait_for_check(node, "galera", "UP,L7OK")
     node.sh(python(SLOW_CLIENTS), user="nobody")

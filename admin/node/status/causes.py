@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status.model import CLUSTER, Row, Verdict
+from quorate.admin.node.status.model import CLUSTER, HINDERED, Row, Verdict
 from quorate.admin.node.status.observation import Observation
 from quorate.admin.node.status.observe import is_foreign_proxy
 from quorate.admin.node.status.traffic import DATABASES, records_by_alias, servers_in_use
@@ -48,10 +48,11 @@ def with_root_causes(
     out_of_use = {node.name for node in view.nodes if node.unclean or node.standby or not node.online}
     in_maintenance = {node.name for node in view.nodes if node.maintenance}
     unfenced = [row for row in rows if (row.resource, row.pacemaker) == (CLUSTER, "unclean")]
+    hindered = [row for row in rows if (row.resource, row.pacemaker) == (CLUSTER, HINDERED)]
 
     def explains(other: Row, row: Row) -> bool:
         """Whether the failure of *other*, whose service *row* needs, reaches *row*."""
-        service, observation = agents[other.resource], observations.get(row.node)
+        service, observation = agents[other.concerns or other.resource], observations.get(row.node)
         if service == _PROXY:
             return other.node == row.node
         if other.resource in unavailable:
@@ -75,7 +76,7 @@ def with_root_causes(
         return [other for other in failing if other.resource in retried and agents[other.resource] in earlier]
 
     def root_of(row: Row) -> Row:
-        if row.verdict is Verdict.CRITICAL or row.resource in disabled or row.node in out_of_use:
+        if row.verdict is Verdict.CRITICAL or row.resource in (CLUSTER, *disabled) or row.node in out_of_use:
             return row
         # Pacemaker starts no resource that requires fencing, which is the default, while a node is unclean.
         if unfenced and _waits_to_start(view, row) and row.node not in in_maintenance:
@@ -85,7 +86,10 @@ def with_root_causes(
             causes = [other for other in failing if other.resource in targets and other.node == row.node]
         else:
             needed = [
-                other for name in needs(agents[row.resource]) for other in failing if agents[other.resource] == name
+                other
+                for name in needs(agents[row.resource])
+                for other in (*failing, *hindered)
+                if agents[other.concerns or other.resource] == name
             ]
             causes = [candidate for candidate in needed if explains(candidate, row)] or awaited_by(row)
         return root_of(causes[0]) if causes else row

@@ -12,6 +12,8 @@ from quorate.lib.untrusted import is_plain_name, printable
 
 CLUSTER = "(cluster)"
 """The *resource* of a row that is about a node or the whole cluster."""
+HINDERED = "hindered"
+"""The *pacemaker* state of such a row if an instance is ready, but some of its clients are held up."""
 
 
 class Verdict(IntEnum):

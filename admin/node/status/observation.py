@@ -33,13 +33,16 @@ class Evidence(StrEnum):
 class Backend:
     """HAProxy's view of one *server* in the backend *name*, which offers the agent *service*.
 
-    *problem* is why the server gets no new connections, such as ``DOWN (L4TOUT)``, or "".
+    *problem* is why the server gets no new connections, such as ``DOWN (L4TOUT)``, or "". For *is_writer* and
+    *account_error*, see :class:`quorate.lib.probes.haproxy.Server`.
     """
 
     name: str
     service: str
     server: str
     problem: str = ""
+    is_writer: bool = False
+    account_error: int = 0
 
 
 @dataclass(frozen=True)
@@ -60,6 +63,7 @@ class Check:
         cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
         missing_safeguard: A protection that it should have and lacks, although clients can use it.
         unreplicated: Describes the queues of a broker's cluster that have too few replicas.
+        hindrance: What holds up some of its clients, such as a lock on one table.
         backends: The servers of an HAProxy, in the order of its configuration.
     """
 
@@ -79,6 +83,7 @@ class Check:
     missing_safeguard: str = ""
     unreplicated: str = ""
     backends: list[Backend] = field(default_factory=list)
+    hindrance: str = ""
 
 
 @dataclass(frozen=True)
@@ -118,7 +123,10 @@ _CHECK = {
     "answers": (bool, type(None)),
     "peers": {str: bool},
     "members": [str],
-    "backends": [dict.fromkeys(("name", "service", "server", "problem"), str)],
+    "backends": [
+        {**dict.fromkeys(("name", "service", "server", "problem"), str), "is_writer": bool, "account_error": int}
+    ],
+    "hindrance": str,
 }
 _OBSERVATION = {
     **dict.fromkeys(("node", "crm_mon", "error"), str),

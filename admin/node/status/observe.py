@@ -253,6 +253,8 @@ def check(agent: Daemon, node: Node, missing: Collection[str] = (), *, brief: bo
         yield (result := result if full.late else full)
     if not result.answers:
         return
+    if (result.unverified or not result.problem) and (hindrance := _hindrance(agent)):
+        yield (result := replace(result, hindrance=redact(hindrance)))
     if isinstance(agent, Clustered):
         # Without a membership, the instance is only left out of the comparison.
         with suppress(HealthCheckError, OcfError, OSError):
@@ -316,7 +318,16 @@ def _backend(server: haproxy.Server) -> Backend:
     problem = ("" if server.weight else "weight 0") if server.is_up else server.status
     if problem.startswith("DOWN"):
         problem = f"DOWN ({server.check.removeprefix('* ')})"
-    return Backend(server.backend, server.service, server.name, problem)
+    return Backend(server.backend, server.service, server.name, problem, bool(server.is_writer), server.account_error)
+
+
+def _hindrance(agent: Daemon) -> str:
+    try:
+        return agent.hindrance()
+    except SqlError as error:
+        return f"Cannot list the waiting sessions: {error.detail}"
+    except (HealthCheckError, OcfError):
+        return ""
 
 
 def _check_foreign_proxy(host: Host, deadline: Deadline) -> Iterator[Check]:

@@ -15,7 +15,7 @@ from quorate.admin.node.doctor.resources import QUORATE
 from quorate.admin.node.status import traffic
 from quorate.admin.node.status.causes import with_root_causes
 from quorate.admin.node.status.indirect import Symptom
-from quorate.admin.node.status.model import CLUSTER, Report, Row, Verdict, cluster_row, for_command
+from quorate.admin.node.status.model import CLUSTER, HINDERED, Report, Row, Verdict, cluster_row, for_command
 from quorate.admin.node.status.observation import PACEMAKER_DOWN, Check, Observation, Readiness
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
@@ -70,6 +70,7 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
         resource_rows = _with_divergence(resource_rows, resource, by_node)
         rows += [
             *resource_rows,
+            *_hindrance_rows(resource, observations),
             *_safeguard_rows(resource, observations),
             *_membership_rows(resource, resource_rows, by_node),
         ]
@@ -130,6 +131,15 @@ def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[st
         if symptom.resource == resource and not (own and resource in own.checks and not own.checks[resource].late):
             symptoms.setdefault(symptom.node, symptom)
     return symptoms
+
+
+def _hindrance_rows(resource: str, observations: Sequence[Observation]) -> Iterator[Row]:
+    """Yield a warning for each instance on which some clients wait. Its own row stays OK, because it is ready."""
+    for observation in observations:
+        if resource in observation.checks and (cause := observation.checks[resource].hindrance):
+            advice = "a restart does not help; see 'Find out why the database waits' in the health guide"
+            row = cluster_row(HINDERED, Verdict.WARNING, f"{resource}: {cause}", advice, observation.node)
+            yield replace(row, concerns=resource)
 
 
 def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Iterator[Row]:

@@ -9,7 +9,9 @@ from quorate.admin.node.doctor.resources import QUORATE
 from quorate.admin.node.status.model import Row, Verdict, cluster_row, for_command
 from quorate.admin.node.status.observation import Backend, Observation, Records
 from quorate.admin.node.status.observe import is_foreign_proxy
+from quorate.agents.common.sql_readiness import REPAIR
 from quorate.lib.cluster.crm_mon import ClusterStatus
+from quorate.lib.probes.haproxy import CHECK_USER
 
 DATABASES = ("galera", "ndb-sql")
 """The agents for which a proxy uses one server at a time."""
@@ -27,13 +29,15 @@ def _servers(observation: Observation) -> dict[str, list[Backend]]:
 def servers_in_use(observation: Observation) -> dict[str, list[str]]:
     """Return the nodes to which the node's HAProxy sends new connections, by the name of the backend's service.
 
-    For a database, that is the first usable server of its majority backend, or else of its main one, as in the
-    haproxy.cfg that ``quorate config render`` writes.
+    For a database, that is the chosen or else the first usable server of its majority backend, or else of its main
+    one, as in the haproxy.cfg that ``quorate config render`` writes.
     """
     used = {}
     for service, servers in _servers(observation).items():
         usable = [
-            server.server for server in sorted(servers, key=lambda server: server.name == service) if not server.problem
+            server.server
+            for server in sorted(servers, key=lambda server: (server.name == service, not server.is_writer))
+            if not server.problem
         ]
         used[service] = usable[:1] if service in DATABASES else usable
     return used
@@ -90,7 +94,33 @@ def warnings(view: ClusterStatus, rows: Sequence[Row], observations: Sequence[Ob
     agents = {instance.resource: instance.agent for instance in view.instances}
     ready = {(agents[row.resource], row.node) for row in rows if row.resource in agents and not row.verdict}
     problems = [*_proxy_problems(ready, observations), *_steering_problems(view, ready, observations)]
-    return [cluster_row("misrouted", Verdict.WARNING, *problem) for problem in problems]
+    misrouted = [cluster_row("misrouted", Verdict.WARNING, *problem) for problem in problems]
+    usable = (row for row in rows if row.resource in agents and row.verdict in (Verdict.OK, Verdict.UNKNOWN))
+    available = {agents[row.resource] for row in usable}
+    return [*_proxies_without_server(available, observations), *_refused_checks(observations), *misrouted]
+
+
+def _proxies_without_server(available: set[str], observations: Sequence[Observation]) -> Iterator[Row]:
+    """Consider only the *available* agents. Any other makes the verdict CRITICAL already, with a better cause."""
+    for observation in observations:
+        for service, servers in _servers(observation).items():
+            if QUORATE + service in available and all(server.problem for server in servers):
+                states = ", ".join(f"{server.server} {server.problem}" for server in servers if server.name == service)
+                cause = f"Its HAProxy has no usable {service} server: {states}"
+                advice = "read the reason for each server's state on {node}: journalctl -u haproxy"
+                yield cluster_row("no server", Verdict.CRITICAL, cause, advice, observation.node)
+
+
+def _refused_checks(observations: Sequence[Observation]) -> Iterator[Row]:
+    for observation in observations:
+        for service, servers in _servers(observation).items():
+            if refusing := {server.server: server.account_error for server in servers if server.account_error}:
+                cause = (
+                    f"HAProxy's check account '{CHECK_USER}' gets error {min(refusing.values())} from {service} on "
+                    f"{', '.join(sorted(refusing))}, so it sends clients there without knowing the server's state"
+                )
+                advice = f"{REPAIR} on {for_command(min(refusing), 'that server')}"
+                yield cluster_row("unchecked", Verdict.WARNING, cause, advice, observation.node)
 
 
 def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observation]) -> Iterator[tuple[str, str, str]]:
@@ -103,7 +133,7 @@ def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observat
         }
         if len(set(chosen.values())) > 1:
             choices = ", ".join(f"{node} uses {server}" for node, server in chosen.items())
-            advice = "if this lasts, compare haproxy.cfg on the nodes, and check the network between them"
+            advice = "if this lasts, check the sentinels, each node's haproxy.cfg, and the network between the nodes"
             yield f"The proxies use different {service} servers, so writes can conflict: {choices}", advice, ""
     for observation in observations:
         for service, servers in _servers(observation).items():

@@ -9,13 +9,13 @@ from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import configuration, shell
 from quorate.admin.workstation.deploy.pacemaker import Pacemaker
 from quorate.admin.workstation.nodeconfig import database, rabbitmq
-from quorate.admin.workstation.nodeconfig.mysql_check import CHECK_USER
 from quorate.admin.workstation.nodeconfig.render import Rendered
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed
+from quorate.lib.probes.haproxy import CHECK_USER
 
 UPGRADE_TIMEOUT = 120.0
 """Seconds for a database server to finish starting. The upgrade of its system tables takes about ten."""
@@ -75,7 +75,7 @@ class Accounts:
         self._rendered = rendered
 
     def create(self) -> None:
-        """Create the missing databases and accounts. No password of an existing account is changed."""
+        """Create the missing databases and accounts. Of the existing accounts, only those of the checks are reset."""
         # A server that has started may still be joining, or be waiting for its promotion.
         self._pacemaker.wait("the database to accept the accounts", self._create_in_database)
         self._pacemaker.wait("the broker to accept the account", self._create_in_broker)

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from quorate.admin.workstation.nodeconfig import durable, tls
 from quorate.admin.workstation.nodeconfig.certificates import Authority
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
-from quorate.admin.workstation.nodeconfig.mysql_check import CHECK_CONNECTIONS, CHECK_USER
+from quorate.admin.workstation.nodeconfig.mysql_check import CHECK_CONNECTIONS
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Deployed, Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
@@ -19,6 +19,7 @@ from quorate.agents.common.clustered import parse_peers
 from quorate.cib.topology.model import GALERA_TLS_MODES
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lib.errors import Problem
+from quorate.lib.probes.haproxy import CHECK_USER
 from quorate.lib.rc import OcfError
 from quorate.lib.system.addresses import bracketed, numeric, split_port
 

@@ -10,6 +10,8 @@ from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS, majority_ch
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK, PROXY_CERTIFICATE, Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.agents.network.haproxy import WRITER_STATE
+from quorate.agents.network.writer import BACKEND_ID
 from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import excludes
 
@@ -72,6 +74,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         settings=settings,
         limits=_limits(settings["maxconn"], listeners),
         checks=CHECKS,
+        writer_id=BACKEND_ID,
+        writer_state=WRITER_STATE.path(),
         majority=majority_check(galera_members) if galera_members > 1 else None,
         database_address=database_address,
         addresses=addresses,

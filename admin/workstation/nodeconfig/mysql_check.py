@@ -11,7 +11,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-CHECK_USER = "haproxy"
+from quorate.lib.probes.haproxy import CHECK_USER
+
 CHECK_CONNECTIONS = 32
 """The limit for each proxy's account. A check needs one, but each check of a hung server may leave one behind."""
 
@@ -19,8 +20,8 @@ CHECK_CONNECTIONS = 32
 _CAPABILITIES = 0x00000001 | 0x00000200 | 0x00008000
 _CLIENT_PLUGIN_AUTH = 0x00080000
 _NATIVE = "mysql_native_password"
-# Replies to the login: error 1226 (ER_USER_LIMIT_REACHED), and the request for the second method in accounts.sql.
-_ACCOUNT_FULL, _PASSWORD_WAS_SET = "^......02FFCA04", "^......02FE"
+# Errors that clients get too: too many connections, Galera is not ready, and shutdown in progress.
+_SERVER_ERRORS = "|".join(code.to_bytes(2, "little").hex().upper() for code in (1040, 1047, 1053))
 
 
 @dataclass(frozen=True)
@@ -28,14 +29,14 @@ class StatusCheck:
     """A check of the status *variable* on a server whose greeting names the authentication *plugin*.
 
     *healthy* is a regular expression for the value's length byte and text, in upper-case hex as HAProxy matches it.
-    *no_verdict* is one for the replies to the login that another user of the account can cause.
     """
 
     plugin: str
     variable: str
     healthy: str
-    no_verdict: str
 
+    no_verdict: ClassVar[str] = f"0000..FF(?!{_SERVER_ERRORS})....23|^......02FE"
+    """A regular expression for an error packet that concerns only the check's account, or another login method."""
     quit: ClassVar[bytes] = b"\x01\x00\x00\x00\x01"
     """The COM_QUIT packet."""
 
@@ -61,9 +62,9 @@ class StatusCheck:
 
 CHECKS = {
     # Synced (4), or Donor/Desynced (2): a donor may be the only node still serving.
-    "galera": StatusCheck(_NATIVE, "wsrep_local_state", "01(34|32)", f"{_ACCOUNT_FULL}|{_PASSWORD_WAS_SET}"),
+    "galera": StatusCheck(_NATIVE, "wsrep_local_state", "01(34|32)"),
     # Any number but 0. MySQL 9 has removed mysql_native_password.
-    "ndb-sql": StatusCheck("caching_sha2_password", "Ndb_number_of_ready_data_nodes", "0[1-3]3[1-9]", _ACCOUNT_FULL),
+    "ndb-sql": StatusCheck("caching_sha2_password", "Ndb_number_of_ready_data_nodes", "0[1-3]3[1-9]"),
 }
 
 

@@ -291,8 +291,8 @@ def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secre
     return {
         section: {
             "connection": f"mysql+pymysql://{login}@{server}/{name}?charset=utf8&connect_timeout=5{options}",
-            # Pooled connections return to the active server within this time after a failback.
-            "connection_recycle_time": "300",
+            # Pooled connections leave a server that is no longer the writer within this time, between two requests.
+            "connection_recycle_time": "30",
             # By default, a worker is blocked for 100 s while the database is down.
             "max_retries": "2",
             "retry_interval": "1",

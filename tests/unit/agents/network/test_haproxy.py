@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 import socket
 import subprocess
 import tempfile
@@ -12,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from quorate.agents.network.haproxy import Haproxy
+from quorate.agents.network.writer import BACKEND_ID
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.watch_records import SOCKET
 from quorate.lib.probes import haproxy
@@ -74,12 +77,15 @@ class Proxy:
 
     def __init__(self, directory: str) -> None:
         self.directory, self.host, self.log = directory, RealHost(), RecordingLog()
+        self.master = 0
         params = Params(Haproxy.parameters, {"socket": f"{directory}/admin"})
         self.agent = Haproxy(context(self.host, "readiness", log=self.log), params)
 
     def configuration(self) -> str:
         base = self.directory
         servers = "".join(f" server {n} {base}/{n} check inter 1h{' backup' * (n != 'n1')}\n" for n in NODES)
+        marks = "".join(f" server {n} 127.0.0.1:1 weight 0\n" for n in NODES)
+        preferences = "".join(f" use-server {n} if {{ srv_uweight(galera-writer/{n}) gt 0 }}\n" for n in NODES)
         return (
             f"global\n maxconn 50\n stats socket {base}/admin level admin\n"
             "defaults\n mode tcp\n timeout connect 1m\n timeout client 1m\n timeout server 1m\n"
@@ -89,7 +95,9 @@ class Proxy:
             )
             + f"listen galera\n bind {base}/client\n"
             f" use_backend galera-majority if {{ nbsrv(galera-majority) gt 0 }}\n{servers}"
-            f"backend galera-majority\n{servers}"
+            f"backend galera-majority\n{preferences}{servers}"
+            f"backend galera-writer\n id {BACKEND_ID}\n load-server-state-from-file local\n"
+            f" server-state-file-name {base}/haproxy.writer\n{marks}"
             f"backend other\n{servers} server unchecked:n1 {base}/n1 backup\n"
             f"frontend count\n mode http\n bind {base}/count\n"
             " http-request return status 200 hdr node %[nbsrv(galera-majority)]\n"
@@ -138,14 +146,15 @@ def proxy() -> Iterator[Proxy]:
     with tempfile.TemporaryDirectory() as directory:
         result, config = Proxy(directory), Path(directory, "haproxy.cfg")
         config.write_text(result.configuration())
-        with subprocess.Popen([BINARY, "-db", "-f", config]) as process:
+        with subprocess.Popen([BINARY, "-W", "-db", "-f", config]) as process:
             try:
                 while not Path(directory, "admin").exists() or not _answers(result):
                     assert process.poll() is None
                     time.sleep(0.02)
+                result.master = process.pid
                 yield result
             finally:
-                process.kill()
+                process.terminate()
 
 
 def _answers(proxy: Proxy) -> bool:
@@ -223,3 +232,20 @@ def test_the_last_server_that_the_operator_has_left_keeps_its_traffic(proxy: Pro
         for node in ("n2", "n3"):
             proxy.ask(f"set server {backend}/{node} state {state}")
     assert (proxy.withdraw("n1"), proxy.answer()) == ([], "n1")
+
+
+def test_writer_stays_after_a_return_and_a_reload(proxy: Proxy, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate.lib.ocf.declare.RUN_DIR", proxy.directory)
+    assert proxy.agent.steer_traffic(frozenset({("galera", "n1")}), proxy.deadline(), ["n1", "n1"]) == "n2"
+    proxy.agent.steer_traffic(frozenset(), proxy.deadline(), ["n2", ""])
+    assert proxy.answer() == "n2"
+    # Only the old process has this weight.
+    proxy.ask("set server other/n1 weight 0")
+    os.kill(proxy.master, signal.SIGUSR2)
+    deadline = proxy.deadline()
+    while not _answers(proxy) or not proxy.view("other")["n1"][1]:
+        assert not deadline.passed()
+        time.sleep(0.1)
+    assert proxy.answer() == "n2"
+    proxy.ask("set server galera-majority/n2 health down")
+    assert proxy.answer() == "n1"

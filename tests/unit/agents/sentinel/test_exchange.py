@@ -133,7 +133,7 @@ def test_malformed_datagram_does_not_stop_the_sentinel(pair: Pair, body: str) ->
 
 def test_later_version_may_add_fields_and_states() -> None:
     body = '{"node": "n2", "time": 0, "new": 1, "instances": {"db": ["galera", "new", "", "", false, null, 0, 7]}}'
-    assert decode(KEY, signed(body), 0)[2] == {"db": Report("galera", Verdict(UNKNOWN))}
+    assert decode(KEY, signed(body), 0)[2] == {"db": Report("galera", Verdict(UNKNOWN), writer=None)}
 
 
 def test_flood_is_read_in_batches(pair: Pair) -> None:

@@ -68,6 +68,7 @@ class Node:
         self.may_return.set()
         self.checks, self.port = 0, 3306
         self.avoided: frozenset[tuple[str, str]] | None = None
+        self.writers: list[str | None] | None = None
         self.log, self.pacemaker = RecordingLog(), Pacemaker(name)
         self.pacemaker.node()
         self.readiness = Readiness(RealHost(), self.log, self.load, self.pacemaker, PEERS, port)
@@ -87,10 +88,13 @@ class Node:
                 if node.error:
                     raise node.error
 
-            def steer_traffic(self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline) -> None:
+            def steer_traffic(
+                self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline, writers: list[str | None] | None = None
+            ) -> str:
                 if node.steering_error:
                     raise node.steering_error
-                node.avoided = withdrawn
+                node.avoided, node.writers = withdrawn, writers
+                return node.pacemaker.name
 
             def listens_on(self) -> tuple[str, int]:
                 return "127.0.0.1", node.port
@@ -342,3 +346,7 @@ def test_unreachable_instance_is_withdrawn_and_its_node_is_marked(site: Site, mo
         assert (site.n2.view()["reason"], site.reported) == ("Unreachable: n2 and n3 cannot connect to it", [])
         with socket.create_server((PEERS["n1"], site.n1.port), backlog=4096):
             site.until(lambda: not site.n2.avoided and not site.n1.pacemaker.is_marked)
+
+
+def test_each_proxy_learns_the_writer_that_the_other_has_chosen(site: Site) -> None:
+    site.until(lambda: (site.n1.writers, site.n2.writers) == (["n2"], ["n1"]))

@@ -158,3 +158,25 @@ def test_keystone_waits_for_brokers_whose_starts_fail(failed: str, expected: lis
     view += f'<nodes><node name="n1" online="true"/></nodes><resources>{"".join(stopped)}</resources><failures>'
     view += f'<failure op_key="{failed}_start_0" node="n1" exitcode="1" exitreason="It fails"/></failures></r>'
     assert sorted(roots(build_report([Observation("n1", view, {"keystone": DEAD, "rabbitmq": DEAD})]))) == expected
+
+
+def test_a_table_lock_is_the_cause_although_the_database_is_ready() -> None:
+    result = report({"galera on n1": replace(WORKS, hindrance="A lock"), "nova-api": FAILS})
+    assert result.summary == "CRITICAL: n1: galera: A lock; no usable instance of nova-api"
+
+
+def test_a_proxy_without_a_server_is_critical() -> None:
+    row = report({"haproxy on n2": proxy(**dict.fromkeys(NODES, "DOWN (L7RSP)"))}).problems[0]
+    assert (row.verdict, row.node) == (Verdict.CRITICAL, "n2")
+
+
+def test_the_proxys_refused_account_is_named() -> None:
+    servers = [replace(server, account_error=4151) for server in proxy().backends if server.service == "galera"]
+    (row,) = report({"haproxy on n2": replace(WORKS, backends=servers)}).problems
+    assert (row.verdict, "'haproxy'" in row.cause, "accounts.sql" in row.next_step) == (Verdict.WARNING, True, True)
+
+
+@pytest.mark.parametrize(("problem", "expected"), [("", "uses n3"), ("DOWN", "uses n1; n3 DOWN")])
+def test_the_chosen_writer_is_used_while_it_works(problem: str, expected: str) -> None:
+    servers = [replace(server, is_writer=server.server == "n3") for server in proxy(n3=problem).backends]
+    assert report({"haproxy": replace(WORKS, backends=servers)}).backends["galera"]["n1"] == expected

@@ -38,7 +38,9 @@ def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
     assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
     assert re.findall(r"server \w ([\d.]+):5672", api[HAPROXY]) == ["192.0.2.1", "192.0.2.2"]
     for each in (database, api):
-        assert re.findall(r"server (\w) \S+:3306.*?(backup)?\n", each[HAPROXY]) == [("a", ""), ("b", "backup")] * 2
+        assert (
+            re.findall(r"server (\w) \S+:3306 check.*?(backup)?\n", each[HAPROXY]) == [("a", ""), ("b", "backup")] * 2
+        )
 
 
 def test_database_is_on_the_internal_address_only_if_a_client_has_no_proxy() -> None:
@@ -97,6 +99,12 @@ def test_ndb_gets_durable_commits_and_no_galera_options() -> None:
     assert "nova" in node[DURABLE_COMMIT]
     assert "plugin=quorate_ndb_durable" in node[NOVA]
     assert CHECKS["ndb-sql"].row in node[HAPROXY]
+
+
+@pytest.mark.parametrize(("code", "passes"), [(1045, True), (1820, True), (4151, True), (1040, False), (1047, False)])
+def test_only_an_error_that_clients_get_too_fails_the_proxys_check(code: int, passes: bool) -> None:
+    reply = b"\x09\0\0\2\xff" + code.to_bytes(2, "little") + b"#HY000"
+    assert bool(re.search(CHECKS["galera"].no_verdict, reply.hex().upper())) == passes
 
 
 def test_ndb_check_requires_a_ready_data_node() -> None:
