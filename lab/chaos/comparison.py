@@ -1,7 +1,7 @@
 """The scenario group ``comparison``: six faults that suit any set of agents, judged by what the clients see.
 
-The SQL clients use HAProxy and the queue is mirrored, as for the services on Debian 12. Every fault hits the first
-node, whose database server HAProxy prefers. With other agents, the RPC clients have oslo.messaging's defaults.
+The SQL clients use HAProxy and the queue is mirrored, as for the services on Debian 12. Every fault hits the
+node whose database server HAProxy prefers. With other agents, the RPC clients have oslo.messaging's defaults.
 """
 
 from __future__ import annotations
@@ -10,12 +10,13 @@ from quorate.lab import faults
 from quorate.lab.chaos.scenario import MIRRORED, Scenario
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.disk import HungDisk
+from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.faults.unready import READ_LOCK
 from quorate.lab.workloads.rpc import RPC
 
-_FIRST_NODE = (1,)
+_WRITER_NODE = (WRITER,)
 _DATABASE = ("sql-proxy", "nova-api")
 _EVERYTHING = ("sql-set", MIRRORED, "nova-api")
 """Without ``sql-proxy``, whose clients stand for services on the nodes, and would lose their power too."""
@@ -27,10 +28,10 @@ def _scenario(name: str, fault: Fault, workloads: tuple[str, ...], hold: float =
 
 COMPARISON = (
     # An audited scenario first repairs what the total outage of the previous round has damaged.
-    _scenario("database-crash", Signal("KILL", "galera", _FIRST_NODE), _DATABASE, audit=True),
+    _scenario("database-crash", Signal("KILL", "galera", _WRITER_NODE), _DATABASE, audit=True),
     _scenario("locking-backup", READ_LOCK, _DATABASE, 30),
-    _scenario("hung-disk", HungDisk("galera", _FIRST_NODE), _DATABASE, 30),
-    _scenario("broker-crash", Signal("KILL", "rabbitmq", _FIRST_NODE), (MIRRORED, RPC)),
-    _scenario("power-off", PowerFault("power-off", _FIRST_NODE), (*_DATABASE, MIRRORED, RPC), 60),
+    _scenario("hung-disk", HungDisk("galera", _WRITER_NODE), _DATABASE, 30),
+    _scenario("broker-crash", Signal("KILL", "rabbitmq", _WRITER_NODE), (MIRRORED, RPC)),
+    _scenario("power-off", PowerFault("power-off", _WRITER_NODE), (*_DATABASE, MIRRORED, RPC), 60),
     _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, 5),
 )

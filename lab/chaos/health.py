@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.during_fault import ClientsRecover, GivesVerdict, NamesCause
 from quorate.lab.faults import unready
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.disk import HungDisk
+from quorate.lab.faults.helpers import WRITER
 
 _WRITES = ("sql-proxy", "nova-api")
 _QUEUES = ("queue-mirrored", "queue-quorum")
@@ -29,10 +32,23 @@ def _scenario(
     )
 
 
+def _waiting(fault: Fault, workloads: tuple[str, ...], cause: str, hold: float) -> Scenario:
+    """Return a scenario in which some clients have to wait until the fault ends."""
+    return replace(_scenario(fault, workloads, hold=hold), checkers=(NamesCause((cause,)),))
+
+
+_SESSION = r"wait for session \d+ on \S+ \(user root, "
 HEALTH = (
-    _scenario(unready.BACKUP, _WRITES, r"galera on \S+: .*\block", everywhere=True),
+    _scenario(unready.BACKUP, _WRITES, f"{_SESSION}FLUSH TABLES WITH READ LOCK", everywhere=True),
+    replace(
+        _waiting(unready.TABLE_LOCK, _WRITES, f"{_SESSION}LOCK TABLES READ on nova_api.flavors", hold=80),
+        uninterrupted=("sql-proxy",),
+    ),
+    _waiting(unready.COPYING_ALTER, ("sql-proxy",), f"{_SESSION}ALTER TABLE on chaos_alter.copied", hold=20),
+    _scenario(unready.LOCKED_CHECK_ACCOUNT, _WRITES, "account 'haproxy' gets error 4151", hold=10, everywhere=True),
+    _scenario(unready.RETURNING_WRITER, ("sql-proxy",), hold=10, everywhere=True),
     _scenario(unready.READ_ONLY_WITHOUT_RESTART, _WRITES, r"galera on \S+: .*read.only", everywhere=True),
-    _scenario(HungDisk("galera", (1,)), _WRITES, r"galera on \S+: .*\bdisk", hold=30),
+    _scenario(HungDisk("galera", (WRITER,)), _WRITES, r"galera on \S+: .*\bdisk", hold=30),
     _scenario(HungDisk("rabbitmq", (3,)), _QUEUES, r"rabbitmq on \S+: .*\bdisk", hold=30),
     _scenario(unready.HUNG_PROXY, _WRITES, r"haproxy on \S+: "),
     _scenario(unready.CRASHED_VHOST, _QUEUES, r"rabbitmq on \S+: .*virtual host.* down"),

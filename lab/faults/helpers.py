@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import random
+import re
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING
@@ -19,12 +21,17 @@ NodeSelection = int | tuple[int, ...]
 """A number of randomly chosen nodes, or a tuple of 1-based positions in ``cluster.nodes``."""
 ALL = 0
 """Selects every node."""
+WRITER = 0
+"""The position of the node whose database server the proxies use when the fault begins."""
+_SHOW_SERVERS = ["sh", "-c", "echo show stat | socat - /run/haproxy/admin.sock | cut -d, -f1,2,19"]
 _SUFFIX = {1: "", 2: "-on-two", ALL: "-on-all"}
 _DESCRIPTIONS = {1: "one node", 2: "two nodes", ALL: "all nodes"}
 
 
 def suffix(which: NodeSelection) -> str:
     """Return the suffix of a fault's name for this selection, such as ``-on-two`` or ``-on-1-3``."""
+    if which == (WRITER,):
+        return "-on-writer"
     return _SUFFIX[which] if isinstance(which, int) else f"-on-{'-'.join(map(str, which))}"
 
 
@@ -32,6 +39,8 @@ def describe_nodes(which: NodeSelection) -> str:
     """Describe the selection, for example "two nodes"."""
     if isinstance(which, int):
         return _DESCRIPTIONS[which]
+    if which == (WRITER,):
+        return "the node of the active database server"
     *others, last = map(str, which)
     return f"nodes {', '.join(others)} and {last}" if others else f"node {last}"
 
@@ -46,10 +55,23 @@ def node_count_problem(cluster: ClusterUnderTest, which: NodeSelection) -> str:
     )
 
 
+def node_at(cluster: ClusterUnderTest, position: int) -> str:
+    """Return the node at *position*, counted from 1. WRITER is the first node unless a proxy prefers another one."""
+    if position != WRITER:
+        return cluster.nodes[position - 1]
+    for node in cluster.nodes:
+        with suppress(Failed):
+            weights = cluster.exec(node, _SHOW_SERVERS, timeout=10, check=False).out
+            for name in re.findall(r"-writer,(.+),1$", weights, re.MULTILINE):
+                if name in cluster.nodes:
+                    return str(name)
+    return cluster.nodes[0]
+
+
 def choose(cluster: ClusterUnderTest, rng: random.Random, which: NodeSelection) -> tuple[str, ...]:
     """Return the names of the selected nodes, in the topology's order."""
     if not isinstance(which, int):
-        return tuple(cluster.nodes[position - 1] for position in sorted(which))
+        return tuple(node_at(cluster, position) for position in sorted(which))
     chosen = rng.sample(cluster.nodes, which or len(cluster.nodes))
     return tuple(node for node in cluster.nodes if node in chosen)
 

@@ -32,12 +32,13 @@ class Incident:
     """Run the shell script *cause* on one node, and *correction* when the fault is healed.
 
     Attributes:
-        position: The node's position in the topology, counted from 1.
+        position: The node's position in the topology, counted from 1, or ``helpers.WRITER``.
         crash: The nodes on which *service* is killed after *cause*, if any.
         expectation: A script that runs after the correction. If the cluster has not behaved as it should, it fails
             and says why in its last line on standard error. What it prints becomes :attr:`Injected.set_aside`.
         corrected_on: The position of the node that runs *correction*, if that is another one.
         ends_with_boot: Whether a power-off ends the fault too. Such a fault may overlap with others.
+        restarts_nothing: Whether every service on every node must still have the same process after the correction.
     """
 
     name: str
@@ -50,6 +51,7 @@ class Incident:
     expectation: str = ""
     corrected_on: int = 0
     ends_with_boot: bool = False
+    restarts_nothing: bool = False
     needs_machines = False
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
@@ -59,10 +61,11 @@ class Incident:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        node = cluster.nodes[self.position - 1]
+        node = helpers.node_at(cluster, self.position)
+        processes = _main_processes(cluster) if self.restarts_nothing else set()
         crashed = () if self.crash is None else helpers.choose(cluster, rng, self.crash)
         kill = partial(Processes.of(service(self.service)).send_signal, cluster, signal="KILL", respawn_window=0)
-        with healed_by(partial(self._correct, cluster)):
+        with healed_by(partial(self._correct, cluster, node)):
             result = _run(cluster, node, self.cause, check=False)
             if result.rc:
                 raise NotInjected(f"node {node}: {self.name}: {result.err.strip() or f'exit code {result.rc}'}")
@@ -70,20 +73,32 @@ class Incident:
                 list(pool.map(kill, crashed))
             injected = Injected(crashed or (node,), f"{node}: {self.description}")
             yield injected
+        if self.restarts_nothing:
+            restarted = ", ".join(sorted(label for label, _ in processes - _main_processes(cluster)))
+            injected.findings.append(f"restarted: {restarted}" if restarted else "")
         if self.expectation:
             result = _run(cluster, node, self.expectation, check=False)
             problem = result.err.strip().rpartition("\n")[2] or f"exit code {result.rc}"
             injected.findings.append(f"{node}: {problem}" if result.rc else "")
             injected.set_aside.extend(map(int, result.out.split()))
 
-    def _correct(self, cluster: ClusterUnderTest) -> None:
-        node = cluster.nodes[(self.corrected_on or self.position) - 1]
+    def _correct(self, cluster: ClusterUnderTest, affected: str) -> None:
+        node = cluster.nodes[self.corrected_on - 1] if self.corrected_on else affected
         correct = partial(_run, cluster, node, self.correction)
         if self.ends_with_boot:
             # Another fault may have paused the node.
             helpers.retry_while_powered(cluster, node, correct, _SCRIPT_TIMEOUT)
         else:
             correct()
+
+
+def _main_processes(cluster: ClusterUnderTest) -> set[tuple[str, str]]:
+    """Return ``RESOURCE on NODE`` and the content of the pid file for every running instance."""
+    return {
+        (f"{line.partition('.pid:')[0]} on {node}", line)
+        for node in cluster.nodes
+        for line in _run(cluster, node, "cd /run/quorate; grep -H . *.pid").out.splitlines()
+    }
 
 
 def _run(cluster: ClusterUnderTest, node: str, script: str, *, check: bool = True) -> Result:

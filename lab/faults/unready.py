@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.incidents import Incident, command_for
 from quorate.lab.workloads.sql_set import PROXIED_TABLE
 
@@ -32,8 +33,8 @@ READ_LOCK = Incident(
     "read-lock",
     "hold FLUSH TABLES WITH READ LOCK on the active database server, as a locking backup does",
     "galera",
-    1,
-    command_for("hold_read_lock.sh"),
+    WRITER,
+    command_for("hold_lock.sh", "FLUSH TABLES WITH READ LOCK"),
     "rm -f /run/chaos.lock",
     ends_with_boot=True,
 )
@@ -49,7 +50,7 @@ READ_ONLY = Incident(
     "read-only",
     "set read_only on the active database server",
     "galera",
-    1,
+    WRITER,
     "pgrep -xo mariadbd >/run/chaos.read-only; timeout 15 mariadb -e 'SET GLOBAL read_only=1'",
     # A restart of the server has the same effect.
     """
@@ -72,6 +73,48 @@ KILLED_SENTINEL = replace(
     kill -KILL "$(quorate-sentinel status --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["pid"])')"
     """,
 )
+RETURNING_WRITER = replace(
+    READ_ONLY,
+    name="returning-writer",
+    description="withdraw the active database server, let it return, and then reload and restart its node's HAProxy",
+    cause=f"{READ_ONLY.cause}\n{_await_weight('galera', zero=True)}",
+    expectation=f"{_await_weight('galera', zero=False)}\n{command_for('require_no_failback.sh')}",
+    restarts_nothing=True,
+)
+TABLE_LOCK = replace(
+    BACKUP,
+    name="table-lock",
+    description="lock Nova's flavors on the active database server, as a dump does",
+    service="nova-api",
+    cause=command_for("hold_lock.sh", "LOCK TABLES nova_api.flavors READ LOCAL"),
+    restarts_nothing=True,
+)
+COPYING_ALTER = Incident(
+    "copying-alter",
+    "run a long ALTER TABLE that copies its table",
+    "galera",
+    WRITER,
+    command_for("copy_table.sh"),
+    # This waits for the ALTER TABLE.
+    "mariadb -e 'DROP DATABASE IF EXISTS chaos_alter'",
+    restarts_nothing=True,
+)
+LOCKED_CHECK_ACCOUNT = Incident(
+    "locked-check-account",
+    "lock the account with which HAProxy checks the database",
+    "galera",
+    1,
+    """
+    for host in $(mariadb -NBe "SELECT host FROM mysql.user WHERE user = 'haproxy'"); do
+        mariadb -e "ALTER USER haproxy@'$host' ACCOUNT LOCK"
+    done
+    # The workloads keep their connections, so they alone would not show that new ones fail.
+    sleep 8
+    socat -T 2 -u TCP:127.0.0.1:3307 - | grep -aq MariaDB || { echo 'HAProxy has no server' >&2; exit 1; }
+    """,
+    "mariadb </etc/quorate/accounts.sql",
+    restarts_nothing=True,
+)
 
 # -- A database server diverges ----------------------------------------------------------------------------------------
 
@@ -92,7 +135,7 @@ REPLICATION_OFF = Incident(
     "replication-off",
     "switch wsrep_on off on the active database server and write to it, until an operator rebuilds that node",
     "galera",
-    1,
+    WRITER,
     f"mariadb -e 'SET GLOBAL wsrep_on=OFF; SET wsrep_on=OFF; {_WRITE_ALONE}'",
     _REBUILD,
     expectation=_READ_COPY,

@@ -186,10 +186,14 @@ def withdrawals(logs: Mapping[str, str]) -> tuple[str, ...]:
 
 def times_marked_down(stat: str) -> dict[str, int]:
     """Return how often HAProxy has marked the active database server down, by its name, from ``show stat``."""
+    rows = [row for row in csv.DictReader(stat.splitlines()) if row["svname"] != "BACKEND"]
+    chosen = {row["svname"] for row in rows if row["# pxname"].endswith("-writer") and row["weight"] == "1"}
+    # The majority backend comes last, so its counts are the ones that remain.
     return {
         row["svname"]: int(row["chkdown"])
-        for row in csv.DictReader(stat.splitlines())
-        if row["# pxname"] in _DATABASES and row["svname"] != "BACKEND" and row["act"] == "1"
+        for row in rows
+        if row["# pxname"].removesuffix("-majority") in _DATABASES
+        and (row["svname"] in chosen if chosen else row["act"] == "1")
     }
 
 
@@ -200,7 +204,7 @@ def database_changes(
 
     *withdrawn* comes from :func:`withdrawals`. *before* and *after* have :func:`times_marked_down` for each proxy.
     """
-    active = {server for counts in after.values() for server in counts}
+    active = {server for counts in (*before.values(), *after.values()) for server in counts}
     return (
         *(
             line
@@ -211,7 +215,13 @@ def database_changes(
             f"{proxy}: HAProxy marked {server} down"
             for proxy, counts in after.items()
             for server, count in counts.items()
-            for _ in range(count - before[proxy].get(server, 0))
+            for _ in range(count - before[proxy].get(server, count if before[proxy] else 0))
+        ),
+        *(
+            f"{proxy}: HAProxy left {server}"
+            for proxy, counts in after.items()
+            for server in before[proxy]
+            if counts and server not in counts
         ),
     )
 

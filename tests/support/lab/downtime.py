@@ -11,6 +11,7 @@ from itertools import pairwise
 from quorate.lab.cluster import health
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker.lab import Lab
+from quorate.lab.faults.helpers import WRITER, node_at
 from quorate.lab.faults.process import Processes
 from quorate.lab.services import service
 from quorate.lab.workloads.http import Http
@@ -24,10 +25,11 @@ OBSERVATION_PERIOD = 8.0
 
 def measure_keystone(lab: Lab, database: str) -> float:
     """Kill the service *database* several times. Return the median of the longest gaps between responses (s)."""
-    node, killed, token = lab.nodes[0], service(database), admin_token(lab)
-    endpoint = Endpoint(node, lab.address(node))
+    killed, token = service(database), admin_token(lab)
     gaps = []
     for _ in range(ROUNDS):
+        node = node_at(lab, WRITER)
+        endpoint = Endpoint(node, lab.address(node))
         sentinels.await_watching(lab, instances=[database])
         _longest_gap(endpoint, token, 2.0)  # a worker's first requests are slow
         with ThreadPoolExecutor(1) as pool:
@@ -37,9 +39,6 @@ def measure_keystone(lab: Lab, database: str) -> float:
         gaps.append(gap.result())
         health.wait_serving(lab)
         lab.cleanup()
-        health.wait_serving(lab)
-        # Reset Keystone's connection pool. It now points to another node, so the next kill would not affect it.
-        lab.exec(node, ["crm_resource", "--restart", "--resource", "keystone-clone", "--node", node], timeout=120)
         health.wait_serving(lab)
     print(f"keystone without {database}: no answer for {', '.join(f'{gap:.2f}' for gap in gaps)} s")
     return statistics.median(gaps)

@@ -11,7 +11,9 @@ import pytest
 from quorate.lab.chaos.health import HEALTH
 from quorate.lab.chaos.scenarios import SCENARIOS
 from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
+from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.incidents import Incident, command_for
+from quorate.lib.system.host import Result
 from tests.support.lab.fake_cluster import fake_cluster, run_here
 from tests.support.remote import FakeRemote
 
@@ -51,3 +53,13 @@ def test_files_are_damaged_and_their_process_is_killed(tmp_path: Path, damage: s
         subprocess.run(["sh", "-ec", command], check=True)
     assert server.returncode == -9
     assert [path.read_bytes() for path in tmp_path.iterdir()] == left
+
+
+def test_fault_hits_the_writer_and_notices_a_restart() -> None:
+    output = ["galera-writer,n1,0", "galera-writer,n2,1", "keystone.pid:1"]
+    cluster = fake_cluster(FakeRemote().on("sh", lambda *_: Result(0, "\n".join(output), "")))
+    fault = Incident("x", "x", "galera", WRITER, "true", restarts_nothing=True)
+    with fault.inject(cluster, random.Random(0)) as injected:
+        output[-1] = "keystone.pid:2"
+    assert injected.nodes == ("n2",)
+    assert injected.findings == ["restarted: keystone on n1, keystone on n2, keystone on n3"]

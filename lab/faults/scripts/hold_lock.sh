@@ -1,9 +1,10 @@
 #!/bin/sh
-# Hold a global read lock in the background until /run/chaos.lock is removed, for at most five minutes.
+# Usage: hold_lock.sh STATEMENT
+# Hold the lock of STATEMENT in the background until /run/chaos.lock is removed, for at most five minutes.
 set -e
 touch /run/chaos.lock; : >/run/chaos.backup
 {
-    echo "FLUSH TABLES WITH READ LOCK; SELECT 'locked';"
+    echo "$1; SELECT 'locked';"
     timeout 300 sh -c 'while [ -e /run/chaos.lock ]; do sleep 0.2; done' || true
     echo "SELECT 'finished';"
 } 2>/dev/null | mariadb --skip-reconnect --unbuffered -N >/run/chaos.backup 2>&1 &
