@@ -58,6 +58,8 @@ _MAX_ABORTS = 24
 _MEMBERSHIP_TIMESTAMP = re.compile(r'\b(in_ccm|crmd)="[1-9]\d+"')
 _FEATURE_SET_ATTRIBUTE = re.compile(r'((?:<\?[^>]*>\s*)?<cib\b[^>]*?\bcrm_feature_set=")([\d.]+)')
 _UNSIMULATED_CLASS = re.compile(r"""(<(?:primitive|template|lrm_resource)\s[^>]*?\bclass=["'])(?:heartbeat|nagios)\b""")
+_ENDS_AFTER_EVENTS = re.compile(r"<modif[^>]*/>\s*<status ")
+"""crm_simulate 3.0.0 omits the transition and its result from the XML of a run that injects events."""
 _LEGACY_MEMBERSHIP = {"in_ccm": "true", "crmd": "online"}
 _NODE_OPTIONS = {"--node-up": "online", "--node-down": "offline", "--node-fail": "failing"}
 _FAILURE = "--op-inject"
@@ -167,6 +169,10 @@ def simulate(
     others = [injection for injection in events if injection.option not in separate]
     flags = ["--simulate" if run else "--run", f"--save-graph={_GRAPH_FILE}", *(["--show-scores"] if scores else [])]
     output, after = tool.run(text, others, "--save-output", *flags)
+    if _ENDS_AFTER_EVENTS.search(output.out):
+        _, injected = tool.run(text, others, "--save-input")
+        failing = [injection for injection in others if injection.option == "--op-fail"]
+        output, after = tool.run(injected, failing, "--save-output", *flags)
     result = replace(parse_simulation(output.out, after), graph=output.graph)
     if output.incomplete:
         result = replace(result, stalls=find_stalls(read_cib(parse(text)), output.graph))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import shutil
 import stat
 from pathlib import Path
 
@@ -275,3 +277,17 @@ def test_hung_or_missing_crm_simulate(lab: str, tmp_path: Path, monkeypatch: pyt
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(Unavailable, match="apt-get install pacemaker-cli-utils"):
         simulate(lab)
+
+
+def test_a_loss_is_simulated_although_the_xml_ends_after_the_events(
+    baseline: Simulation, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The wrapper shortens the output as Pacemaker 3.0.0 does."""
+    ending = '<modifications/><modify_node action="Failing" node="n2"/><status code="0"/></pacemaker-result>'
+    wrapper = tmp_path / "crm_simulate"
+    wrapper.write_text(f"""#!/bin/sh\n{shutil.which("crm_simulate")} "$@" | sed '/<modifications/,$c {ending}'\n""")
+    wrapper.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    result = simulate(baseline.after, [node_fail("n2")])
+    assert result.fenced == {"n2"}
+    assert {item.node for item in result.active} == {"n1", "n3"}
