@@ -312,6 +312,7 @@ class RealCluster(ClusterUnderTest):
             *review.settings({node: own + self._cells for node, own in self._settings.items()}, self._hosts),
             *review.proxies(self.proxies, self._hosts),
             *review.rpc([client for client in (*self.clients, *cells) if self.bypasses_proxy(client)]),
+            *review.addresses(self.view),
             *review.fencing(self.view),
             *self._broken_fence_devices(),
         ]

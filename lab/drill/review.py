@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from quorate.admin.workstation.deploy.projects import APIS
+from quorate.cib.query.addresses import front_end_addresses, requires_fencing
 from quorate.cib.query.cluster import CibView
 from quorate.lab.drill.discovery import Client
 from quorate.lab.drill.hosts import ELSEWHERE, Hosts, is_loopback
@@ -153,6 +154,17 @@ def fencing(cib: CibView) -> Iterator[Weakness]:
     elif bare := cib.unfenceable_members:
         message = f"No fence device can fence {listed(bare)}, so Pacemaker recovers nothing after such a node is lost."
         yield Weakness("no-fencing", "fencing", message)
+
+
+def addresses(cib: CibView) -> Iterator[Weakness]:
+    """Name each floating address that waits for fencing. The drill's own faults leave the fence devices working."""
+    for address in front_end_addresses(cib) if cib.fencing_enabled else ():
+        if requires_fencing(cib, address.id):
+            message = (
+                f"The floating address {address.id} leaves a lost node only after that has been fenced, and never if "
+                "its fence device has lost power too. Set the meta attribute requires=quorum on the address."
+            )
+            yield Weakness("address-waits-for-fencing", address.id, message)
 
 
 def _names(affected: Sequence[Client]) -> str:

@@ -391,6 +391,17 @@ def test_a_node_must_see_the_connection_or_log_the_request(evidence: str, monkey
     assert arrives == (evidence != "none")
 
 
+@pytest.mark.parametrize(("requires", "named"), [("fencing", True), ("quorum", False)])
+def test_an_address_that_waits_for_fencing_is_named_and_still_tested(requires: str, named: bool) -> None:
+    meta = f'<meta_attributes id="v"><nvpair id="v1" name="requires" value="{requires}"/></meta_attributes>'
+    address = f'<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2">{meta}</primitive>'
+    colocation = '<rsc_colocation id="c" rsc="vip" with-rsc="cl_lb" score="INFINITY"/>'
+    cib = FOREIGN.replace("<resources>", f"<resources>{address}").replace("<constraints>", f"<constraints>{colocation}")
+    cluster, _ = real(cib)
+    assert ("address-waits-for-fencing" in [weakness.code for weakness in cluster.weaknesses]) == named
+    assert select(["power-off"], plan.POWER, cluster=cluster)[1] == {}
+
+
 def test_the_only_node_of_a_resource_is_not_powered_off() -> None:
     cluster, _ = real()
     cluster.stranded_resources = {"vip": "vip has nowhere else to run"}
