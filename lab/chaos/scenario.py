@@ -94,7 +94,7 @@ def with_limits(scenario: Scenario, **limits: Any) -> Scenario:
 
     A stricter limit of the scenario stays, unless it is only the default for a failover.
     """
-    if scenario.fails_over and scenario.max_gap == FAILOVER_LIMIT and limits.get("max_gap") is not None:
+    if scenario.fails_over and (scenario.max_gap or 0) >= FAILOVER_LIMIT and limits.get("max_gap") is not None:
         scenario = failover(scenario, limit=limits["max_gap"])
     given = {name: limit for name, limit in limits.items() if limit is not None}
     own = {name: value for name in given if (value := getattr(scenario, name)) is not None}

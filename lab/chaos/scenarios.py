@@ -60,6 +60,9 @@ _PLUG_HOLD = 45.0
 _INCIDENT_HOLD = 90.0
 """Long enough for a failed start to be retried, and for a deep monitor to run."""
 
+_NET_TICK_LIMIT = 25.0
+"""If only the brokers' own links are cut, Erlang may need 1.25 times ``net_ticktime`` (15 s) to notice."""
+
 _SHORT_RECOVERY = 120.0
 """Restarting one instance takes 10-30 s on an idle host, and up to twice that under full load."""
 _LONG_RECOVERY = 240.0
@@ -78,10 +81,13 @@ def _for_fault(
     fault: Fault, workloads: tuple[str, ...], hold: float, recovery: float = _SHORT_RECOVERY, expect: str = VALID
 ) -> Scenario:
     scenario = Scenario(fault.name, fault.description, fault, workloads, hold, recovery, expect)
-    if not _hits_one_node(fault):
+    # A disk alarm blocks the publishers on all brokers by design: https://www.rabbitmq.com/docs/disk-alarms.
+    if not _hits_one_node(fault) or fault == DiskFull("rabbitmq"):
         return scenario
     if isinstance(fault, PowerFault | KillDaemon) or (isinstance(fault, Partition) and not fault.spares_corosync):
         return failover(scenario, *NODE_CLIENTS)
+    if isinstance(fault, Partition) and workloads == _QUEUES:
+        return failover(scenario, RPC, limit=_NET_TICK_LIMIT)
     return failover(scenario, RPC) if workloads == _QUEUES else failover(scenario)
 
 

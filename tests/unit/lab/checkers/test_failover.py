@@ -15,8 +15,8 @@ from tests.support.histories import HistoryBuilder
 ALL_DONE = ["cast", "fanout", "call"]
 
 
-def availability(history: HistoryBuilder) -> Verdict:
-    checker = runner.checkers(scenarios.find("power-off"), [workloads.make(history.workload)])[-1]
+def availability(history: HistoryBuilder, scenario: str = "power-off") -> Verdict:
+    checker = runner.checkers(scenarios.find(scenario), [workloads.make(history.workload)])[-1]
     return checker.check(history.history)
 
 
@@ -64,3 +64,20 @@ def test_confirmed_casts_and_later_fanouts_must_arrive(received: object, value: 
     history.recovered().ok("exchange", 3, {"peer": "hv2", "done": ALL_DONE})
     history.ok("received", None, received, node="hv2", final=True)
     assert RpcChecker("rpc").check(history.history).value == value
+
+
+@pytest.mark.parametrize(
+    ("name", "outage", "value"),
+    [
+        ("disk-full-rabbitmq", 30, VALID),
+        ("disk-full-galera", 30, INVALID),
+        ("partition-isolate-tcp-25672", 19, VALID),
+        ("partition-isolate-tcp-25672", 30, INVALID),
+        ("partition-isolate-tcp-4567", 19, INVALID),
+    ],
+)
+def test_limits_allow_for_rabbitmqs_alarm_and_net_tick(name: str, outage: int, value: str) -> None:
+    history = HistoryBuilder("keystone").warm().fault()
+    for second in range(30):
+        (history.fail if second < outage else history.ok)("issue").wait(1)
+    assert availability(history.mark(HEALING).ok("issue").recovered(), name).value == value
