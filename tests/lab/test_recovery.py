@@ -12,6 +12,7 @@ from click.testing import CliRunner
 from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
+from quorate.lab.report.model import read_report
 from tests.support.lab.queues import (
     assert_one_broker_cluster,
     await_leader,
@@ -68,13 +69,21 @@ def test_the_policy_mirrors_queues_on_all_nodes(lab: Lab, messages: int) -> None
 @pytest.mark.timeout(900)
 def test_the_smoke_scenarios_pass(lab: Lab, tmp_path: Path) -> None:
     """This is the command that ``make lab`` runs. Its checkers assert what the clients may notice."""
-    unaffected = instances(lab, lab.nodes[1:])
+    before = instances(lab, lab.nodes)
     report = tmp_path / "report"
     arguments = ["chaos", "run", "smoke", "--name", lab.name, "--release", str(RELEASE), "--report", str(report)]
     result = CliRunner().invoke(quorate_command, arguments)
     assert result.exit_code == 0, result.output
     assert str(report / "index.html") in result.output.splitlines()[-1]
-    assert instances(lab, lab.nodes[1:]) == unaffected
+    # The faults follow the active database server, which moves when it is killed.
+    hit = {
+        (node, service)
+        for entry in read_report(report).entries
+        for node in entry.nodes
+        for service in SERVICES
+        if entry.name in (f"smoke-kill-{service}", "smoke-power-off")
+    }
+    assert {key for key, pid in instances(lab, lab.nodes).items() if pid != before[key]} <= hit
     assert_one_broker_cluster(lab)
     assert_one_primary_component(lab)
 

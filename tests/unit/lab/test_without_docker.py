@@ -32,7 +32,7 @@ def test_modules_import_without_the_docker_package() -> None:
 def test_faults_that_need_docker_say_so() -> None:
     cluster = fake_cluster(answer_healthy(FakeRemote(), *(service.clone for service in SERVICES)))
     reasons = {each.name: each.unavailable_reason(cluster) for each in scenarios.SCENARIOS}
-    prefixes = ("pause", "reboot", "power-loss", "disk-full", "hung-disk", "slow-disk", "oom-kill", "lost-")
+    prefixes = ("pause", "reboot", "power-loss", "disk-full", "hung-disk", "slow-disk", "oom-kill", "pull-plug")
     skipped = {name for name in reasons if name.startswith(prefixes)}
     assert {name: reason for name, reason in reasons.items() if reason} == dict.fromkeys(skipped, NEEDS_MACHINES)
 
