@@ -98,7 +98,7 @@ class StatelessService(Daemon):
     def judge_silence(self, problem: str, obstacle: str = "") -> OcfError:
         """Record that a monitor got no answer, tell the peers, and return the monitor's result.
 
-        *problem* describes the failed check, and *obstacle* a back end that is already known to fail.
+        *problem* describes the failed check, and *obstacle* a known reason against a restart.
         """
         from quorate.agents.openstack.liveness import decide
 

@@ -87,3 +87,10 @@ def test_sentinel_reports_a_suspended_worker_but_no_timeout(node: Node) -> None:
     host.files.put(f"/proc/{main}/task/{main}/children", "9999 ")
     host.files.put("/proc/9999/stat", f"9999 (uwsgi) T {main} {main} {main}" + " 1" * 20)
     assert agent.sentinel_check(Deadline(host.clock, 10)) == "uwsgi (pid 9999) is suspended by SIGSTOP"
+
+
+def test_server_error_restarts_neither_the_instance_nor_a_silent_peer() -> None:
+    cluster = FakeCluster(("n1", "n2"))
+    first, second = Node("n1", cluster), Node("n2", cluster)
+    first.host.serve(first.port, b"HTTP/1.0 503 Disabled by file\r\n\r\n", closes=True)
+    assert first.monitors(4) + second.monitors(4) == [DEGRADED] * 8
