@@ -155,6 +155,11 @@ class ApiService(HttpService):
                     raise
             raise
 
+    def expire_cached_readiness(self) -> None:
+        # Otherwise, an outage of Keystone would look like a fault of the first instance that renews its token.
+        if self._token:
+            self._token.renew_early()
+
     def _check_as_client(self, deadline: Deadline) -> None:
         from quorate.agents.openstack.service_token import ServiceToken
         from quorate.lib.ocf.readiness import ACTION

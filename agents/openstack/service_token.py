@@ -15,7 +15,7 @@ from weakref import WeakSet
 from quorate.agents.openstack import oslo_config
 from quorate.lib.ocf.readiness import Unverified
 from quorate.lib.probes import http
-from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -32,6 +32,8 @@ RETRY_AFTER_REFUSAL, RETRY_AFTER_ERROR = 30.0, 2.0
 RENEW_AFTER = 60.0
 # The share of a token's lifetime for which it is used, because Keystone would log an expired one as invalid.
 LIFETIME_SHARE = 0.8
+# Seconds for a connection to Keystone, after which a login decides.
+CONNECT_TIMEOUT = 1.0
 
 _IN_USE: WeakSet[ServiceToken] = WeakSet()
 
@@ -62,7 +64,7 @@ class ServiceToken:
         now = self.host.clock.monotonic()
         if self._token and now >= self._usable_until:
             self._token, self._next_login = "", now
-        if now >= self._next_login:
+        if now >= self._next_login or not (self._problem or self._reaches_keystone(deadline)):
             try:
                 self._problem = self._renew(now, deadline)
             except (KeyError, OSError, TypeError, ValueError):
@@ -82,6 +84,23 @@ class ServiceToken:
     def discard(self) -> None:
         """Forget a token that was rejected, so that the next :meth:`get` logs in."""
         self._token, self._next_login = "", 0.0
+
+    def renew_early(self) -> None:
+        """Make the next :meth:`get` exchange the token, unless it waits after a failed login."""
+        if not self._problem:
+            self._next_login = min(self._next_login, self.host.clock.monotonic())
+
+    def _reaches_keystone(self, deadline: Deadline) -> bool:
+        """Only connect. The service has cached the token, so its answer would not show that it is cut off."""
+        try:
+            Connection(self.host, self._address(), deadline.within(CONNECT_TIMEOUT)).close()
+        except HealthCheckError:
+            return False
+        return True
+
+    def _address(self) -> tuple[str, int]:
+        url = urlsplit(self._options["auth_url"])
+        return url.hostname or "", url.port or (443 if url.scheme == "https" else 80)
 
     def _renew(self, now: float, deadline: Deadline) -> str:
         """Replace the token. Return why that has failed, or ""."""
@@ -129,7 +148,7 @@ class ServiceToken:
         secure = url.scheme == "https"
         return http.request(
             self.host,
-            (url.hostname or "", url.port or (443 if secure else 80)),
+            self._address(),
             f"{url.path.rstrip('/').removesuffix('/v3')}/v3/auth/tokens?nocatalog",
             deadline,
             authority=url.netloc,

@@ -258,6 +258,8 @@ class Readiness:
             asked, self._failing_peers = {name for _, name in failing - self._failing_peers}, failing
             for name, instance in self._instances.items():
                 waiting = not instance.tracker.report.withdrawn and instance.tracker.is_outdone(self._peers_of(name))
+                if name in asked:
+                    instance.agent.expire_cached_readiness()
                 if name in asked or waiting:
                     instance.wake.set()
             self._note_withdrawals()

@@ -212,6 +212,9 @@ class Daemon(Agent):
         """Return the seconds that the sentinel allows for :meth:`check_readiness`."""
         return self.params.seconds("readiness_timeout" if self.params.get("readiness_timeout", "") else "check_timeout")
 
+    def expire_cached_readiness(self) -> None:
+        """Make the next :meth:`check_readiness` reuse no result, because a peer has begun to fail. It does no I/O."""
+
     def end_readiness_checks(self) -> None:
         """Close what :meth:`check_readiness` keeps open between its calls."""
 

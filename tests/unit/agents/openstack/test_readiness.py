@@ -192,3 +192,17 @@ def test_unusable_account_is_unknown(nova: Nova, config: str) -> None:
     assert assess(nova.checked).state == UNKNOWN
     nova.host.serve(nova.port)
     assert assess(nova.checked).state == NOT_READY
+
+
+def test_cached_token_does_not_hide_that_keystone_is_out_of_reach(nova: Nova) -> None:
+    assert assess(nova.checked).state == READY
+    del nova.host.sockets[KEYSTONE]
+    assert "Login to Keystone fails" in assess(nova.checked).reason
+
+
+def test_cached_token_is_no_evidence_against_a_failing_peer(nova: Nova) -> None:
+    assess(nova.checked)
+    nova.host.serve(KEYSTONE, UNAVAILABLE, closes=True)
+    assert assess(nova.checked).state == READY
+    nova.checked.expire_cached_readiness()
+    assert assess(nova.checked).state == NOT_READY
