@@ -190,7 +190,7 @@ class ApiService(HttpService):
         try:
             return super().inspect()
         except OcfError as error:
-            # The login needs a process of its own, so it only explains a failure.
+            # The request has already used the database, so a login only explains a failure.
             if problem := self._backend_problem(deep=True):
                 raise OcfError(DEGRADED, f"The API responds, but {problem}; {error.reason}") from None
             raise

@@ -267,10 +267,7 @@ class HttpService(StatelessService):
         has_worked = self.host.files.exists(self._marker(ENDPOINT))
         if self.context.action == "start" or (isinstance(error, health.BadResponseError) and not has_worked):
             return self._diagnose_unfinished_start(error)
-        if isinstance(error, health.BadResponseError):
-            # It is alive, but its peers must not take it for an instance that works.
-            return self.judge_silence(error.detail, self._backend_problem(deep=False) or "it answers")
-        return self.judge_silence(error.detail)
+        return self.judge_silence(error.detail, answers=isinstance(error, health.BadResponseError))
 
     def _diagnose_unfinished_start(self, error: HealthCheckError) -> OcfError:
         return OcfError(ERR_GENERIC, error.detail)

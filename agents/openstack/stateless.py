@@ -95,10 +95,11 @@ class StatelessService(Daemon):
         if self.host.files.exists(self._marker(UNRESPONSIVE)):
             self.best_effort("recording that the service answers", clear)
 
-    def judge_silence(self, problem: str, obstacle: str = "") -> OcfError:
+    def judge_silence(self, problem: str, obstacle: str = "", *, answers: bool = False) -> OcfError:
         """Record that a monitor got no answer, tell the peers, and return the monitor's result.
 
-        *problem* describes the failed check, and *obstacle* a known reason against a restart.
+        *problem* describes the failed check, and *obstacle* a back end that is already known to fail. An instance
+        that *answers* with a server error is alive, but its peers must not take it for one that works.
         """
         from quorate.agents.openstack.liveness import decide
 
@@ -116,6 +117,7 @@ class StatelessService(Daemon):
             self.in_time(investigate)
         except (OcfError, OSError) as error:
             obstacle = obstacle or str(error)
+        obstacle = obstacle or ("it answers" if answers else "")
         grace = self.params.seconds("unresponsive_timeout")
         decision = decide(since, self.host.clock.monotonic(), grace, obstacle, peers)
         self._save_silence(decision.since, start_error)

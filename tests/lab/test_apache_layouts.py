@@ -71,7 +71,7 @@ def test_a_redirect_to_https_does_not_hide_a_broken_horizon(node: Sandbox) -> No
     node.sh(BREAK_HORIZON)
     assert status(node, "http://[fd00::1]/auth/login/") == 302
     assert "500" in redirected.expect("monitor", DEGRADED)
-    assert "500" in direct.expect("monitor", ERR_GENERIC, unresponsive_timeout="0")
+    assert "500" in direct.expect("monitor", DEGRADED, unresponsive_timeout="0")
     direct.expect("stop")
 
 

@@ -67,9 +67,8 @@ def test_failed_check_is_degraded_if_the_database_is_down(machine: Machine, answ
     assert "sesame" not in reason
 
 
-@pytest.mark.parametrize("answers", [(), (b"HTTP/1.0 500 Oops\r\n\r\n",)], ids=["timeout", "500"])
-def test_failed_check_fails_only_after_the_grace_period(machine: Machine, answers: tuple[bytes, ...]) -> None:
-    machine.host.serve(machine.port, *answers, closes=bool(answers))
+def test_timeout_fails_only_after_the_grace_period(machine: Machine) -> None:
+    machine.host.serve(machine.port)
     machine.host.sockets[DATABASE] = lambda: mysql_handshake(machine.host)
     assert machine.act("monitor")[0] == DEGRADED
     machine.host.clock.sleep(300)

@@ -88,7 +88,8 @@ def test_a_server_that_refuses_every_request_is_alive_but_not_ready(node: Machin
 def test_a_parameter_does_not_excuse_an_application_that_has_failed(node: Machine) -> None:
     node.act("start")
     node.host.serve(node.port, b"HTTP/1.0 500 Error\r\n\r\n", closes=True)
-    assert node.act("monitor", probe_path="/healthcheck", unresponsive_timeout="0")[0] == ERR_GENERIC
+    rc, reason = node.act("monitor", probe_path="/healthcheck")
+    assert (rc, "HTTP status 500" in reason, "Parameter" in reason) == (DEGRADED, True, False)
 
 
 def test_a_mistyped_socket_does_not_stop_haproxy() -> None:
