@@ -92,10 +92,10 @@ PARAMETERS = (
     ),
     Parameter(
         "mirror_pattern",
-        default=r"^(?!amq\.)(?!.*_fanout_).*",
+        default=r"^(?!amq\.).*",
         shortdesc="Names of mirrored queues",
-        longdesc="A regular expression that selects the queues to mirror. The default excludes server-named queues and "
-        "OpenStack's fanout queues. Reply queues are mirrored, so that RPC calls survive a broker's restart.",
+        longdesc="A regular expression that selects the queues to mirror. The default excludes only server-named "
+        "queues. A queue without mirrors loses its messages with its broker, and delays the failover.",
         reloadable=True,
     ),
     Parameter(

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from pika.exceptions import AMQPError
 
 from quorate.lab.cluster import health
@@ -12,12 +14,19 @@ from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import channel
 from tests.support.lab.release import needs_mirrors
 
-# The policy does not mirror queues with such names.
 DELETED, KEPT = "deleted_fanout_1", "kept_fanout_1"
 CLASSIC = {"x-queue-type": "classic", "x-expires": 60_000}
 
 
+@pytest.fixture
+def unmirrored(lab: Lab) -> Iterator[None]:
+    lab.exec("n1", ["rabbitmqctl", "set_policy", "unmirrored", f"^({DELETED}|{KEPT})$", '{"max-length":100}'])
+    yield
+    lab.exec("n1", ["rabbitmqctl", "clear_policy", "unmirrored"])
+
+
 @needs_mirrors
+@pytest.mark.usefixtures("unmirrored")
 def test_the_consumer_of_a_deleted_queue_is_cancelled_and_can_declare_it_again(lab: Lab) -> None:
     client = channel(lab, "n1")
     received: list[bytes] = []
@@ -57,6 +66,7 @@ def test_the_consumer_of_a_deleted_queue_is_cancelled_and_can_declare_it_again(l
 
 
 @needs_mirrors
+@pytest.mark.usefixtures("unmirrored")
 def test_a_declaration_sleeps_until_the_dead_queue_is_gone_and_ends_with_its_client(lab: Lab) -> None:
     def evaluate(code: str) -> str:
         prefix = f'Name = rabbit_misc:r(<<"/">>, queue, <<"{DELETED}">>)'

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -101,6 +102,13 @@ def test_reload_applies_only_changed_parameters(cluster: FakeCluster) -> None:
     }
     assert node.act("reload-agent", mirror="none") == (SUCCESS, "")
     assert node.policies == []
+
+
+def test_monitor_extends_an_older_policy_to_the_fanout_queues(cluster: FakeCluster) -> None:
+    node = started(cluster, mirror_pattern=r"^(?!amq\.)(?!.*_fanout_).*")
+    assert node.act("monitor", depth=20) == (SUCCESS, "")
+    assert re.match(str(node.policies[0]["pattern"]), "compute_fanout_0f")
+    assert not node.calls_to("clear_policy")
 
 
 def test_policy_is_set_in_listed_virtual_hosts_and_missing_ones_are_logged(cluster: FakeCluster) -> None:
