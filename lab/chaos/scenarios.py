@@ -55,8 +55,10 @@ _EVICTION_HOLD = 25.0
 _DISK_FULL_HOLD = 25.0
 """Two monitors run while nothing can be written."""
 
-_PLUG_HOLD = 45.0
-"""Long enough for several attempts to fence the node, and for a server to boot."""
+_PLUG_HOLD = 30.0
+"""Long enough for two attempts to fence the node."""
+_BOOT_HOLD = 45.0
+"""Long enough to request a server after the failover, and to see it active."""
 _INCIDENT_HOLD = 90.0
 """Long enough for a failed start to be retried, and for a deep monitor to run."""
 
@@ -210,7 +212,7 @@ CLOUD = (
     _with_servers("kill-rabbitmq"),
     _with_servers("kill-galera"),
     _with_servers("kill-ndb-sql"),
-    _with_servers("pull-plug", _PLUG_HOLD),
+    _with_servers("pull-plug", _BOOT_HOLD),
     _with_servers("rolling-restart", graceful=True),
 )
 """The scenarios that boot servers. They need the profile ``cloud``."""
