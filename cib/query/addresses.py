@@ -20,7 +20,8 @@ def front_end_addresses(cib: CibView) -> list[Primitive]:
     }
     if not addresses or len(cib.members) == 2 or cib.no_quorum_policy == "ignore":
         return []
-    with_clone, tied = set(), set()
+    with_clone: set[str] = set()
+    tied: set[str] = set()
     for edge in resource_edges(cib, (edge for edge in cib.colocations if edge.score > 0)):
         if cib.clone_of(edge.then) and not cib.is_promotable(edge.then):
             with_clone.add(edge.first)

@@ -22,7 +22,7 @@ from quorate.lib.scripts import read_script
 if TYPE_CHECKING:
     from docker.models.containers import Container
 
-_EXIT_TIMEOUT = 10.0
+_EXIT_TIMEOUT = 10
 """Seconds to wait for a killed container to exit."""
 _OUTLET = read_script(__name__, "outlet.sh")
 _OUTLET_LIFETIME = 1800
@@ -80,7 +80,7 @@ class DockerMachines:
         image = self.container(GATEWAY).attrs["Image"]
         with engine.errors(f"node {node} cannot be powered off"):
             description = fence_gateway.cable_cutter(self._layout.name, str(container.id), image)
-            cutter = api.create_container_from_config(description)["Id"]
+            cutter = api.create_container_from_config(description)["Id"]  # type: ignore[no-untyped-call]
             try:
                 api.start(cutter)
                 if api.wait(cutter, timeout=_EXIT_TIMEOUT)["StatusCode"]:

@@ -4,6 +4,9 @@ Standard input is the job, as JSON. The program prints the port on which it take
 each connection, it sends a line break, reads one request and sends one reply, both as a line of JSON. It ends after
 the request ``stop``, or when it has had no request for IDLE_TIMEOUT seconds.
 """
+# mypy: disable-error-code="import-not-found"
+
+from __future__ import annotations
 
 import contextlib
 import hmac
@@ -13,31 +16,33 @@ import os
 import socket
 import sys
 import time
+from typing import Any
 
 IDLE_TIMEOUT = 600
 CLEANUP_TIMEOUT = 20
 # Nova's rpc_response_timeout. A shorter one would also limit the socket, and reveal a dead broker sooner.
 CALL_TIMEOUT = 60
-PAUSE = 0.1
+# A consumer polls for a second at a time.
+LAST_POLL = 1.1
 
 
 class Endpoint:
     """The methods that the RPC server offers."""
 
-    def __init__(self):
-        self.received = {"cast": [], "fanout": []}
+    def __init__(self) -> None:
+        self.received: dict[str, list[int]] = {"cast": [], "fanout": []}
 
-    def note(self, context, kind, number):
+    def note(self, context: object, kind: str, number: int) -> None:
         self.received[kind].append(number)
 
-    def echo(self, context, number):
+    def echo(self, context: object, number: int) -> int:
         return number
 
 
 class Service:
     """Like nova-compute, it has a connection for consuming, one for replies, and a pool for sending."""
 
-    def __init__(self, job):
+    def __init__(self, job: dict[str, str]) -> None:
         import oslo_messaging as messaging
         from oslo_config import cfg
 
@@ -55,7 +60,7 @@ class Service:
         self._client = messaging.RPCClient(self._transport, target, timeout=CALL_TIMEOUT)
         self._server.start()
 
-    def exchange(self, number, peer, done):
+    def exchange(self, number: int, peer: str, done: list[str]) -> None:
         """Send a cast, a fanout and a call, and append to *done* each that has succeeded."""
         self._client.prepare(server=peer).cast({}, "note", kind="cast", number=number)
         done.append("cast")
@@ -65,13 +70,13 @@ class Service:
             raise ValueError("the reply belongs to another call")
         done.append("call")
 
-    def remove(self):
+    def remove(self) -> None:
         """Delete the queues and exchanges. oslo.messaging has no public way to do that."""
         driver = self._transport._driver
         queues = [consumer.queue_name for consumer in self._server.listener._poll_style_listener.conn._consumers]
         # A consumer declares its queue again when that is deleted.
         type(driver._get_connection().connection).consume = lambda *_, **__: time.sleep(CLEANUP_TIMEOUT)
-        time.sleep(1 + PAUSE)
+        time.sleep(LAST_POLL)
         channel = driver._get_connection().channel
         for queue in filter(None, [*queues, driver._reply_q]):
             channel.queue_delete(queue)
@@ -82,13 +87,13 @@ class Service:
 class Host:
     """Answers the workload's requests."""
 
-    def __init__(self, job, eventlet):
+    def __init__(self, job: dict[str, str], eventlet: Any) -> None:
         self._token = job["token"].encode()
         self._eventlet = eventlet
         self._starting = eventlet.spawn(Service, job)
         self._idle_timer = eventlet.spawn_after(IDLE_TIMEOUT, self.stop)
 
-    def serve(self, connection):
+    def serve(self, connection: socket.socket) -> None:
         with contextlib.suppress(OSError, ValueError), connection, connection.makefile("rb") as stream:
             connection.settimeout(10)
             connection.sendall(b"\n")
@@ -98,10 +103,10 @@ class Host:
                 self._idle_timer = self._eventlet.spawn_after(IDLE_TIMEOUT, self.stop)
                 connection.sendall(json.dumps(self._answer(**json.loads(request))).encode() + b"\n")
 
-    def _answer(self, action, seconds, number=0, peer=""):
+    def _answer(self, action: str, seconds: float, number: int = 0, peer: str = "") -> dict[str, object]:
         if action == "stop":
             self.stop()
-        done = []
+        done: list[str] = []
         try:
             with self._eventlet.Timeout(seconds, TimeoutError()):
                 service = self._starting.wait()
@@ -114,7 +119,7 @@ class Host:
             # The text of an error can include the transport URL with its password.
             return {"done": done, "error": type(error).__name__}
 
-    def stop(self):
+    def stop(self) -> None:
         try:
             with self._eventlet.Timeout(CLEANUP_TIMEOUT):
                 self._starting.wait().remove()
@@ -122,7 +127,7 @@ class Host:
             os._exit(0)
 
 
-def main():
+def main() -> None:
     job = json.load(sys.stdin)
     listener = socket.create_server((job["address"], 0))
     print(listener.getsockname()[1], flush=True)
