@@ -150,6 +150,7 @@ class Sentinel:
                 self._cluster,
                 log,
                 instance,
+                self._readiness.set_lost,
             )
             if peers
             else None

@@ -18,7 +18,7 @@ from quorate.lib.system.cib import unmanaged_reason
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Callable, Collection, Iterator, Mapping
 
     from quorate.agents.sentinel.isolation import Isolation
     from quorate.agents.sentinel.membership import View
@@ -38,10 +38,12 @@ class LostNodeHandler:
     """Follows the Corosync membership and disconnects lost *peers* (``{node: address}``).
 
     *isolation* blocks a lost node until it rejoins. Nothing is done while the sentinel's own resource, *instance*, is
-    unmanaged on this node or on the lost one.
+    unmanaged on this node or on the lost one. *avoid* receives the names of all lost nodes whenever they change.
+    Without quorum, there are none.
     """
 
     __slots__ = (
+        "_avoid",
         "_cluster",
         "_instance",
         "_isolation",
@@ -49,14 +51,24 @@ class LostNodeHandler:
         "_last_unblock_error",
         "_lock",
         "_log",
+        "_lost",
         "_members",
         "_peers",
         "_unblocked",
     )
 
     def __init__(
-        self, peers: Mapping[str, str], isolation: Isolation, cluster: Cluster, log: Log, instance: str = ""
+        self,
+        peers: Mapping[str, str],
+        isolation: Isolation,
+        cluster: Cluster,
+        log: Log,
+        instance: str = "",
+        avoid: Callable[[Collection[str]], None] = lambda _: None,
     ) -> None:
+        self._avoid = avoid
+        # Their names by node id.
+        self._lost: dict[int, str] = {}
         self._instance = instance
         self._peers = peers
         self._isolation = isolation
@@ -93,13 +105,23 @@ class LostNodeHandler:
                 if view.quorate:
                     with self._lock:
                         self._on_membership(view.nodes)
+                else:
+                    self._set_lost({})
                 self._last_error = ""
         except (OSError, ElementTree.ParseError) as error:
             if str(error) != self._last_error:
                 self._last_error = str(error)
                 self._log.error(f"Cannot handle membership changes, will retry: {error}")
+        # A return would now go unnoticed.
+        self._set_lost({})
+
+    def _set_lost(self, lost: dict[int, str]) -> None:
+        if lost != self._lost:
+            self._lost = lost
+            self._avoid(sorted(lost.values()))
 
     def _on_membership(self, members: frozenset[int]) -> None:
+        self._set_lost({number: name for number, name in self._lost.items() if number not in members})
         if gone := self._members - members:
             cib = ElementTree.fromstring(self._cluster.query())
             is_first = self._cluster.known_node in node_names(cib, sorted(members)[:1])
@@ -149,6 +171,9 @@ class LostNodeHandler:
 
     def _disconnect(self, cib: ElementTree.Element, gone: frozenset[int]) -> None:
         lost = [node for node in unclean_nodes(cib, gone) if node in self._peers and self._is_managed(cib, node)]
+        self._set_lost(
+            self._lost | {number: name for number in gone for name in node_names(cib, [number]) if name in lost}
+        )
         targets = [(node, address) for node in lost for address in self._addresses(node)]
         if [node for node, address in targets if self._isolation.block(node, address)]:
             time.sleep(PROPAGATION_DELAY)
@@ -174,9 +199,9 @@ class LostNodeHandler:
     def _close_connections(self, node: str, address: str) -> None:
         ss = ["ss", "--tcp", "--no-header"]
         closed = self._cluster.run([*ss, "--kill", "dst", bracketed(address)], COMMAND_TIMEOUT)
-        # ss --kill silently skips sockets that the kernel cannot close.
+        # ss --kill silently skips sockets that the kernel cannot close. A frozen node may have accepted new ones.
         remaining = self._cluster.run([*ss, "state", "established", "dst", bracketed(address)], COMMAND_TIMEOUT)
-        if remaining.rc or remaining.out:
+        if remaining.rc or (remaining.out and not closed.out):
             reason = remaining.last_line() if remaining.rc else "ss --kill needs a kernel with CONFIG_INET_DIAG_DESTROY"
             self._log.warning(f"Cannot close connections to lost node {node} ({address}): {reason}")
         else:

@@ -1,7 +1,7 @@
 """Run each watched instance's readiness check in a thread of its own, and act on the reports of all nodes.
 
-:mod:`quorate.agents.sentinel.readiness` has the rules. The threads and the event loop share one lock, which nobody
-holds during I/O.
+:mod:`quorate.agents.sentinel.readiness` has the rules. The threads and the event loop share one lock, which is never
+held during I/O.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
+from quorate.agents.registry import SERVICE_CLASSES
 from quorate.agents.sentinel import aliases, reachability
 from quorate.agents.sentinel.exchange import Exchange, read_key
 from quorate.agents.sentinel.reachability import UNREACHABLE
@@ -29,7 +30,7 @@ from quorate.lib.system.cib import unmanaged_reason
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Collection, Mapping
     from typing import Any
 
     from quorate.agents.sentinel.pacemaker import Cluster
@@ -175,6 +176,7 @@ class Readiness:
         self._exchange: Exchange | None = None
         self._exchange_error = ""
         self._withdrawn: frozenset[tuple[str, str]] = frozenset()
+        self._lost: frozenset[tuple[str, str]] = frozenset()
         self._failing_peers: set[tuple[str, str]] = set()
         self._view: reachability.View = {}
         # None until the first update, because an earlier sentinel may have left the node attribute behind.
@@ -212,6 +214,15 @@ class Readiness:
             with self._lock:
                 self._exchange.set_peers(addresses)
         self._peers = peers
+
+    def set_lost(self, nodes: Collection[str]) -> None:
+        """Withdraw all instances on the lost *nodes* from this node's HAProxy, until the next call. Thread-safe.
+
+        The kernel of a frozen node still accepts connections, so HAProxy's own checks would need ten seconds.
+        """
+        with self._lock:
+            self._lost = frozenset((service, node) for service in SERVICE_CLASSES for node in nodes)
+            self._note_withdrawals()
 
     def watch(self, record: WatchRecord) -> None:
         """Begin to check the instance in *record*, if its agent has a readiness check."""
@@ -367,7 +378,7 @@ class Readiness:
 
     def _note_withdrawals(self) -> None:
         everywhere = {self._cluster.known_node: self._own_reports(), **self._peer_reports()}
-        withdrawn = frozenset(
+        withdrawn = self._lost | frozenset(
             (report.agent, node)
             for node, reports in everywhere.items()
             for report in reports.values()

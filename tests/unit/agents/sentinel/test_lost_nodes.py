@@ -80,7 +80,7 @@ class FakeCluster(Cluster):
         self.ran.append(argv)
         if "--kill" in argv:
             self.rules_at_closing = list(self.rules)
-        return Result(0, CLOSED, "") if "--kill" in argv else self.remaining
+        return Result(0, "" if self.remaining.out else CLOSED, "") if "--kill" in argv else self.remaining
 
     def filter(self, argv: list[str]) -> Result:
         """Simulate iptables."""
@@ -104,6 +104,18 @@ def follow(cluster: FakeCluster, *memberships: View, peers: dict[str, str] = PEE
     log = RecordingLog()
     LostNodeHandler(peers, Isolation(ports, cluster, log), cluster, log).follow(lambda: iter(memberships))
     return log.lines
+
+
+@pytest.mark.parametrize("last", [view(1, 2, 3), view(1, quorate=False)], ids=["returns", "quorum lost"])
+def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: View) -> None:
+    cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
+    avoided: list[object] = []
+
+    def memberships() -> Iterator[View]:
+        yield from (view(1, 2, 3), view(1, 3), last)
+        assert avoided == [["n2"], []]
+
+    LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log, avoid=avoided.append).follow(memberships)
 
 
 def test_peer_that_was_added_later_is_disconnected() -> None:
