@@ -176,6 +176,8 @@ def _show_clients(cluster: RealCluster, runs: Sequence[Scenario]) -> None:
     if any(RPC in run.workloads for run in runs):
         hint = "" if cluster.hypervisors else " To test the path of a hypervisor, name some with --hypervisor."
         echo(f"RPC clients run on {', '.join(sorted(cluster.rpc_projects))}, with the services' own settings.{hint}")
+    elif "rabbitmq" in cluster.services and not cluster.rpc_projects:
+        echo("There are no RPC clients, because no controller has a transport_url: name a host with --hypervisor.")
     if not cluster.cloud:
         echo("There are no API clients, because there is no clouds.yaml: name one with --clouds.")
     elif "dashboard" in cluster.services and not cluster.url("dashboard"):

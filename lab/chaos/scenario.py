@@ -11,6 +11,7 @@ from quorate.lab import workloads
 from quorate.lab.checkers.base import VALID, Checker
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault, unavailable_reason
+from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
 from quorate.lab.layout import has_hypervisor
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.rpc import RPC
@@ -74,6 +75,8 @@ class Scenario:
             return f"the {cluster.kind} cannot boot servers: that needs the services of --profile cloud"
         if "sql-proxy" in self.workloads and cluster.topology.frontend.proxy is None:
             return f"the {cluster.kind} has no HAProxy"
+        if isinstance(self.fault, HungDisk | SlowDisk) and self.hold >= MAX_SECONDS:
+            return f"the disk recovers by itself after {MAX_SECONDS:g} s, which could pass for a failover"
         return unavailable_reason(self.fault, cluster)
 
 

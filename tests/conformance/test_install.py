@@ -350,8 +350,10 @@ def test_meta_data_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) ->
     assert not other & set(loaded)
 
 
-# The probe of an HTTP service must parse its server's configuration.
-@pytest.mark.parametrize("name", [name for name in NAMES if not issubclass(BY_NAME[name], HttpService)])
+# The probe of an HTTP service must parse its server's configuration, and that of an alias runs attrd_updater.
+@pytest.mark.parametrize(
+    "name", [name for name in NAMES if name != "dns-alias" and not issubclass(BY_NAME[name], HttpService)]
+)
 @pytest.mark.root
 def test_probe_of_a_stopped_service_loads_nothing_heavy(tree: Path, tmp_path: Path, name: str) -> None:
     rc, loaded = spy(

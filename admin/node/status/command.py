@@ -252,7 +252,7 @@ def argument_parser() -> argparse.ArgumentParser:
         type=Evidence,
         choices=list(Evidence),
         default=Evidence.FULL,
-        help="with --observe: use the sentinel's latest results, only newer ones, or none (default)",
+        help="for the report of one node: use the sentinel's latest results, only newer ones, or none (default)",
     )
     return parser
 

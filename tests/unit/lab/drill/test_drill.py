@@ -164,7 +164,7 @@ def select(
 def test_the_default_drill_leaves_out_power_faults_and_absent_services() -> None:
     runs, skipped = select(["drill"])
     assert list(runs) == ["kill-keystone", "kill-rabbitmq", "kill-galera", "hang-keystone"]
-    assert (runs["kill-keystone"], runs["kill-rabbitmq"]) == (("keystone", "nova-api"), ("queue-quorum", "rpc"))
+    assert (runs["kill-keystone"], runs["kill-rabbitmq"]) == (("keystone", "nova-api"), ("queue-quorum",))
     assert [name for name, reason in skipped.items() if plan.POWER in reason] == ["power-off", "partition-isolate"]
     assert select(["drill"], plan.POWER)[0].keys() - runs.keys() == {"power-off", "partition-isolate"}
 

@@ -35,9 +35,10 @@ READS = {
     "galera": "/etc/mysql/",
     "rabbitmq": "/etc/rabbitmq/",
     "keystone": "/etc/keystone/keystone.conf.d/",
-    "nova-api": "/etc/nova/nova.conf.d/",
     "haproxy": "/etc/haproxy/",
 }
+ALL_READS = {**READS, "nova-api": "/etc/nova/nova.conf.d/"}
+"""Also for the services that only some tests deploy."""
 START_TIME = 30
 agents_digest = cache(survey.agents_digest)
 Files = dict[str, tuple[bytes, str]]
@@ -201,7 +202,7 @@ class Machines:
                 del machine.processes[name]
                 self.events.append(f"stop {name} {node}")
             for name in wanted - machine.processes.keys():
-                settings = machine.read(READS.get(name, "none"))
+                settings = machine.read(ALL_READS.get(name, "none"))
                 if b"broken" in settings or "broken" in parameters[name]:
                     machine.failed.add(name)
                     continue

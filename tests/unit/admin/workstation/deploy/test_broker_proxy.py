@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.lib.system.host import Result
-from tests.unit.admin.workstation.deploy.machines import READS
+from tests.unit.admin.workstation.deploy.machines import ALL_READS
 from tests.unit.admin.workstation.deploy.workstation import Snapshot, Workstation, described
 
 SERVICES = "{galera: {}, rabbitmq: {}, keystone: {}, nova-api: {}, sentinel: {}}"
@@ -27,14 +27,14 @@ def direct(unused: Snapshot, tmp_path_factory: pytest.TempPathFactory) -> Snapsh
             listed = content.replace(PROXY, b"@192.0.2.1:5672,openstack:x@192.0.2.2:5672/")
             machine.files[path] = re.sub(rb"(?s)listen rabbitmq.*(?=listen keystone)", b"", listed), access
         for name in ("haproxy", "nova-api"):
-            machine.processes[name].settings = machine.read(READS[name])
+            machine.processes[name].settings = machine.read(ALL_READS[name])
     return workstation.snapshot()
 
 
 def switched(workstation: Workstation) -> list[str]:
     """Return the nodes whose Nova is configured for the proxy, after checking that the proxy listens there."""
     machines = workstation.machines
-    nodes = [node for node in NODES if PROXY in machines[node].read(READS["nova-api"])]
+    nodes = [node for node in NODES if PROXY in machines[node].read(ALL_READS["nova-api"])]
     assert all(b"listen rabbitmq" in machines[node].processes["haproxy"].settings for node in nodes)
     return nodes
 
