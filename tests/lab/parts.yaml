@@ -23,6 +23,7 @@ outcomes:
   - test_agents.py::test_no_secret_in_a_process_list_a_log_or_the_cib
   - test_agents.py::test_probe_and_stop_work_where_the_service_is_not_installed
   - test_agents.py::test_validate_reports_invalid_parameters
+  - test_broker_failover.py::test_the_consumer_of_a_deleted_queue_is_cancelled_and_can_declare_it_again
   - test_cluster.py::test_a_row_can_be_updated_after_another_session_has_changed_it
   - test_cluster.py::test_collected_archive_has_all_logs_and_no_secrets
   - test_cluster.py::test_secrets_have_strict_permissions_and_are_not_in_container_metadata

@@ -25,7 +25,7 @@ run(Directory, Preload) ->
   end,
   % Where RabbitMQ has no mirroring, OpenStack uses no classic queues, and needs no workaround for them.
   HasMirroring = code:which(rabbit_mirror_queue_master) =/= non_existing,
-  Parts = [preload | [quorate_minority_guard || HasMirroring]],
+  Parts = [preload | [Module || HasMirroring, Module <- [quorate_failover, quorate_minority_guard]]],
   Errors = lists:join("; ", lists:flatmap(Attempt, Parts)),
   persistent_term:put(quorate_load_errors, Errors),
   % The log file is not open yet.

@@ -38,19 +38,18 @@ def test_modules_are_loaded_only_where_queues_can_be_mirrored(tmp_path: Path, ha
 
 @pytest.mark.parametrize(
     ("source", "cause"),
-    [
-        (None, "enoent"),
-        ("-module(quorate_minority_guard). (.", "syntax error"),
-        ("-module(quorate_minority_guard).", "undef"),
-    ],
+    [(None, "enoent"), ("-module(quorate_failover). (.", "syntax error"), ("-module(quorate_failover).", "undef")],
 )
-def test_a_module_that_fails_to_load_is_reported(tmp_path: Path, source: str | None, cause: str) -> None:
+def test_a_module_that_fails_to_load_is_reported_and_the_next_one_starts(
+    tmp_path: Path, source: str | None, cause: str
+) -> None:
+    shutil.copy(SCRIPTS / "quorate_minority_guard.erl", tmp_path)
     # The guard starts only if this module is in the code path.
     (tmp_path / "rabbit_mirror_queue_master.beam").touch()
     if source:
-        (tmp_path / "quorate_minority_guard.erl").write_text(source)
+        (tmp_path / "quorate_failover.erl").write_text(source)
     flags = erlang.boot_flags().replace(str(SCRIPTS), str(tmp_path))
     errors = f"maps:get(errors, ({erlang.function('check_injection')})())"
-    result = evaluate(errors, tmp_path, flags)
-    assert result.startswith('<<"quorate_minority_guard: ')
+    result = evaluate(f"{{is_pid(whereis(quorate_minority_guard)), {errors}}}", tmp_path, flags)
+    assert result.startswith('{true,<<"quorate_failover: ')
     assert cause in result
