@@ -239,8 +239,9 @@ def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Se
     options = {"kombu_reconnect_delay": "0.5", "heartbeat_timeout_threshold": "15", "rabbit_interval_max": "5"}
     servers = amqp_proxy.servers_for(site, client)
     if len(servers) == 1:
-        # Kombu sleeps whenever it has tried all hosts of the URL. The pause must grow, or clients starve a broker.
-        options["rabbit_retry_backoff"] = "1"
+        # Kombu then sleeps after every attempt: 1 s, 3 s, 5 s and so on. With a lower limit, a thousand hypervisors
+        # fill a busy broker's accept queue with connections that they have already abandoned.
+        options["rabbit_interval_max"] = "15"
     if rabbitmq.uses_quorum_queues(site, secrets):
         options |= _QUORUM_QUEUES
     elif broker.parameters["mirror"] == "none" and len(broker.hosts) > 1:

@@ -106,7 +106,7 @@ class Cloud:
 def cloud(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cloud]:
     with ExitStack() as stack:
         started = Cloud(tmp_path_factory.mktemp("amqp"), stack)
-        time.sleep(5)
+        time.sleep(7)
         yield started
 
 
@@ -123,19 +123,19 @@ def test_a_hypervisor_leaves_a_withdrawn_or_frozen_broker(cloud: Cloud) -> None:
     peer, last = (node for node in NODES if node != preferred)
     cloud.set_weight(peer, 0)
     cloud.set_weight(preferred, 0)
-    assert not is_closed(first, 6), "overload would spread to the last broker"
+    assert not is_closed(first, 9), "overload would spread to the last broker"
     moved, broker = cloud.connect()
     assert broker == cloud.connect(preferred)[1] == last
     cloud.set_weight(peer, 1)
     assert is_closed(first, 20)
 
     cloud.set_weight(preferred, 1)
-    assert not is_closed(moved, 6), "a return must disturb no connection"
+    assert not is_closed(moved, 9), "a return must disturb no connection"
     assert cloud.connect()[1] == preferred
     cloud.proxies[last].send_signal(signal.SIGSTOP)
     assert is_closed(moved, 20)
 
     for node in NODES:
         cloud.proxies[node].kill()
-    time.sleep(6)
+    time.sleep(9)
     assert cloud.connect()[1] in NODES
