@@ -42,7 +42,10 @@ def witnesses(agent: str, node: str, views: Mapping[str, View]) -> list[str]:
         1. An instance that any peer reaches is reachable.
         2. One peer alone proves nothing, because the fault may be its own.
         3. One of the peers reaches the same service on a third node, so the instances are never all unreachable.
+        4. It is not unreachable if its own node cannot connect either, as with a full accept queue.
     """
+    if not views.get(node, {}).get((agent, node), True):
+        return []
     peers = {peer: view for peer, view in views.items() if peer != node and (agent, node) in view}
     if len(peers) < MIN_WITNESSES or any(view[agent, node] for view in peers.values()):
         return []

@@ -370,6 +370,7 @@ class Readiness:
 
     def _note_witnesses(self) -> None:
         views, now = self._exchange.views() if self._exchange else {}, self._host.clock.monotonic()
+        views = {**views, self._cluster.known_node: self._view}
         for instance in self._instances.values():
             witnesses = reachability.witnesses(instance.record.agent, self._cluster.known_node, views)
             if witnesses != instance.witnesses and now - instance.works_since >= VIEW_DELAY:

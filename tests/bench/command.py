@@ -185,6 +185,7 @@ _AMQP = amqp_settings.Settings()
 @bench.command("amqp-scale")
 @click.option("--hypervisors", default=_AMQP.hypervisors, help="Number of hypervisors, including the real ones.")
 @click.option("--real", type=int, show_default="a third, at most 100", help="How many use the real oslo.messaging.")
+@click.option("--replicas", type=click.IntRange(0), default=0, help="Mirror each queue as mirror=exactly does.")
 @click.option(
     "--client-settings",
     type=click.Choice(["rendered", "stock"]),

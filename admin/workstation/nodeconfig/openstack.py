@@ -240,7 +240,7 @@ def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Se
     servers = amqp_proxy.servers_for(site, client)
     if len(servers) == 1:
         # Kombu then sleeps after every attempt: 1 s, 3 s, 5 s and so on. With a lower limit, a thousand hypervisors
-        # fill a busy broker's accept queue with connections that they have already abandoned.
+        # leave a busy broker no time for its failover.
         options["rabbit_interval_max"] = "15"
     if rabbitmq.uses_quorum_queues(site, secrets):
         options |= _QUORUM_QUEUES

@@ -39,8 +39,9 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     settings = {
         **_listeners(site, broker, host),
         "distribution.listener.interface": host.address,
-        # The default of 128 is too small when the clients of a failed broker all reconnect.
-        "tcp_listen_options.backlog": "4096",
+        # A client abandons a connection after 5 s. From a longer queue, a busy broker accepts only abandoned ones.
+        # A proxy retries when the queue is full, whereas a direct consumer would stall.
+        "tcp_listen_options.backlog": "128" if site.manages_brokers else "4096",
         # Each worker runs one Mnesia transaction, and mostly waits for the peers. A failover needs several for every
         # queue. The default is one worker for each core.
         "default_worker_pool_size": "64",

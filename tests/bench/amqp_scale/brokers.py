@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import random
 import socket
 import threading
@@ -15,6 +16,7 @@ from quorate.admin.workstation.nodeconfig.openstack import hypervisor_messaging
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.agents.rabbitmq.queues.policies import mirror_definition
 from quorate.lab.cluster.config import with_lab_settings
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab
@@ -73,8 +75,8 @@ def control(lab: Lab, timeout: float = TIMEOUT) -> Ctl:
     return Ctl(Gateway(lab.remote, next(serving, lab.nodes[0])), timeout)
 
 
-def create_vhost(lab: Lab) -> None:
-    """Create the empty test vhost, with the policies of vhost ``/``."""
+def create_vhost(lab: Lab, replicas: int = 0) -> None:
+    """Create the empty test vhost, with the policies of vhost ``/``, or else that many *replicas* of each queue."""
     ctl = control(lab, _SETUP_TIMEOUT)
     if has_vhost(lab):
         ctl.text("delete_vhost", VHOST)
@@ -84,6 +86,9 @@ def create_vhost(lab: Lab) -> None:
         options = (f"--{key}={text(row, key)}" for key in ("apply-to", "priority"))
         policy = (text(row, key) for key in ("name", "pattern", "definition"))
         ctl.text("set_policy", "--vhost", VHOST, *options, *policy)
+    if replicas:
+        definition = json.dumps(mirror_definition("exactly", replicas, "automatic"))
+        ctl.text("set_policy", "--vhost", VHOST, "--apply-to=queues", "--priority=9", "replicas", ".*", definition)
 
 
 def has_vhost(lab: Lab) -> bool:
@@ -102,7 +107,7 @@ def injected(lab: Lab, fault: str, node: str) -> Iterator[float]:
         with ExitStack() as plug:
             # The injection takes seconds, and the node falls silent somewhere in between.
             with _signs_of_life(lab.address(node)) as moments:
-                plug.enter_context(PowerFault("pull-plug", (node,)).inject(lab, random.Random()))
+                plug.enter_context(PowerFault("pull-plug", (lab.nodes.index(node) + 1,)).inject(lab, random.Random()))
             yield moments[-1]
 
 

@@ -57,7 +57,7 @@ def measured(lab: Lab, settings: Settings, progress: Progress) -> Iterator[Repor
 
     with ExitStack() as undo:
         with progress.step(f"creating the vhost {VHOST}"):
-            brokers.create_vhost(lab)
+            brokers.create_vhost(lab, settings.replicas)
         undo.callback(attempt, "deleting the vhost", lambda: brokers.control(lab).text("delete_vhost", VHOST))
         with _proxies(lab, settings, 4 * settings.hypervisors + conductor_connections) as proxies:
             _Run(lab, report, progress, proxies).fill_report()

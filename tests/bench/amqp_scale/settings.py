@@ -18,6 +18,7 @@ class Settings:
     real: int = 0
     client_settings: str = "rendered"
     client_options: tuple[str, ...] = ()
+    replicas: int = 0
     kill: str = ""
     power_off: str = ""
     rounds: int = 1
