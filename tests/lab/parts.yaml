@@ -199,6 +199,7 @@ heartbeat:
 
 address:
   - test_floating_address.py
+  - test_pulled_plug.py
 
 khepri:
   - test_khepri.py

@@ -23,6 +23,10 @@ def test_node_that_drops_new_connections_is_unreachable() -> None:
     assert unreachable({("n2", "n1"), ("n3", "n1")}) == {"n1"}
 
 
+def test_full_accept_queue_is_no_fault_of_the_network() -> None:
+    assert unreachable({(peer, "n1") for peer in NODES}) == set()
+
+
 @pytest.mark.parametrize("heard", [NODES, ("n1", "n2")])
 @pytest.mark.parametrize("targets", [("n2",), ("n2", "n3")])
 def test_one_node_cannot_get_a_peer_withdrawn(heard: tuple[str, ...], targets: tuple[str, ...]) -> None:

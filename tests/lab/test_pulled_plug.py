@@ -1,0 +1,32 @@
+"""API, SQL and RPC clients work again while a node is off and cannot be fenced. This uses the running lab."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from quorate.lab.chaos import runner, scenarios
+from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.checkers.base import VALID
+from quorate.lab.docker import engine
+from quorate.lab.docker.lab import open_lab
+from quorate.lab.report.metrics import workload_stats
+from quorate.lab.workloads.rpc import STOCK_RPC, Rpc
+from tests.lab.conftest import NAME
+
+
+def test_each_rpc_host_prefers_another_broker() -> None:
+    lab = open_lab(NAME, engine.connect())
+    with Rpc().hosts(lab) as hosts:
+        for node in lab.nodes:
+            peers = lab.exec(node, ["ss", "-Htn", "state", "established", "sport = :5672 or sport = :5671"]).out
+            assert sum(f" {host.address}:" in peers for host in hosts) == 1
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("scenario", scenarios.PLUGS, ids=lambda scenario: scenario.name)
+def test_clients_fail_over(scenario: Scenario, tmp_path: Path) -> None:
+    outcome = runner.run(scenario, open_lab(NAME, engine.connect()), tmp_path)
+    print(f"Stock RPC clients waited {workload_stats(outcome.history, STOCK_RPC, outcome.verdicts).gap:.0f} s")
+    assert outcome.value == VALID, (outcome.error, [verdict for verdict in outcome.verdicts if verdict.value != VALID])
