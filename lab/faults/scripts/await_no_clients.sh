@@ -8,12 +8,18 @@ resources() {
     cibadmin --query --xpath "//primitive$1" 2>/dev/null | sed -n 's/.*<primitive[^>]* id="\([^"]*\)".*/\1/p'
 }
 
+parameter() { crm_resource --resource "$1" --get-parameter "$2"; }
+
 aliases=$(resources "[@type='dns-alias']${port:+[.//nvpair[@name='service_port'][@value=$port]]}")
 addresses=$([ -n "$port" ] || resources "[@type='IPaddr2']")
 for _ in $(seq 20); do
     remaining=
     for name in $aliases; do
-        attrd_updater --query --name "quorate-$name" 2>/dev/null | grep -q 'value="[0-9a-f]*[.:]' && remaining=$name
+        records=$(dig +short "@$(parameter "$name" server)" "$(parameter "$name" name)")
+        for address in $(hostname -I); do
+            echo "$records" | grep -qxF "$address" && remaining=$name
+        done
+        [ -n "$records" ] || remaining=$name
     done
     for name in $addresses; do
         crm_resource --locate --quiet --resource "$name" | grep -qxF "$node" && remaining=$name
