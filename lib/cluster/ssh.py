@@ -85,7 +85,7 @@ class SshRemote:
         self._users: dict[str, str] = {}
         for target in targets:
             if not re.fullmatch(f"({_USER}@)?{_HOST}", target, re.ASCII):
-                raise Problem(f"{target!r} is not a host; use HOST or USER@HOST, and repeat --host for each node")
+                raise Problem(f"{target!r} is not a host; use HOST or USER@HOST, and repeat the option for each host")
             user, _, host = target.rpartition("@")
             if host in self._users:
                 raise Problem(f"{host} is listed twice")
