@@ -139,6 +139,7 @@ class _Instance:
         # The peers that cannot connect to it, and whether that is the only cause of its last failed check.
         self.witnesses: list[str] = []
         self.is_unreachable = False
+        self.is_cut_off = False
 
     def report(self, now: float) -> Report:
         if now > self.valid_until:
@@ -476,8 +477,16 @@ class Readiness:
         if agent.ignores_empty_connections:
             with suppress(OcfError, OSError):
                 instance.port = (agent.listens_on() or ("", 0))[1]
-        if self._record(instance, verdict, started, peers) and verdict.state == READY:
+        was_reported = instance.tracker.needs_restart
+        if not self._record(instance, verdict, started, peers):
+            return verdict.state
+        if verdict.state == READY:
             self._steer(instance, self._withdrawn)
+        elif was_reported and self.fault(name) == readiness.HUNG_DISK and not instance.is_cut_off:
+            # It stalls its peers, and its stop is waiting for another action, or for a monitor that the disk holds.
+            agent.deadline = Deadline(self._host.clock, MAX_OVERRUN)
+            agent.cut_off()
+            instance.is_cut_off = True
         return verdict.state
 
     def _record(self, instance: _Instance, verdict: Verdict, started: float, peers: list[Report]) -> bool:

@@ -560,7 +560,7 @@ class Daemon(Agent):
             from quorate.lib.ocf.readiness import HUNG_DISK
 
             if HUNG_DISK in faults:
-                self.best_effort("cutting the service off", self._cut_off)
+                self.best_effort("cutting the service off", self.cut_off)
         shared: list[bool] = []
         self.best_effort("leaving a shared server", lambda: shared.append(self.leave_server_running()), HANDOVER_SHARE)
         if any(shared):
@@ -690,12 +690,12 @@ class Daemon(Agent):
         except HealthCheckError as error:
             raise OcfError(DEGRADED, f"Not ready: {error.detail}") from None
 
-    def _cut_off(self) -> None:
+    def cut_off(self) -> None:
         """Kill a service whose disk hangs, and close its sockets, so that its peers and clients go on without it.
 
         A thread in state D survives SIGKILL and keeps all sockets of its process open until the disk answers.
         """
-        self.log.warning("stop: the disk hangs, so the service is killed and its connections are closed")
+        self.log.warning(f"{self.context.instance}: the disk hangs, so it is killed and its connections are closed")
         pids, ss = [process.pid for process in self.processes.members()], ["ss", "--tcp", "--all", "--numeric"]
         # Before the kill, after which the kernel no longer shows who owns a socket.
         sockets = self.host.run([*ss, "--processes"], timeout=self.deadline.at_most(CUT_OFF_TIMEOUT)).out.splitlines()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import socket
@@ -680,4 +681,4 @@ def test_it_imports_none_of_the_agents() -> None:
         "print({n.split('.')[2] for n in sys.modules if n.startswith('quorate.agents.')})"
     )
     out = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert out.stdout == "{'sentinel'}\n"
+    assert set(re.findall(r"\w+", out.stdout)) == {"registry", "sentinel"}

@@ -18,7 +18,7 @@ from quorate.agents.sentinel.readiness_checks import Readiness
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
-from quorate.lib.ocf.readiness import HUNG_DISK, LocalFault, Unverified
+from quorate.lib.ocf.readiness import BROKEN_SERVICE, HUNG_DISK, LocalFault, Unverified
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError
@@ -66,7 +66,7 @@ class Node:
         self.steering_error: Exception | None = None
         self.may_return, self.ended = threading.Event(), threading.Event()
         self.may_return.set()
-        self.checks, self.port = 0, 3306
+        self.checks, self.port, self.cut_offs = 0, 3306, 0
         self.avoided: frozenset[tuple[str, str]] | None = None
         self.writers: list[str | None] | None = None
         self.log, self.pacemaker = RecordingLog(), Pacemaker(name)
@@ -95,6 +95,9 @@ class Node:
                     raise node.steering_error
                 node.avoided, node.writers = withdrawn, writers
                 return node.pacemaker.name
+
+            def cut_off(self) -> None:
+                node.cut_offs += 1
 
             def listens_on(self) -> tuple[str, int]:
                 return "127.0.0.1", node.port
@@ -185,6 +188,15 @@ def test_instance_without_a_ready_peer_is_neither_withdrawn_nor_restarted(site: 
     site.n1.error = LocalFault("hung", HUNG_DISK)
     site.more_checks()
     assert (site.n1.view()["state"], site.n1.view()["withdrawn"], site.reported) == (NOT_READY, False, [])
+
+
+@pytest.mark.parametrize(("kind", "cut_offs"), [(HUNG_DISK, 1), (BROKEN_SERVICE, 0)])
+def test_member_with_a_hung_disk_is_cut_off_if_its_stop_is_late(site: Site, kind: str, cut_offs: int) -> None:
+    site.n1.error = LocalFault("fault", kind)
+    site.until(lambda: site.reported)
+    checks = site.n1.checks
+    site.until(lambda: site.n1.checks > checks + 3)
+    assert (site.n1.cut_offs, site.n2.cut_offs) == (cut_offs, 0)
 
 
 def test_local_fault_is_reported_and_its_kind_is_kept_for_the_stop(site: Site) -> None:

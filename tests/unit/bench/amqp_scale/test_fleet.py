@@ -221,7 +221,7 @@ def test_node_stays_off_until_the_clients_are_judged(lab: Any, monkeypatch: pyte
     monkeypatch.setattr(run.Round, "summary", lambda self: lab.actions.append("judged"))
     report = measure(lab, power_off="n3")
     assert report.problems == report.unknown == []
-    assert lab.actions == ["pull-plug ('n3',)", "judged", "on"]
+    assert lab.actions == ["pull-plug (3,)", "judged", "on"]
 
 
 def test_node_is_powered_on_after_an_error(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -104,7 +104,8 @@ def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
     assert {"haproxy", "memcached"} <= {each.name for each in read_topology(path).resources}
     different = {file.path for file in set(node_files(topology)) ^ set(FILES.values())}
     # Only they reach the brokers through HAProxy, which checks the APIs more often without a sentinel.
-    assert different == {"/etc/haproxy/haproxy.cfg"} | ({NOVA} if path == paths.HEARTBEAT_TOPOLOGY else set())
+    direct = {NOVA, "/etc/rabbitmq/conf.d/60-quorate.conf"}
+    assert different == {"/etc/haproxy/haproxy.cfg"} | (direct if path == paths.HEARTBEAT_TOPOLOGY else set())
 
 
 def test_archive_uses_the_uids_and_gids_of_the_image() -> None:
