@@ -56,7 +56,7 @@ HEALTH = (
     _scenario(
         unready.UNREACHABLE_NODE,
         _WRITES,
-        *(rf"{name} on \S+: .*unreachable" for name in ("galera", "rabbitmq")),
+        *(rf"{name} on \S+: .*(unreachable|answers locally, but not to)" for name in ("galera", "rabbitmq")),
         hold=15,
     ),
     # Together with the wait for the withdrawal, the fault outlasts one interval and timeout of the monitor.
