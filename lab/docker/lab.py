@@ -74,7 +74,7 @@ class Lab(ClusterUnderTest):
         return self._docker.container(node)
 
     def rpc_hosts(self, *, stock: bool = False) -> AbstractContextManager[Sequence[RpcHost]]:
-        return rpc_hosts.running(self, stock=stock)
+        return rpc_hosts.running(self, self.client, self.layout, stock=stock)
 
     def _running(self) -> Iterator[str]:
         """Yield the nodes that are powered on and not paused. Asking Docker is faster than running a command."""

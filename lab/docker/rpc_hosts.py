@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 import docker.errors
@@ -20,13 +19,12 @@ from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.admin.workstation.nodeconfig.tls import ca_file
 from quorate.lab.cluster.clients import Endpoint, RpcHost
 from quorate.lab.cluster.config import host_files, with_lab_settings
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import archive, engine
 from quorate.lab.docker import exec as docker_exec
+from quorate.lab.layout import Layout
 from quorate.lab.services import client_port, service
 from quorate.lib.cluster.parallel import call_each
-
-if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
 
 NAMES = ("hv1", "hv2", "hv54")
 """The proxy hashes the host name. With HAProxy 2.6 and 3.0, each of these prefers another of three."""
@@ -37,19 +35,23 @@ _FAILOVER_OPTIONS = ("kombu_", "heartbeat_", "rabbit_interval_", "rabbit_retry_"
 
 
 @contextmanager
-def running(lab: Lab, *, stock: bool) -> Iterator[Sequence[RpcHost]]:
+def running(
+    lab: ClusterUnderTest, client: docker.DockerClient, layout: Layout, *, stock: bool
+) -> Iterator[Sequence[RpcHost]]:
     """Yield the hosts, and remove them afterwards. A lab with another agent for RabbitMQ always has *stock* clients."""
-    containers = {name: lab.layout.container(f"stock-{name}" if stock else name) for name in NAMES}
+    containers = {name: layout.container(f"stock-{name}" if stock else name) for name in NAMES}
     stock = stock or not any(declared.name == "rabbitmq" for declared in lab.topology.services)
     files = _files(lab, stock=stock)
     command = ["sleep", _LIFETIME] if stock else ["timeout", _LIFETIME, "haproxy", "-f", amqp_proxy.CONFIGURATION]
     try:
-        yield list(call_each(lambda name: _start(lab, name, containers[name], command, files), NAMES).values())
+        yield list(
+            call_each(lambda name: _start(client, layout, name, containers[name], command, files), NAMES).values()
+        )
     finally:
-        call_each(partial(_remove, lab), list(containers.values()))
+        call_each(partial(_remove, client), list(containers.values()))
 
 
-def _files(lab: Lab, *, stock: bool) -> list[File]:
+def _files(lab: ClusterUnderTest, *, stock: bool) -> list[File]:
     topology, secrets = with_lab_settings(lab.topology), Secrets(lab.secrets.files)
     sections = hypervisor_messaging(Site(topology), secrets)
     files = []
@@ -71,28 +73,35 @@ def _files(lab: Lab, *, stock: bool) -> list[File]:
     return [*files, File(_OSLO_CONFIG, render_template("oslo.conf", sections=sections), mode=0o600)]
 
 
-def _start(lab: Lab, name: str, container_name: str, command: list[str], files: Sequence[File]) -> RpcHost:
-    _remove(lab, container_name)
+def _start(
+    client: docker.DockerClient,
+    layout: Layout,
+    name: str,
+    container_name: str,
+    command: list[str],
+    files: Sequence[File],
+) -> RpcHost:
+    _remove(client, container_name)
     with engine.errors(f"cannot start the RPC client {name}"):
-        container = lab.client.containers.create(
-            lab.container(lab.nodes[0]).attrs["Image"],
+        container = client.containers.create(
+            client.containers.get(layout.container(layout.nodes[0].name)).attrs["Image"],
             command,
             name=container_name,
             hostname=name,
-            network=lab.layout.network,
-            labels={engine.LAB_LABEL: lab.name, engine.ROLE_LABEL: ROLE, engine.NODE_LABEL: container_name},
+            network=layout.network,
+            labels={engine.LAB_LABEL: layout.name, engine.ROLE_LABEL: ROLE, engine.NODE_LABEL: container_name},
             init=True,
         )
         archive.put_files(container, files, archive.Accounts({"root": 0}, {"root": 0}))
         container.start()
         container.reload()
-    address = container.attrs["NetworkSettings"]["Networks"][lab.layout.network]["IPAddress"]
-    run = partial(docker_exec.run, lab.client, container_name)
+    address = container.attrs["NetworkSettings"]["Networks"][layout.network]["IPAddress"]
+    run = partial(docker_exec.run, client, container_name)
     return RpcHost(name, address, _OSLO_CONFIG, run, lambda port: Endpoint(name, address, port=port))
 
 
-def _remove(lab: Lab, container_name: str) -> None:
+def _remove(client: docker.DockerClient, container_name: str) -> None:
     with engine.errors(f"cannot remove {container_name}"), suppress(docker.errors.NotFound):
-        container = lab.client.containers.get(container_name)
+        container = client.containers.get(container_name)
         if container.labels.get(engine.ROLE_LABEL) == ROLE:
             container.remove(force=True)
