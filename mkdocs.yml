@@ -63,6 +63,7 @@ nav:
       - reference/ndb-rules.md
   - Results:
       - results/tests.md
+      - results/power.md
       - results/comparison.md
       - results/cloud.md
       - results/deploy.md
