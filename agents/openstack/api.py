@@ -181,7 +181,7 @@ class ApiService(HttpService):
     def _accepts(self, token: str, deadline: Deadline) -> bool:
         from quorate.agents.openstack.client_check import accepts_token
 
-        # Another account's program must neither vouch for the service nor get a token.
+        # Another account's program must neither pass this check nor get a token.
         self._require_own_listener()
         endpoint = self.health.endpoint()
         return accepts_token(self.host, self.listens_on()[0], endpoint, self.protected_path, token, deadline)

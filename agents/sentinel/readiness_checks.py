@@ -482,8 +482,9 @@ class Readiness:
             return verdict.state
         if verdict.state == READY:
             self._steer(instance, self._withdrawn)
-        elif was_reported and self.fault(name) == readiness.HUNG_DISK and not instance.is_cut_off:
+        elif was_reported and self.fault(name) == readiness.HUNG_DISK and not (instance.is_cut_off or self._lost):
             # It stalls its peers, and its stop is waiting for another action, or for a monitor that the disk holds.
+            # While a node is lost, the kill could end the majority, and a restart could wait for fencing.
             agent.deadline = Deadline(self._host.clock, MAX_OVERRUN)
             agent.cut_off()
             instance.is_cut_off = True

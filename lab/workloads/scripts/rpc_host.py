@@ -111,7 +111,7 @@ class Host:
             with self._eventlet.Timeout(seconds, TimeoutError()):
                 service = self._starting.wait()
                 if action == "exchange":
-                    # The exchange goes on after our timeout, as a service's would.
+                    # The exchange continues after our timeout, as a service's would.
                     self._eventlet.spawn(service.exchange, number, peer, done).wait()
                     return {"done": done}
                 return {"received": service.endpoint.received}

@@ -190,8 +190,13 @@ def test_instance_without_a_ready_peer_is_neither_withdrawn_nor_restarted(site: 
     assert (site.n1.view()["state"], site.n1.view()["withdrawn"], site.reported) == (NOT_READY, False, [])
 
 
-@pytest.mark.parametrize(("kind", "cut_offs"), [(HUNG_DISK, 1), (BROKEN_SERVICE, 0)])
-def test_member_with_a_hung_disk_is_cut_off_if_its_stop_is_late(site: Site, kind: str, cut_offs: int) -> None:
+@pytest.mark.parametrize(
+    ("kind", "lost", "cut_offs"), [(HUNG_DISK, [], 1), (HUNG_DISK, ["n3"], 0), (BROKEN_SERVICE, [], 0)]
+)
+def test_member_with_a_hung_disk_is_cut_off_if_its_stop_is_late(
+    site: Site, kind: str, lost: list[str], cut_offs: int
+) -> None:
+    site.n1.readiness.set_lost(lost)
     site.n1.error = LocalFault("fault", kind)
     site.until(lambda: site.reported)
     checks = site.n1.checks
