@@ -21,6 +21,7 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lib.errors import Inconclusive, Problem
 from tests.bench import (
     agent_cpu,
+    commit_latency,
     false_positives,
     idle_cpu,
 )
@@ -100,7 +101,7 @@ def _pass_session(command: Callable[..., int]) -> Callable[..., int]:
 
 @click.group(context_settings={"show_default": True})
 def bench() -> None:
-    """Measure CPU usage, false positives and the failover of many AMQP clients on a running lab.
+    """Measure CPU usage, commit latency, false positives and the failover of many AMQP clients on a running lab.
 
     \b
     Examples:
@@ -143,6 +144,25 @@ def bench_idle_cpu(session: Session, seconds: float, sentinel: bool) -> int:
     with session.measuring(sentinel):
         costs = idle_cpu.measure(session.lab, seconds, session.progress)
     return session.report(costs, [idle_cpu.table(costs)])
+
+
+@bench.command("commit-latency")
+@click.option("--commits", type=click.IntRange(1, 2000), default=100, help="Number of transactions of each kind.")
+@_pass_session
+def bench_commit_latency(session: Session, commits: int) -> int:
+    """Compare the latency of plain and durable commits on NDB with Galera's.
+
+    It needs a lab with NDB, on whose nodes it runs a temporary Galera cluster.
+
+    \b
+    Example:
+      make bench ARGS=commit-latency
+    """
+    if not session.lab.on_ndb:
+        raise Problem("commit-latency needs a lab with NDB: run `quorate lab up --db ndb`")
+    with session.measuring():
+        results = commit_latency.measure(session.lab, commits, session.progress)
+    return session.report(results, [commit_latency.table(results)])
 
 
 @bench.command("false-positives")
