@@ -132,8 +132,7 @@ def durable_command(accounts: tuple[str, ...]) -> None:
     the output as root on every SQL node. Then add plugin=quorate_ndb_durable to each service's connection URL. Other
     clients use CALL quorate.durable_commit() instead of COMMIT.
 
-    A durable commit waits for three global checkpoints. To shorten the wait, lower the gcp_interval parameter of the
-    ndb-mgmd resource.
+    quorate deploy does this for the OpenStack services. A durable commit waits for three global checkpoints.
 
     \b
     Examples:

@@ -25,19 +25,13 @@ fencing:
 tls: all
 
 services:
-  ndb-mgmd:
-    parameters:
-      # Every data node holds every row in memory. Archive Nova's deleted rows regularly, or they will fill it.
-      data_memory: 16G
-      transaction_memory: 1G
-      # 16 GiB of redo log. Changing it later needs an initial restart of each data node.
-      redo_files: 256
-      # A durable commit waits for three global checkpoints (docs/guides/ndb.md).
-      gcp_interval: 50ms
+  # Every data node holds every row in memory. The defaults suit a small cloud. For 1300 hypervisors, begin with
+  # {parameters: {data_memory: 16G, transaction_memory: 1G, redo_files: 256}} (docs/guides/ndb.md).
+  ndb-mgmd: {}
   ndb-data: {}
   ndb-sql:
     # HAProxy sends the queries of all controllers to one SQL node.
-    parameters: {options: --max-connections=4000 --skip-name-resolve}
+    parameters: {options: --max-connections=4000}
   rabbitmq:
     parameters:
       # Two copies of each classic queue, which needs RabbitMQ 3.

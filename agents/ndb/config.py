@@ -18,6 +18,8 @@ MAX_HOSTS = 10
 API_SLOTS_PER_HOST = 2
 MAX_NODE_ID = 255
 MAX_REPLICAS = 4
+# The data nodes shut down at this global checkpoint (MAX_SAFE_GCI_VALUE in DbdihMain.cpp, MySQL bug 35749589).
+MAX_GCI = 2**31 - 1
 
 MANAGEMENT_PORT, DATA_PORT = 1186, 2202
 MANAGEMENT_DIR = "/var/lib/mysql-cluster/mgmd"
@@ -64,7 +66,7 @@ class Settings:
         redo_files: int = 8,
         heartbeat_interval: int = 1500,
         arbitration_timeout: int = 3000,
-        gcp_interval: int = 1000,
+        gcp_interval: int = 50,
         port: int = MANAGEMENT_PORT,
         data_port: int = DATA_PORT,
         management_dir: str = MANAGEMENT_DIR,

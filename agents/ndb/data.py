@@ -320,7 +320,7 @@ class NdbData(NdbNode):
             raise Diverged(ERR_GENERIC, cause)
 
     def deep_check(self) -> None:
-        from quorate.agents.ndb.monitor import check_certificates, check_restart_due
+        from quorate.agents.ndb.monitor import check_certificates, check_checkpoint_numbers, check_restart_due
 
         try:
             client = self.management_client()
@@ -331,3 +331,4 @@ class NdbData(NdbNode):
         if restart_due and self.may_change("restart the data node for its new configuration"):
             raise OcfError(ERR_GENERIC, "Rolling restart: this data node must restart to apply a configuration change")
         check_certificates(self.context, self.params, self.deadline)
+        check_checkpoint_numbers(self.store())

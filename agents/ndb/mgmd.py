@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorate.agents.common.clustered import parse_peers
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
@@ -13,6 +14,7 @@ from quorate.agents.ndb import client, config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, PEERS, NdbNode
 from quorate.agents.ndb.config import Settings
 from quorate.lib.ocf.declare import Action, Command, Parameter, ServiceFile
+from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -29,6 +31,31 @@ CONFIG_INI = ServiceFile(
 
 def _size(name: str, default: str, shortdesc: str, longdesc: str) -> Parameter:
     return Parameter(name, default=default, shortdesc=shortdesc, longdesc=f"{longdesc} For example 512M or 4G.")
+
+
+def configuration(params: Params) -> str:
+    """Return the content of config.ini for the parameters of ndb-mgmd. Raises OcfError(ERR_CONFIGURED)."""
+    settings = Settings(
+        replicas=params.number("replicas"),
+        data_memory=params.text("data_memory"),
+        transaction_memory=params.text("transaction_memory"),
+        redo_files=params.number("redo_files"),
+        gcp_interval=round(params.seconds("gcp_interval") * 1000),
+        heartbeat_interval=round(params.seconds("heartbeat_interval") * 1000),
+        arbitration_timeout=round(params.seconds("arbitration_timeout") * 1000),
+        port=params.number("port"),
+        data_port=params.number("data_port"),
+        management_dir=params.text("datadir"),
+        data_dir=params.text("data_datadir"),
+        log=params.text("log"),
+        options=params.text("options").split(),
+        tls=params.text("tls"),
+        api_hosts=params.text("api_hosts").split(),
+    )
+    try:
+        return config.render(parse_peers(params.text("peers")), settings)
+    except ValueError as error:
+        raise OcfError(ERR_CONFIGURED, str(error)) from None
 
 
 class NdbMgmd(NdbNode):
@@ -93,10 +120,9 @@ class NdbMgmd(NdbNode):
             shortdesc="Time between global checkpoints",
             minimum=0,
             maximum=32,
-            longdesc="TimeBetweenGlobalCheckpoints. An acknowledged commit reaches the disks only with the next "
-            "global checkpoint, so a power loss on all nodes loses the commits of this interval. Durable commits "
-            "(quorate ndb durable) prevent that by waiting for three checkpoints: use about 50ms with them. Each "
-            "checkpoint costs a disk write.",
+            longdesc="TimeBetweenGlobalCheckpoints. A durable commit, which the rendered configuration makes every "
+            "service use, waits for three checkpoints. A plain COMMIT does not wait, and can be lost in a cluster "
+            "failure. NDB can count 2^31 checkpoints, which last at least 3.4 years at 50ms.",
         ),
         Parameter(
             "heartbeat_interval",
@@ -168,32 +194,7 @@ class NdbMgmd(NdbNode):
 
     def validate(self) -> None:
         super().validate()
-        self.configuration()
-
-    def configuration(self) -> str:
-        """Return the content of config.ini. Raises OcfError(ERR_CONFIGURED)."""
-        params = self.params
-        settings = Settings(
-            replicas=params.number("replicas"),
-            data_memory=params.text("data_memory"),
-            transaction_memory=params.text("transaction_memory"),
-            redo_files=params.number("redo_files"),
-            gcp_interval=round(params.seconds("gcp_interval") * 1000),
-            heartbeat_interval=round(params.seconds("heartbeat_interval") * 1000),
-            arbitration_timeout=round(params.seconds("arbitration_timeout") * 1000),
-            port=params.number("port"),
-            data_port=params.number("data_port"),
-            management_dir=params.text("datadir"),
-            data_dir=params.text("data_datadir"),
-            log=params.text("log"),
-            options=params.text("options").split(),
-            tls=params.text("tls"),
-            api_hosts=params.text("api_hosts").split(),
-        )
-        try:
-            return config.render(self.peers(), settings)
-        except ValueError as error:
-            raise OcfError(ERR_CONFIGURED, str(error)) from None
+        configuration(self.params)
 
     def config_path(self) -> str:
         return CONFIG_INI.path(datadir=self.params.text("datadir"))
@@ -216,7 +217,7 @@ class NdbMgmd(NdbNode):
         params = self.params
         for directory in (params.text("datadir"), params.text("log").rpartition("/")[0]):
             self.host.files.make_dir(directory, 0o750, params.text("user"))
-        self.host.files.write(self.config_path(), self.configuration().encode(), 0o640, user=params.text("user"))
+        self.host.files.write(self.config_path(), configuration(params).encode(), 0o640, user=params.text("user"))
 
     def may_delay_start(self) -> bool:
         # A management node takes part in no election.

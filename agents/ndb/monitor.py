@@ -1,4 +1,4 @@
-"""Depth-10 checks of a data node: rolling restart after a configuration change, and certificate expiry.
+"""Depth-10 checks of a data node: rolling restart after a configuration change, and limits that come near.
 
 A data node reads its configuration only when it starts, so the agent records a digest of it then. Once the current
 digest differs and all data nodes are started, the first outdated node in ``peers`` fails its monitor, and Pacemaker
@@ -20,6 +20,8 @@ from quorate.lib.system.deadline import Deadline
 
 CERTIFICATE_NAMES = ("ndb-mgm-server", "ndb-data-node", "ndb-api")
 SECONDS_PER_DAY = 86400
+# This leaves four months at the default gcp_interval.
+GCI_WARNING_SHARE = 0.9
 
 
 def current_config_digest(client: ManagementClient, params: Params, deadline: Deadline) -> str:
@@ -54,6 +56,16 @@ def check_restart_due(
     if next_node != me:
         log.info(f"monitor: configuration changed; {next_node} is next in the rolling restart")
     return next_node == me
+
+
+def check_checkpoint_numbers(store: DataNodeStore) -> None:
+    """Raise OcfError(DEGRADED) if NDB will soon run out of numbers for its global checkpoints."""
+    used = max(store.checkpoints().values(), default=0) / config.MAX_GCI
+    if used >= GCI_WARNING_SHARE:
+        raise OcfError(
+            DEGRADED,
+            f"NDB has used {used:.0%} of its checkpoint numbers, and stops at 100%: restore a backup in a new cluster",
+        )
 
 
 def check_certificates(context: Context, params: Params, deadline: Deadline) -> None:

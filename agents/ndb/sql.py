@@ -159,6 +159,8 @@ class NdbSql(NdbNode):
             "--mysqlx=OFF",
             # Otherwise, failed handshakes of HAProxy's check could block its address, and so all clients behind it.
             "--max-connect-errors=4294967295",
+            # A DNS server that does not answer would delay logins and fail that check.
+            "--skip-name-resolve",
             "--ndbcluster",
             f"--ndb-connectstring={self.connectstring()}",
             f"--ndb-nodeid={self.own_id()}",

@@ -22,20 +22,13 @@ fencing:
       secret_file: /etc/quorate/fencing.secret
 
 services:
-  ndb-mgmd:
-    parameters:
-      # The tables of Keystone and Nova need 19 MB per data node, and those of the profiles more.
-      # All nodes share the host's memory and disk.
-      data_memory: 256M
-      redo_files: "4"
-      # The services and workloads use durable commits, each of which waits for three global checkpoints.
-      gcp_interval: 50ms
+  ndb-mgmd: {}
   ndb-data: {}
   ndb-sql:
     parameters:
       options: >-
-        --plugin-dir=/opt/mysql-cluster/plugin --innodb-buffer-pool-size=32M --performance-schema=OFF
-        --max-connections=400 --skip-name-resolve
+        --plugin-dir=/opt/mysql-cluster/plugin
+        --max-connections=400
   rabbitmq:
     # Lets the depth-10 monitor send a test message instead of running the RabbitMQ CLI tools every minute.
     parameters: {credentials_file: /etc/quorate/rabbitmq.login}

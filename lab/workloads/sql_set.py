@@ -79,7 +79,8 @@ class ProxiedSqlSet(SqlSet):
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
         super().prepare(cluster)
-        ports = (str(_RELAY_PORT), str(cluster.topology.frontend.proxy_port(self.service, PORT)))
+        service = "ndb-sql" if cluster.on_ndb else self.service
+        ports = (str(_RELAY_PORT), str(cluster.topology.frontend.proxy_port(service, PORT)))
         for node in cluster.nodes:
             cluster.exec(node, ["sh", "-c", _START_RELAY, "relay", cluster.address(node), *ports], timeout=20)
 

@@ -83,6 +83,14 @@ PAIRS: dict[str, tuple[str, str]] = {
     "quorum-ignored": (with_property("no-quorum-policy=ignore"), with_property("no-quorum-policy=stop")),
     "quorum-needs-third-vote": (f"{N2}property stonith-watchdog-timeout=10", f"{N2}{FENCE}"),
     "quorum-service-members": (f"{N3}{BROKER} meta clone-max=2", f"{N3}{BROKER}"),
+    "ndb-checkpoint-interval": (
+        "primitive m ocf:quorate:ndb-mgmd params gcp_interval=1s",
+        "primitive m ocf:quorate:ndb-mgmd",
+    ),
+    "ndb-parameters-differ": (
+        "primitive m ocf:quorate:ndb-mgmd params data_port=2203\nprimitive d ocf:quorate:ndb-data",
+        "primitive m ocf:quorate:ndb-mgmd params data_port=2203\nprimitive d ocf:quorate:ndb-data params port=2203",
+    ),
     "queues-not-replicated": (
         f"{N3}primitive mq ocf:quorate:rabbitmq params mirror=none",
         f"{N3}primitive mq ocf:quorate:rabbitmq params mirror=none default_queue_type=quorum",

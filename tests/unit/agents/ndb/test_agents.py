@@ -387,6 +387,13 @@ def test_changed_options_cause_a_rolling_restart(site: Site) -> None:
     assert (rc, "Rolling restart" in reason) == (ERR_GENERIC, True)
 
 
+def test_the_end_of_the_checkpoint_numbers_is_announced(site: Site) -> None:
+    running_node(site)
+    site.write_sysfile("n1", 2_000_000_000)
+    rc, reason = site.act(NdbData, "monitor", depth=10)
+    assert (rc, "93% of its checkpoint numbers" in reason) == (DEGRADED, True)
+
+
 def test_no_rolling_restart_without_attrd(site: Site) -> None:
     host = running_node(site)
     site.config = "DataMemory=2"

@@ -93,6 +93,34 @@ def test_queues_that_nothing_replicates_cause_a_warning() -> None:
         rendered(config="{queues: classic}")
 
 
+def test_every_connection_to_ndb_is_durable() -> None:
+    apis = (
+        "keystone",
+        "nova-api",
+        "nova-conductor",
+        "placement",
+        "glance-api",
+        "neutron-api",
+        "cinder-api",
+        "heat-api",
+    )
+    names = ("ndb-mgmd", "ndb-data", "ndb-sql", "rabbitmq", *apis)
+    node = files("a", services="{" + ", ".join(f"{name}: {{}}" for name in names) + "}")
+    urls = re.findall(r"pymysql://(\w+):\S+/(\w+)\?(\S+)", "".join(node.values()))
+    assert {url[1] for url in urls} == {"nova_api", *(name.partition("-")[0] for name in apis)}
+    for user, _, options in urls:
+        assert "plugin=quorate_ndb_durable" in options.split("&")
+        assert f"GRANT EXECUTE ON quorate.* TO '{user}'" in node[DURABLE_COMMIT]
+
+
+def test_a_connection_to_ndb_that_is_not_durable_is_reported() -> None:
+    result = rendered(
+        services="{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}, nova-api: {}}",
+        config="{openstack: {nova: {api_database: {connection: 'mysql+pymysql://db/nova_api'}}}}",
+    )
+    assert any("nova.api_database.connection: without plugin" in warning for warning in result.warnings)
+
+
 def test_ndb_gets_durable_commits_and_no_galera_options() -> None:
     node = files("a", services="{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}, nova-api: {}}")
     assert GALERA_OPTIONS not in node
