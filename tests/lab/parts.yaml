@@ -86,6 +86,8 @@ ndb:
   - test_foreign_schemas.py::test_alter_script_changes_nothing_unless_the_live_rows_fit
   - test_ndb.py::test_a_commit_whose_receipt_is_gone_is_not_acknowledged
   - test_ndb.py::test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client
+  - test_ndb.py::test_a_silent_node_costs_clients_less_than_ten_seconds
+  - test_ndb.py::test_deploy_changes_parameters_on_one_node_at_a_time
   - test_ndb.py::test_every_table_of_the_services_is_in_ndb
   - test_ndb.py::test_nothing_acknowledged_is_lost[kill-ndb-data]
   - test_ndb.py::test_total_outage_loses_plain_commits_but_no_durable_commits

@@ -167,7 +167,7 @@ class TestCloud:
 
     def test_an_outage_from_which_a_service_does_not_return_is_undone(self, machines: Machines) -> None:
         machines.describe(
-            guide_topology().replace("  nova-api: {}", "  nova-api: {parameters: {unit: nova-apl.service}}")
+            guide_topology().replace("  nova-api: {}", "  nova-api: {parameters: {unit: nova-apl.service, port: 8779}}")
         )
         assert "has been undone" in machines.run("deploy", "--yes", "--allow-outage", rc=1)
         assert "0\n" not in pids(machines, "nova-api").values()

@@ -8,11 +8,14 @@ import statistics
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.cluster import Cluster, File
+from quorate.admin.workstation.deploy.change import Change
+from quorate.admin.workstation.deploy.deployment import Deployment
 from quorate.admin.workstation.deploy.ndb import Tables, has_tables, load
 from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
 from quorate.admin.workstation.ndb_schema.live import alters
@@ -21,13 +24,18 @@ from quorate.admin.workstation.ndb_schema.reading import read_schema
 from quorate.admin.workstation.ndb_schema.schema import Table
 from quorate.admin.workstation.ndb_schema.source import read_source
 from quorate.admin.workstation.nodeconfig import durable
+from quorate.admin.workstation.progress import Progress
 from quorate.agents.ndb import config
+from quorate.cib.topology.model import Topology
 from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
+from quorate.lab.chaos.scenario import failover
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health, ndb
+from quorate.lab.cluster.secrets import SITE
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
+from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.services import service
@@ -97,6 +105,51 @@ def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -
     outcome = runner.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
     assert outcome.error == ""
     assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value != VALID} == {}
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("name", ["hang-ndb-data", "hang-ndb-sql", "pull-plug"])
+def test_a_silent_node_costs_clients_less_than_ten_seconds(cluster: Lab, tmp_path: Path, name: str) -> None:
+    scenario = scenarios.find(name)
+    scenario = replace(scenario, fault=replace(scenario.fault, which=(WRITER,)), workloads=("sql-proxy",), recovery=400)
+    outcome = runner.run(failover(scenario, limit=10), cluster, tmp_path / name, seed=1)
+    assert outcome.error == ""
+    assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value != VALID} == {}
+
+
+def deploy_while_writing(lab: Lab, topology: Topology) -> None:
+    """Deploy *topology*, and require that two SQL nodes keep answering, and that writes never pause for ten seconds."""
+    change = Change(Cluster(topology, lab.remote, lab.name), lab.folder / SITE, Progress())
+    deployment = Deployment(change)
+    write = "BEGIN; CALL quorate.durable_commit(); SELECT 1"
+    with change.locked(), ThreadPoolExecutor() as pool:
+        plan = deployment.plan()
+        assert not plan.outages
+        run, last_write = pool.submit(deployment.apply, plan), time.monotonic()
+        while not run.done():
+            answering = [node for node in lab.nodes if query(lab, node, "SELECT 1", check=False)]
+            assert len(answering) >= 2
+            if any(query(lab, node, write, check=False) for node in answering):
+                last_write = time.monotonic()
+            assert time.monotonic() - last_write < 10
+            time.sleep(1)
+        run.result()
+
+
+@pytest.mark.timeout(2400)
+def test_deploy_changes_parameters_on_one_node_at_a_time(cluster: Lab) -> None:
+    """The new values stay, because they affect no other test, and going back would take as long again."""
+    added = {"ndb-sql": (("log", "/var/log/mysql/moved.log"),), "ndb-mgmd": (("arbitration_timeout", "3100ms"),)}
+    topology = bringup._deployed_topology(cluster)
+    services = (replace(old, parameters=old.parameters + added.get(old.name, ())) for old in topology.services)
+    deploy_while_writing(cluster, replace(topology, services=tuple(services)))
+    assert {query(cluster, node, "SELECT @@log_error") for node in cluster.nodes} == {"/var/log/mysql/moved.log\n"}
+    in_use = (
+        "SELECT config_value FROM ndbinfo.config_values JOIN ndbinfo.config_params ON param_number = config_param "
+        "WHERE param_name = 'ArbitrationTimeout'"
+    )
+    assert query(cluster, "n1", in_use).split() == ["3100"] * 3
+    assert "quorate-deploy" not in cluster.cib()
 
 
 @pytest.mark.parametrize("fault", [each for each in DAMAGED_FILES if each.service == "ndb-data"], ids=lambda f: f.name)

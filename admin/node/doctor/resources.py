@@ -64,7 +64,7 @@ def resources_on(cib: Element, node: str) -> Iterator[Resource]:
         return
     entry = [element for element in configuration.iterfind("nodes/node") if element.get("uname") == node]
     is_remote = node not in members(cib)
-    attributes = {**_values(configuration, entry), "#uname": node, "#kind": "remote" if is_remote else "cluster"}
+    attributes = {**_values(configuration, entry, {}), "#uname": node, "#kind": "remote" if is_remote else "cluster"}
     symmetric = configuration.iterfind("crm_config//nvpair[@name='symmetric-cluster']")
     opt_in = any(pair.get("value", "").lower() in FALSE for pair in symmetric)
     templates = {element.get("id"): element for element in configuration.iterfind("resources/template")}
@@ -77,13 +77,13 @@ def resources_on(cib: Element, node: str) -> Iterator[Resource]:
             continue
         template = templates.get(primitive.get("template"), primitive)
         agent = ":".join(filter(None, map(template.get, ("class", "provider", "type"))))
-        parameters = _values(configuration, [template, primitive]) if agent.startswith(QUORATE) else {}
+        parameters = _values(configuration, [template, primitive], attributes) if agent.startswith(QUORATE) else {}
         optional = allowed is None or (not locations and (opt_in or is_remote))
         yield Resource(primitive.attrib["id"], agent, parameters, optional)
 
 
-def _values(configuration: Element, owners: list[Element]) -> dict[str, str]:
-    """Return the instance attributes that do not depend on a rule. Those of the last owner take precedence."""
+def _values(configuration: Element, owners: list[Element], attributes: dict[str, str]) -> dict[str, str]:
+    """Return the instance attributes that surely apply to a node with *attributes*. The last owner has precedence."""
     values = {}
     for owner in owners:
         for attribute_set in reversed(owner.findall("instance_attributes")):
@@ -91,7 +91,8 @@ def _values(configuration: Element, owners: list[Element]) -> dict[str, str]:
                 attribute_set = next(
                     (s for s in configuration.iter(attribute_set.tag) if s.get("id") == reference), attribute_set
                 )
-            if attribute_set.find("rule") is None:
+            rule = attribute_set.find("rule")
+            if rule is None or (attributes and _matches(rule, attributes)):
                 values.update(
                     {pair.get("name", ""): pair.get("value", "") for pair in attribute_set.iterfind("nvpair")}
                 )

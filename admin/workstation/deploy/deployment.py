@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 
 from lxml import etree
@@ -16,6 +16,7 @@ from quorate.admin.workstation.deploy import (
     identity,
     machines,
     markers,
+    parameters,
     preflight,
     projects,
     queues,
@@ -60,6 +61,8 @@ class Deployment:
         self._planner = Planner(change, self._files, allowed)
         self._updates = NodeUpdates(change, self._files)
         self._rollout = self._updates.rollout
+        # For each node, the primitives that have not got their new parameters yet.
+        self._old_parameters: dict[str, frozenset[str]] = {}
 
     @property
     def identity(self) -> identity.Identity:
@@ -75,6 +78,7 @@ class Deployment:
         if not plan.has_work:
             self._update_site(plan)
             return
+        self._old_parameters = plan.new_parameters
         agents = deb.build(deb.sources())[1] if any(node.needs_agents for node in plan.nodes) else b""
         # If the fence agents are there already, a broken device is refused before anything has changed.
         lacks_packages = any(node.packages for node in plan.nodes)
@@ -99,7 +103,7 @@ class Deployment:
             self._start_nodes(plan)
             self._load(self._absent())
             self._start_services(plan)
-            self._updates.roll_out(plan)
+            self._updates.roll_out(plan, self._trial_of_parameters)
         self._start_new_services(plan)
         self._updates.remove_old_accounts(plan)
         self._pacemaker.clear_failures()
@@ -253,6 +257,22 @@ class Deployment:
         with Trial(self._pacemaker).undone_by(undo, "the CIB"):
             self._load(self._absent())
 
+    @contextmanager
+    def _trial_of_parameters(self, node: NodePlan) -> Iterator[Callable[[], None]]:
+        """Yield the step that gives the stopped instances of *node* their parameters. Undo it if it does harm."""
+        before = self._pacemaker.cib()
+
+        def load() -> None:
+            self._old_parameters[node.name] = frozenset()
+            self._load(self._absent())
+
+        def undo() -> None:
+            self._pacemaker.load(partial(parameters.restored, before=before, resources=node.new_parameters))
+            self._retry_failed_starts()
+
+        with Trial(self._pacemaker).undone_by(undo, f"the parameters on {node.name}"):
+            yield load
+
     def _install_unused_files(self, plan: Plan, node: NodePlan) -> None:
         """Install what nothing on *node* reads yet, and what the new CIB needs at once.
 
@@ -281,8 +301,11 @@ class Deployment:
         )
 
     def _restore_cib(self, before: etree._Element) -> None:
-        self._pacemaker.load(partial(configuration.reverted, before=before, after=self._planner.target(before)))
+        self._pacemaker.load(partial(configuration.reverted, before=before, after=self._target(before)))
         self._planner.restore_saved_cib()
+        self._retry_failed_starts()
+
+    def _retry_failed_starts(self) -> None:
         # A start with the bad parameters may still be running.
         self._pacemaker.settle()
         if failed_starts(self._pacemaker.status(), attempts=1):
@@ -388,7 +411,7 @@ class Deployment:
         live = self._pacemaker.cib()
         if not history_workarounds.probe_records_recur(live):
             return
-        changes = differences(normalize(live), normalize(self._planner.target(live)))
+        changes = differences(normalize(live), normalize(self._target(live)))
         changed = {change.subject for change in changes if change.kind == "parameter"}
         changed -= {device.name for device in self._cluster.topology.fencing}
         records = [
@@ -405,8 +428,11 @@ class Deployment:
         devices = {device.name for device in self._cluster.topology.fencing}
         return set(configuration.primitives(self._planner.wanted).values()) - {*live, *devices}
 
+    def _target(self, live: etree._Element, postponed: Collection[str] = ()) -> etree._Element:
+        return parameters.keeping(self._planner.target(live, postponed), live, self._old_parameters)
+
     def _load(self, postponed: Collection[str]) -> None:
-        self._pacemaker.load(partial(self._planner.target, postponed=postponed))
+        self._pacemaker.load(partial(self._target, postponed=postponed))
         # If this run fails, the next one must still remove what the operator takes out of the topology.
         self._planner.save_cib()
 

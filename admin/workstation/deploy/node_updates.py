@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
+from functools import partial
 
 from quorate.admin.workstation.deploy import configuration, markers
 from quorate.admin.workstation.deploy.accounts import Accounts
@@ -16,6 +18,13 @@ from quorate.admin.workstation.deploy.schemas import Schemas
 from quorate.admin.workstation.deploy.trial import Trial
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS
 from quorate.cib.topology.model import SENTINEL
+
+ParameterChange = Callable[[NodePlan], AbstractContextManager[Callable[[], None]]]
+"""Surrounds the restart of a node that has ``new_parameters``, and yields the step that loads them."""
+
+
+def _same_parameters(_node: NodePlan) -> AbstractContextManager[Callable[[], None]]:
+    return nullcontext(lambda: None)
 
 
 class NodeUpdates:
@@ -43,8 +52,8 @@ class NodeUpdates:
         """The services' databases."""
         return Schemas(self._pacemaker, self._change.site, self._change.secrets)
 
-    def roll_out(self, plan: Plan) -> None:
-        """Replace the files of the running nodes, and restart the services that read them."""
+    def roll_out(self, plan: Plan, parameters: ParameterChange = _same_parameters) -> None:
+        """Replace the files and the parameters of the running nodes, and restart the services that read them."""
         if plan.is_pending(markers.PASSWORDS):
             with self._step("creating the new accounts"):
                 self.accounts.create()
@@ -52,10 +61,10 @@ class NodeUpdates:
                     self.identity.add_users(self.identity.service_users())
                 # The cells of a cluster that was built by hand contain the old passwords.
                 self.update_cells()
-        nodes = {node.name: node for node in plan.running if node.files or node.restarts}
+        nodes = {node.name: node for node in plan.running if node.files or node.restarts or node.new_parameters}
         if not plan.restarts_corosync:
             for name in self.rollout.order(nodes):
-                self._update(nodes[name], plan)
+                self._update(nodes[name], plan, parameters if nodes[name].new_parameters else _same_parameters)
 
     def _update_proxy_first(self, node: NodePlan, plan: Plan) -> NodePlan:
         """Try the new haproxy.cfg by itself, and return the rest of the plan of *node*.
@@ -69,18 +78,20 @@ class NodeUpdates:
             self.rollout.reload_proxy(node.name)
         return replace(node, files=tuple(path for path in node.files if path not in paths))
 
-    def _update(self, node: NodePlan, plan: Plan) -> None:
+    def _update(self, node: NodePlan, plan: Plan, parameters: ParameterChange) -> None:
         if node.switches_to_proxy and "haproxy" in node.restarts and not plan.outages:
             node = self._update_proxy_first(node, plan)
         live = self._pacemaker.cib()
         # What was stopped on all nodes has read the new files already.
         services = {name for name in node.restarts if configuration.primitive_of(live, name) not in plan.outages}
-        restarts = sorted(name for name in services - {"haproxy"} if configuration.primitive_of(live, name))
+        stopping = (services - {"haproxy"}) | node.new_parameters
+        restarts = sorted(name for name in stopping if configuration.primitive_of(live, name))
 
-        def install() -> None:
+        def install(load_parameters: Callable[[], None]) -> None:
             if not plan.outages:
                 self._files.install(node)
-            if "haproxy" in services:
+            load_parameters()
+            if "haproxy" in services - stopping:
                 self.rollout.reload_proxy(node.name)
 
         if restarts:
@@ -88,8 +99,8 @@ class NodeUpdates:
         else:
             title = f"finishing the change on {node.name}" if plan.outages else f"updating {node.name}"
         with self._step(title):
-            with self._trial_of_reloads(node, plan):
-                self.rollout.restart(node.name, restarts, install, may_repair=True)
+            with self._trial_of_reloads(node, plan), parameters(node) as load:
+                self.rollout.restart(node.name, restarts, partial(install, load), may_repair=True)
             done = [markers.RESTART + name for name in (*node.restarts, SENTINEL)]
             markers.remove(self._change.cluster, [node.name], done)
 

@@ -41,6 +41,7 @@ class NodePlan:
         corrections: The files with a default of Debian that would keep the cluster from working.
         files: The paths that differ. A key repository counts as one.
         restarts: The names of the services that must read their files again.
+        new_parameters: The ids of the primitives that keep their :mod:`.parameters` until they restart on it.
         replaces_keys: One of the *files* is a key.
         pending: Its markers.
         is_complete: It is to get all its rendered files. Otherwise, nothing but *files* is looked at.
@@ -55,6 +56,7 @@ class NodePlan:
     corrections: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
     restarts: frozenset[str] = frozenset()
+    new_parameters: frozenset[str] = frozenset()
     replaces_keys: bool = False
     pending: frozenset[str] = frozenset()
     is_complete: bool = False
@@ -114,6 +116,11 @@ class Plan:
     def stopped(self) -> list[NodePlan]:
         """The nodes on which Pacemaker must be started, including the new ones."""
         return [node for node in self.nodes if not node.is_running]
+
+    @property
+    def new_parameters(self) -> dict[str, frozenset[str]]:
+        """The :attr:`NodePlan.new_parameters` of each node."""
+        return {node.name: node.new_parameters for node in self.nodes}
 
     def is_pending(self, marker: str) -> bool:
         """Return whether any node has *marker*."""
@@ -175,7 +182,9 @@ class Plan:
         for files, names in _grouped({node.name: node.files for node in self.running}):
             yield "\n  ".join([f"Replace on {names}:", *files, _BACKUP_NOTE])
         restarts = {node.name: node.restarts.difference(self.outages) for node in self.running}
-        without_proxy = {name: tuple(sorted(services - {"haproxy"})) for name, services in restarts.items()}
+        without_proxy = {
+            node.name: tuple(sorted((restarts[node.name] - {"haproxy"}) | node.new_parameters)) for node in self.running
+        }
         for services, names in _grouped(without_proxy):
             yield f"Restart {', '.join(services)} on {names}, one node at a time."
         if names := ", ".join(name for name, services in restarts.items() if "haproxy" in services):

@@ -17,6 +17,7 @@ from quorate.admin.workstation.deploy import (
     keys,
     machines,
     markers,
+    parameters,
     preflight,
     projects,
     queues,
@@ -37,11 +38,13 @@ from quorate.admin.workstation.deploy.plan import (
 )
 from quorate.admin.workstation.deploy.rollout import restart_outages
 from quorate.admin.workstation.deploy.site_directory import DEPLOYED_CIB
-from quorate.admin.workstation.deploy.survey import CorosyncConf, Questions
+from quorate.admin.workstation.deploy.survey import CorosyncConf, Questions, fingerprint
 from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, rabbitmq
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT, KEY_REPOSITORIES
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, require_deployable
 from quorate.admin.workstation.nodeconfig.secrets import NODE_IDS
+from quorate.agents.ndb import mgmd
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.lint.check import check_change
@@ -54,6 +57,8 @@ from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.ocf.params import Params
+from quorate.lib.rc import OcfError
 
 _UNKNOWN_CATALOG = (
     "Keystone does not answer, so this plan cannot tell whether an endpoint moves. "
@@ -118,11 +123,23 @@ class Planner:
     def _questions(self, node: str) -> Questions:
         files = self._files.of(node)
         return Questions(
-            files,
+            [*files, *self._ndb_configuration()],
             packages=projects.packages(self._site, node),
             programs=sorted({device.agent for device in self._cluster.topology.fencing}),
             options=[file.path for file in files if b"[oslo_messaging_rabbit]" in file.content],
         )
+
+    def _ndb_configuration(self) -> list[ConfigFile]:
+        """Return the config.ini that ndb-mgmd would write at its next start, if there is one. Raises Problem."""
+        path = "configuration/resources//primitive[@type='ndb-mgmd']/instance_attributes/nvpair"
+        if "ndb-mgmd" not in self._site.services or not (pairs := self.wanted.xpath(path)):
+            return []
+        try:
+            params = Params(mgmd.NdbMgmd.parameters, {pair.get("name"): pair.get("value") for pair in pairs})
+            content = mgmd.configuration(params).encode()
+        except OcfError as error:
+            raise Problem(f"services.ndb-mgmd.parameters: {error.reason}") from None
+        return [ConfigFile(mgmd.CONFIG_INI.path(datadir=params.text("datadir")), content)]
 
     def _plan_node(self, node: Node) -> NodePlan:
         change, files = self._change, self._files.of(node.name)
@@ -199,9 +216,10 @@ class Planner:
             new_devices=tuple(name for name in configuration.changed_devices(live, target) if name not in untestable),
             cib=tuple(map(_describe, diff.differences(normalize(before), normalize(after)))),
         )
-        plan = self._with_corosync(plan)
+        plan = self._with_new_parameters(self._with_corosync(plan), live, target, status)
         causes = self._queue_outages(plan.running, live, status) | self._outages(pacemaker, plan, live, target)
         plan = self._with_catalog(replace(plan, outages=causes), pacemaker.cluster, live, status)
+        plan = _with_parameters_in_outage(plan)
         warnings = list(plan.warnings)
         if {TLS, MOVE}.intersection(plan.outages.values()) and HYPERVISORS in self._files.rendered.files:
             path = f"{self._change.directory.path}/nodes/{HYPERVISORS}"
@@ -216,6 +234,39 @@ class Planner:
             final = self.target(configuration.with_members(staying, plan.adding, ()))
             warnings += check_change(staying, final, self._allowed)
         return replace(plan, warnings=tuple(warnings))
+
+    def _with_new_parameters(
+        self, plan: Plan, live: etree._Element, target: etree._Element, status: ClusterStatus
+    ) -> Plan:
+        """Return *plan* with the restarts that parameters need. An instance that is stopped gets them at once."""
+        hosts: dict[str, list[str]] = {}
+        for instance in status.instances:
+            if instance.node in self._cluster.nodes:
+                hosts.setdefault(instance.resource, []).append(instance.node)
+        outdated = {
+            resource: parameters.outdated(live, target, resource, names)
+            for resource, names in hosts.items()
+            if len(names) > 1
+        }
+        nodes = []
+        for node in plan.nodes:
+            resources = frozenset(resource for resource, names in outdated.items() if node.name in names)
+            node = replace(node, new_parameters=resources)
+            nodes.append(replace(node, restarts=node.restarts | self._ndb_restarts(node)))
+        return replace(plan, nodes=tuple(nodes))
+
+    def _ndb_restarts(self, node: NodePlan) -> set[str]:
+        """Return the services of *node* that need a new config.ini, which can also come from a new default.
+
+        A data node would restart by itself, but only later, and the run would neither wait for that nor check it.
+        """
+        present = self._change.facts[node.name].files
+        is_outdated = "ndb-mgmd" in node.new_parameters or any(
+            file.path in present and not present[file.path].startswith(fingerprint(file).split()[0])
+            for file in self._ndb_configuration()
+        )
+        services = {"ndb-mgmd", "ndb-data"}.intersection(projects.services_on(self._site, node.name))
+        return services if is_outdated and node.is_running and "ndb-mgmd" in services else set()
 
     def _with_corosync(self, plan: Plan) -> Plan:
         file = next(file for file in self._files.of(plan.running[0].name) if file.path == corosync.CONFIGURATION)
@@ -297,6 +348,7 @@ class Planner:
             devices = live.xpath("configuration/resources//primitive[@class='stonith']/@id")
             return {name: "Corosync must restart" for name in present if name not in devices}
         # apply() avoids the restarts that only a probe record would cause, and moves the resources of leaving nodes.
+        target = parameters.keeping(target, live, plan.new_parameters)
         before, after = (
             history_workarounds.clear_stale_history(configuration.without_hold(version)) for version in (live, target)
         )
@@ -310,7 +362,8 @@ class Planner:
         for marker in sorted({marker for node in plan.running for marker in node.pending}):
             if marker.startswith(markers.STOP_EVERYWHERE):
                 causes[marker.removeprefix(markers.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"
-        causes |= restart_outages(pacemaker, self._site, {name for node in plan.running for name in node.restarts})
+        restarts = {name for node in plan.running for name in node.restarts | node.new_parameters}
+        causes |= restart_outages(pacemaker, self._site, restarts)
         for name, cause in incompatible_services(self._site, plan.running, self._change.facts).items():
             causes[configuration.primitive_of(live, name)] = cause
         return {name: cause for name, cause in causes.items() if name in present}
@@ -336,6 +389,16 @@ class Planner:
     def is_managed(self, service: str) -> bool:
         """Return whether the topology's CIB has *service*, with any agent."""
         return service in self._site.services and bool(configuration.primitive_of(self.wanted, service))
+
+
+def _with_parameters_in_outage(plan: Plan) -> Plan:
+    """An outage changes the files and the CIB of all nodes in one step, which is also undone as a whole."""
+    if not plan.outages:
+        return plan
+    causes = dict(plan.outages)
+    for resource in sorted({resource for node in plan.nodes for resource in node.new_parameters}):
+        causes.setdefault(resource, "its parameters change during another outage")
+    return replace(plan, outages=causes, nodes=tuple(replace(node, new_parameters=frozenset()) for node in plan.nodes))
 
 
 def _describe(change: diff.Change) -> str:

@@ -44,6 +44,9 @@ class Schemas:
     def create(self, names: Collection[str]) -> None:
         """Create the schemas of the projects *names*. Their databases and accounts must exist. Raises Failed."""
         if self._site.database and self._site.database.name == "ndb-sql":
+            # A node restart can outlast its start, and NDB refuses DDL statements until it has finished.
+            data_nodes = configuration.primitive_of(self._pacemaker.cib(), "ndb-data")
+            self._pacemaker.wait_ready("the data nodes to be ready", lambda row: row.resource == data_nodes)
             self._create_in_ndb(names)
             return
         # A state transfer can outlast its start, and a change of a schema would break it.

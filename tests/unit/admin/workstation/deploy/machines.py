@@ -113,13 +113,28 @@ def _with_history(cib: str) -> str:
     root.attrib.update({"have-quorum": "1", "dc-uuid": "1"})
     for primitive in root.iterfind(".//primitive[@provider='quorate']"):
         reloadable = builtin_reloadable_parameters(f"ocf:quorate:{primitive.get('type')}")
-        pairs = sorted((pair.get("name"), pair.get("value")) for pair in primitive.iterfind("instance_attributes/*"))
-        fixed = {name: value for name, value in pairs if name not in reloadable}
-        digest = hashlib.md5(b" %s\n" % etree.tostring(etree.Element("parameters", fixed))).hexdigest()
         for start in root.xpath("status//lrm_resource[@id=$id]/*[@operation='start']", id=primitive.get("id")):
-            start.set("op-force-restart", f" {' '.join(fixed)} port datadir ")
+            pairs = _pairs(primitive, start.xpath("string(ancestor::node_state/@uname)"))
+            fixed = {name: value for name, value in pairs if name not in reloadable}
+            digest = hashlib.md5(b" %s\n" % etree.tostring(etree.Element("parameters", fixed))).hexdigest()
+            start.set("op-force-restart", f" {' '.join(fixed)} port datadir options log data_memory ")
             start.set("op-restart-digest", digest)
     return etree.tostring(root, encoding="unicode")
+
+
+def _pairs(primitive: etree._Element, node: str) -> list[tuple[str, str]]:
+    pairs = primitive.xpath("instance_attributes[not(rule/expression[@value!=$node])]/nvpair", node=node)
+    return sorted((pair.get("name"), pair.get("value")) for pair in pairs)
+
+
+@cache
+def scheduled_stops(old: str, new: str) -> set[tuple[str, str]]:
+    """Return the (primitive, node) pairs that the real scheduler stops when the CIB *new* replaces *old*."""
+    root = etree.fromstring(_with_history(old))
+    root.replace(root.find("configuration"), etree.fromstring(new).find("configuration"))
+    text = etree.tostring(root, encoding="unicode")
+    output = _tool("bash", "-c", 'crm_simulate --simulate --xml-pipe <<<"$0"', text)
+    return set(re.findall(r"Resource action: +([\w-]+)\S*\s+stop on (\w+)", output))
 
 
 @cache
@@ -128,10 +143,10 @@ def _parsed(cib: str) -> etree._Element:
 
 
 @cache
-def _parameters(cib: str) -> dict[str, str]:
-    """Return the values of each cloned primitive's parameters, as one text."""
+def _parameters(cib: str, node: str = "") -> dict[str, str]:
+    """Return the values of each cloned primitive's parameters on *node*, as one text."""
     primitives = _parsed(cib).iterfind(".//clone/primitive")
-    return {primitive.get("id"): " ".join(primitive.xpath("instance_attributes/*/@value")) for primitive in primitives}
+    return {primitive.get("id"): " ".join(dict(_pairs(primitive, node)).values()) for primitive in primitives}
 
 
 class Machines:
@@ -203,7 +218,7 @@ class Machines:
                 self.events.append(f"stop {name} {node}")
             for name in wanted - machine.processes.keys():
                 settings = machine.read(ALL_READS.get(name, "none"))
-                if b"broken" in settings or "broken" in parameters[name]:
+                if b"broken" in settings or "broken" in _parameters(self.state.cib, node)[name]:
                     machine.failed.add(name)
                     continue
                 machine.processes[name] = Process(settings, self.state.now + START_TIME)
@@ -407,7 +422,7 @@ class Machines:
         return "# pxname,svname,status,scur\n" + "".join(f"keystone,{member},UP,0\n" for member in self.members)
 
     def _mariadb(self, node: str, arguments: list[str], stdin: str) -> str | Result:
-        if self.problem(node, "galera"):
+        if self.problem(node, "galera") and self.problem(node, "ndb-sql"):
             return Result(1, "", "Can't connect")
         for user, password in re.findall(r"CREATE USER IF NOT EXISTS '(\w+)'@'%' IDENTIFIED BY '(\w+)'", stdin):
             self.state.accounts.setdefault(user, password)

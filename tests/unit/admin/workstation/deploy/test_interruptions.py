@@ -43,6 +43,9 @@ KINDS = {
     "parameter": Kind(
         topology=described(services=SERVICES.replace("keystone: {}", "keystone: {parameters: {probe_path: /v3/}}"))
     ),
+    "parameter with a restart": Kind(
+        topology=described(services=SERVICES.replace("galera: {}", "galera: {parameters: {options: --new}}"))
+    ),
     "agents": Kind(prepare=older_agents),
     "new service": Kind(topology=described(services=SERVICES.replace("keystone: {}", "keystone: {}, placement: {}"))),
     "growth": Kind(topology=described(range(1, 6))),
