@@ -23,11 +23,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
+    from quorate.lib.system.disk import DiskProbe
 
 # Seconds between status requests. A management node that had just started saw no data nodes for 0.35 s.
 STATUS_RETRY_INTERVAL = 0.5
 # Fraction of the stop timeout for a graceful stop. The rest is for signals.
 GRACEFUL_STOP_SHARE = 0.5
+# Seconds for which one readiness check waits for the disk.
+DISK_TIMEOUT = 1.6
 
 
 class StillStarting(HealthCheckError):
@@ -124,6 +127,8 @@ class NdbData(NdbNode):
     certificate_name = "ndb-data-node"
     programs = ("ndbd", "ndbmtd")
     probes_tcp_port = False
+    readiness_interval = 1.0
+    _disk: DiskProbe | None = None
 
     def store(self) -> DataNodeStore:
         return DataNodeStore(self.context, self.params, self.node, self.peers)
@@ -259,6 +264,22 @@ class NdbData(NdbNode):
             self.host.clock.sleep(max(0.0, min(remaining, STATUS_RETRY_INTERVAL)))
             if remaining <= STATUS_RETRY_INTERVAL:
                 raise not_connected
+
+    def check_readiness(self, deadline: Deadline) -> None:
+        """For the sentinel, check the disk too. NDB keeps a node whose disk hangs, and no commit becomes durable."""
+        from quorate.lib.ocf.readiness import ACTION, Unverified, require_working_disk
+        from quorate.lib.system.disk import DiskProbe
+
+        if self.context.action != ACTION:
+            super().check_readiness(deadline)
+            return
+        self._disk = self._disk or DiskProbe(self.params.text("datadir"))
+        require_working_disk(self._disk, DISK_TIMEOUT)
+        try:
+            self.check_health(deadline)
+        except HealthCheckError as error:
+            # The monitor judges this. With a verdict, this node would count as one that can replace a peer.
+            raise Unverified(error.detail) from None
 
     def _started(self, deadline: Deadline) -> list[str]:
         """Return the nodes whose data node is started. Raises ManagementUnavailable."""

@@ -7,13 +7,18 @@ import pytest
 from quorate.agents.common.clustered import Diverged, Joining
 from quorate.agents.common.membership import Membership
 from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
+from quorate.agents.ndb.client import ManagementClient
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
 from quorate.agents.ndb.sql import NdbSql
+from quorate.agents.sentinel.readiness import READY, UNKNOWN
+from quorate.agents.sentinel.readiness_checks import assess
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.readiness import ACTION, HUNG_DISK
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, OcfError, Rc
 from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.disk import DiskProblem
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog, context, run_action
 from tests.support.fake_host import FakeCluster, FakeHost, FakeProcess, FakeSocket
@@ -392,6 +397,19 @@ def test_the_end_of_the_checkpoint_numbers_is_announced(site: Site) -> None:
     site.write_sysfile("n1", 2_000_000_000)
     rc, reason = site.act(NdbData, "monitor", depth=10)
     assert (rc, "93% of its checkpoint numbers" in reason) == (DEGRADED, True)
+
+
+def test_only_the_sentinel_checks_the_disk_of_a_data_node(site: Site, disk_problems: list[DiskProblem]) -> None:
+    agent = NdbData(
+        context(running_node(site), ACTION, instance="ndb-data", node="n1"), Params(NdbData.parameters, PEERS)
+    )
+    assert assess(agent).state == READY
+    disk_problems.append(DiskProblem("hung", hung=True))
+    assert assess(agent).fault == HUNG_DISK
+    assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
+    disk_problems.clear()
+    agent.management_client = lambda: ManagementClient(agent.host, [], "")
+    assert assess(agent).state == UNKNOWN
 
 
 def test_no_rolling_restart_without_attrd(site: Site) -> None:
