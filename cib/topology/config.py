@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os.path
 import re
 from collections.abc import Iterator
+from pathlib import Path
 
 from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.topology import keys
@@ -19,6 +21,7 @@ def read_config(entry: Entry) -> Config:
         Problem: A name or value is malformed, or a value is a secret.
     """
     items = dict(keys.CONFIG.read(entry))
+    archive = _path(items.pop("ndb-archive")) if "ndb-archive" in items else ""
     others = items.pop("other-services").sequence("a list of services") if "other-services" in items else ()
     for item in others:
         if item.string("the name of a service") not in SERVICE_NAMES:
@@ -29,7 +32,13 @@ def read_config(entry: Entry) -> Config:
     settings = [
         setting for key, item in items.items() for setting in _settings(item, (key,), 3 if key == "openstack" else 1)
     ]
-    return Config(tuple(settings), tuple(item.text for item in others), "" if queues is None else queues.text)
+    return Config(
+        tuple(settings), tuple(item.text for item in others), "" if queues is None else queues.text, ndb_archive=archive
+    )
+
+
+def _path(entry: Entry) -> str:
+    return str(Path(entry.place.file).parent / os.path.expanduser(entry.string("a file name")))
 
 
 def _settings(entry: Entry, path: tuple[str, ...], depth: int) -> Iterator[tuple[tuple[str, ...], str]]:

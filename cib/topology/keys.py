@@ -211,6 +211,7 @@ FRONTEND = Record(
 QUEUE_TYPES = ("mirrored", "quorum")
 CONFIG = Record(
     {
+        "ndb-archive": Key(TEXT, "The archive of MySQL Cluster that `quorate deploy` installs, relative to this file."),
         "corosync": Key(Table(VALUE), "Options of the totem section of corosync.conf."),
         "haproxy": Key(Table(VALUE), "Keywords of the global section of haproxy.cfg."),
         "galera": Key(Table(VALUE), "MariaDB server options."),

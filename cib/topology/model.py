@@ -175,11 +175,13 @@ class Config:
     *settings* holds (path, value) pairs such as ``(("galera", "max_connections"), "400")``, of which later ones take
     precedence. *other_services* are configured although no ocf:quorate agent manages them. *queues* is
     ``mirrored``, ``quorum``, or empty if the topology does not say.
+    *ndb_archive* is the path of MySQL Cluster's archive on the workstation, or empty. The file need not exist.
     """
 
     settings: tuple[tuple[tuple[str, ...], str], ...] = ()
     other_services: tuple[str, ...] = ()
     queues: str = ""
+    ndb_archive: str = ""
 
     def options(self, *path: str) -> dict[str, str]:
         """Return the settings directly below *path*, by name."""
