@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
+import shutil
 import sys
+import tempfile
+from pathlib import Path
 
 import click
 
@@ -36,7 +39,7 @@ CHARSET = click.option(
 
 @click.group()
 def ndb() -> None:
-    """Prepare a service's database for MySQL Cluster (NDB)."""
+    """Build MySQL Cluster (NDB), and prepare databases for it."""
 
 
 @ndb.command("check")
@@ -121,6 +124,40 @@ def convert_command(file: str, charset: str, output: str | None, output_format: 
     if output_format != "json":
         for line in report.notes(file, conversion):
             click.echo(line, err=True)
+
+
+@ndb.command("build")
+@click.option("-o", "--output", required=True, metavar="FILE", help="The archive to write. It must not exist.")
+@click.option("--rebuild", is_flag=True, help="Compile the current source even if Docker has an earlier build.")
+def build_command(output: str, rebuild: bool) -> None:
+    """Build an archive of MySQL Cluster for config.ndb-archive.
+
+    The source is the version of MySQL in Debian unstable. The build needs Docker on amd64, and takes 10 to 25 minutes
+    the first time. Keep the archive: a machine that replaces a node needs the same one.
+
+    \b
+    Examples:
+      quorate ndb build -o mysql-cluster.tar.gz
+
+    \b
+    Exit codes: 0 written; 1 the build failed; 2 bad input; 3 Docker is not available.
+    """
+    from rich.console import Console
+
+    from quorate.admin.workstation.progress import ConsoleProgress
+    from quorate.lab.docker import engine
+    from quorate.lab.images import mysql_cluster
+
+    if Path(output).exists():
+        raise Problem(f"{output} exists, and a cluster may depend on it. Choose another name")
+    try:
+        folder = tempfile.TemporaryDirectory(dir=Path(output).parent)
+    except OSError as error:
+        raise Problem(f"cannot write {output}: {error.strerror}") from None
+    with folder:
+        built = mysql_cluster.archive(engine.connect(), ConsoleProgress(Console()), rebuild=rebuild)
+        Path(shutil.copy(built, folder.name)).replace(output)
+    click.echo(f"Wrote {output}. Name it in the topology's config.ndb-archive.")
 
 
 @ndb.command("durable")

@@ -136,7 +136,7 @@ install_missing() {
     for service in "${UNWANTED_SERVICES[@]}"; do
         installed "$(package_of "$service")" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
     done
-    apt-get -q -y -o "DPkg::Lock::Timeout=$APT_LOCK_TIMEOUT" --no-install-recommends install "${missing[@]}" \
+    apt-get -q -y -o "DPkg::Lock::Timeout=$APT_LOCK_TIMEOUT" --no-remove --no-install-recommends install "${missing[@]}" \
         >>$APT_LOG 2>&1 </dev/null || {
         last_log_lines $APT_LOG
         die "apt-get could not install ${missing[*]}: see the lines above"

@@ -19,7 +19,7 @@
         # Debian's own haproxy.service has no listener, and is left alone.
         - name: Install HAProxy
           ansible.builtin.shell:
-            cmd: apt-get -q update && DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l apt-get -q -y install haproxy
+            cmd: apt-get -q update && DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l apt-get -q -y --no-remove install haproxy
             creates: /usr/sbin/haproxy
 
         - name: Install the proxy's files

@@ -67,8 +67,10 @@ def up(
     the Docker engine can run it. Raises Unavailable if systemd is requested and cannot run.
     """
     progress = progress or Progress()
-    image = layers.ensure(lab.client, release, progress, ndb=lab.on_ndb, khepri=lab.on_khepri, profile=lab.profile)
-    below_code = layers.layer_below_code(release, ndb=lab.on_ndb, khepri=lab.on_khepri, profile=lab.profile)
+    image = layers.ensure(lab.client, release, progress, khepri=lab.on_khepri, profile=lab.profile)
+    if lab.on_ndb:
+        mysql_cluster.archive(lab.client, progress)  # compile before any node is running
+    below_code = layers.layer_below_code(release, khepri=lab.on_khepri, profile=lab.profile)
     layer = f"{below_code} {_containers_digest()}"
     with state.locked(lab.name):
         record = state.read(lab.name)
@@ -298,7 +300,11 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
 
     Creating a lab again is about as fast as restarting its services in turn, and it leaves nothing behind.
     """
-    cluster = Cluster(_deployed_topology(lab), lab.remote, lab.name)
+    topology = _deployed_topology(lab)
+    if lab.on_ndb:
+        built = str(mysql_cluster.archive(lab.client, progress))
+        topology = replace(topology, config=replace(topology.config, ndb_archive=built))
+    cluster = Cluster(topology, lab.remote, lab.name)
     # A lab follows its checkout, also back to an earlier commit.
     change = Change(cluster, lab.folder / SITE, progress, intent=Intent(downgrades=True))
     deployment = Deployment(change)

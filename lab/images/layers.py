@@ -21,7 +21,7 @@ from quorate.admin.installer import deb
 from quorate.admin.installer.tree import Files, digest, read_tree
 from quorate.admin.workstation.progress import Progress
 from quorate.lab import paths
-from quorate.lab.images import apt, mysql_cluster
+from quorate.lab.images import apt
 from quorate.lab.images.base import make_base
 from quorate.lab.images.buildlog import BuildLog
 from quorate.lib.errors import Failed, Problem
@@ -54,7 +54,6 @@ TITLES = {
     "compute": "Open vSwitch and QEMU",
     "khepri": "RabbitMQ from Debian's testing suite",
     "config": "configuration",
-    "ndb": "MySQL Cluster",
     "node": "agents",
 }
 
@@ -78,12 +77,10 @@ class Layer:
     context: Callable[[], Files]
 
 
-def plan(
-    release: int, sources: apt.Sources, *, ndb: bool = False, khepri: bool = False, profile: str = "default"
-) -> tuple[Layer, ...]:
+def plan(release: int, sources: apt.Sources, *, khepri: bool = False, profile: str = "default") -> tuple[Layer, ...]:
     """Compute the layers of *profile* for Debian *release*. Builds nothing.
 
-    *ndb* adds NDB Cluster, and *khepri* the RabbitMQ of Debian's testing suite, which raises Problem on Debian 12.
+    *khepri* adds the RabbitMQ of Debian's testing suite, which raises Problem on Debian 12.
     """
     if khepri and release < _KHEPRI_RELEASE:
         raise Problem(f"a topology with the feature flag khepri_db needs --release {_KHEPRI_RELEASE}")
@@ -91,15 +88,13 @@ def plan(
     if khepri:
         names.append("khepri")
     names.append("config")
-    if ndb:
-        names.append("ndb")
     return _chain((*names, "node"), release, sources)
 
 
 def current_tags(release: int, sources: apt.Sources) -> set[str]:
-    """Return the tags of all up-to-date layers, for every profile and database, whether they are built or not."""
-    variants = itertools.product(PROFILE_LAYERS, (False, True), {False, release >= _KHEPRI_RELEASE})
-    chains = [plan(release, sources, ndb=ndb, khepri=khepri, profile=profile) for profile, ndb, khepri in variants]
+    """Return the tags of all up-to-date layers, for every profile and broker, whether they are built or not."""
+    variants = itertools.product(PROFILE_LAYERS, {False, release >= _KHEPRI_RELEASE})
+    chains = [plan(release, sources, khepri=khepri, profile=profile) for profile, khepri in variants]
     chains.append(_chain((*_STOCK_LAYERS, "clients"), release, sources))
     chains += [_chain(names, release, sources) for names in (_COMPUTE_LAYERS, _MINIMAL_LAYERS)]
     return {root_tag(release, sources), *(layer.tag for chain in chains for layer in chain)}
@@ -110,10 +105,6 @@ def _chain(names: Iterable[str], release: int, sources: apt.Sources) -> tuple[La
     layers = []
     for name in names:
         inputs = _inputs(name, sources)
-        if name == "ndb":
-            content, mode = inputs["Dockerfile"]
-            prefix = mysql_cluster.tag_of(release, root_tag(release, sources))
-            inputs["Dockerfile"] = (content.replace(b"@PREFIX@", prefix.encode()), mode)
         tag = f"quorate/{name}-{release}:{digest(inputs, parent)}"
         layers.append(Layer(name, tag, parent, _context(name, inputs)))
         parent = tag
@@ -130,7 +121,6 @@ def ensure(
     release: int = apt.DEFAULT_RELEASE,
     progress: Progress | None = None,
     *,
-    ndb: bool = False,
     khepri: bool = False,
     profile: str = "default",
 ) -> str:
@@ -139,7 +129,7 @@ def ensure(
     Raises Failed with the end of the build log if a layer cannot be built.
     """
     sources = apt.machine_sources(release)
-    layers = plan(release, sources, ndb=ndb, khepri=khepri, profile=profile)
+    layers = plan(release, sources, khepri=khepri, profile=profile)
     return _ensure_chain(client, layers, release, sources, progress or Progress())
 
 
@@ -181,18 +171,15 @@ def _ensure_chain(
         if not _exists(client, root):
             make_base(client, sources, root, {IMAGE_LABEL: "root", RELEASE_LABEL: str(release)}, progress)
     for layer in layers[first:]:
-        if layer.name == "ndb":
-            prefix = mysql_cluster.tag_of(release, root_tag(release, sources))
-            mysql_cluster.ensure(client, prefix, layers[0].tag, progress)
         with progress.step(f"image: {TITLES[layer.name]}"):
             _build(client, layer, release, progress)
     prune(client, release, keep=current_tags(release, sources), min_age=_PRUNE_AGE)
     return layers[-1].tag
 
 
-def layer_below_code(release: int, *, ndb: bool = False, khepri: bool = False, profile: str = "default") -> str:
+def layer_below_code(release: int, *, khepri: bool = False, profile: str = "default") -> str:
     """Return the tag of the layer below the agents. If it changes, the containers must be recreated."""
-    return plan(release, apt.machine_sources(release), ndb=ndb, khepri=khepri, profile=profile)[-2].tag
+    return plan(release, apt.machine_sources(release), khepri=khepri, profile=profile)[-2].tag
 
 
 def prune(

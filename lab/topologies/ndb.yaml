@@ -27,7 +27,6 @@ services:
   ndb-sql:
     parameters:
       options: >-
-        --plugin-dir=/opt/mysql-cluster/plugin
         --max-connections=400
   rabbitmq:
     # Lets the depth-10 monitor send a test message instead of running the RabbitMQ CLI tools every minute.

@@ -18,7 +18,7 @@ from quorate.agents.registry import AGENTS
 ROOT = Path(__file__).parents[2]
 IMAGE_TAG = """
 from quorate.lab.images import apt, layers
-print(layers.plan(12, apt.Sources("bookworm", "http://a.example", "http://b.example"), ndb=True)[-1].tag)
+print(layers.plan(12, apt.Sources("bookworm", "http://a.example", "http://b.example"))[-1].tag)
 """
 
 

@@ -15,7 +15,7 @@ from quorate.lab.cluster import health
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt, layers
-from tests.support.lab import parts, sentinels
+from tests.support.lab import ndb_machine, parts, sentinels
 from tests.support.lab.agent_actions import maintenance_mode
 from tests.support.lab.release import RELEASE, TOPOLOGY
 from tests.support.lab.sandbox import Sandbox, open_sandbox
@@ -108,9 +108,19 @@ def node_image() -> str:
 
 
 @pytest.fixture(scope="session")
-def ndb_image() -> str:
+def ndb_image() -> Iterator[str]:
     """Like ``node_image``, with MySQL Cluster. QUORATE_NDB_IMAGE names another image."""
-    return os.environ.get("QUORATE_NDB_IMAGE") or layers.ensure(engine.connect(), ndb=True)
+    if chosen := os.environ.get("QUORATE_NDB_IMAGE"):
+        yield chosen
+        return
+    client = engine.connect()
+    with open_sandbox(client, layers.ensure(client)) as sandbox:
+        ndb_machine.set_up(sandbox)
+        # Each server generates its own UUID and keys.
+        sandbox.sh("cd /var/lib/mysql-cluster/sql; rm -f auto.cnf *.pem")
+        image = str(sandbox.container.commit().id)
+    yield image
+    client.images.remove(image)
 
 
 @pytest.fixture

@@ -190,6 +190,7 @@ ndb-matrices:
   - test_foreign_schemas.py::test_what_convert_accepts_loads_into_ndb
   - test_ndb.py
   - test_ndb_safety.py
+  - test_ndb_setup.py
   - test_network_layouts.py::test_ndb_forms_a_cluster_on_ipv6
   - test_systemd.py::test_ndb_nodes_run_in_the_shipped_units
   - test_tls_everywhere.py::test_ndb_admits_only_nodes_with_a_certificate

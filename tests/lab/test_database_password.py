@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from quorate.lab.docker import engine
-from quorate.lab.images import layers
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS
 from tests.support.lab.sandbox import AGENT_LOG, Sandbox, open_sandbox
 
@@ -70,10 +69,10 @@ def test_mariadb(systemd_sandbox: Sandbox) -> None:
     database.expect("start", ERR_ARGS, "set parameter credentials_file", credentials_file="")
 
 
-def test_mysql() -> None:
+def test_mysql(ndb_image: str) -> None:
     client = engine.connect()
-    with open_sandbox(client, layers.ensure(client, ndb=True), systemd=True) as sandbox:
+    with open_sandbox(client, ndb_image, systemd=True) as sandbox:
         for name in ("ndb-mgmd", "ndb-data"):
             Database(sandbox, name).expect("start")
-        database = Database(sandbox, "ndb-sql", options="--plugin-dir=/opt/mysql-cluster/plugin")
+        database = Database(sandbox, "ndb-sql")
         database.assert_password_is_used("WITH caching_sha2_password BY")

@@ -17,6 +17,7 @@ from quorate.admin.workstation.cluster import Cluster, File
 from quorate.admin.workstation.deploy.change import Change
 from quorate.admin.workstation.deploy.deployment import Deployment
 from quorate.admin.workstation.deploy.ndb import Tables, has_tables, load
+from quorate.admin.workstation.deploy.ndb_setup import PREFIX
 from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
 from quorate.admin.workstation.ndb_schema.live import alters
 from quorate.admin.workstation.ndb_schema.loading import portable
@@ -37,7 +38,7 @@ from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
-from quorate.lab.images import apt, layers, mysql_cluster
+from quorate.lab.images import apt
 from quorate.lab.services import service
 from quorate.lab.workloads.sql import ROLLED_BACK, make_database
 from quorate.lib.errors import Failed
@@ -53,7 +54,7 @@ DATABASES = ("keystone", "nova", "nova_api", "nova_cell0")
 NAME = "ndb"
 SUBNET = "172.30.85.0/24"
 TOPOLOGY = paths.NDB_TOPOLOGY
-PROGRAMS = f"{mysql_cluster.PREFIX}/bin"
+PROGRAMS = f"{PREFIX}/bin"
 AGENTS = ("ndb-mgmd", "ndb-data", "ndb-sql")
 
 
@@ -288,12 +289,11 @@ def test_ocf_tester_passes(cluster: Lab, name: str) -> None:
 
 
 @pytest.mark.timeout(900)
-def test_ocf_tester_passes_without_pacemaker(cluster: Lab) -> None:
+def test_ocf_tester_passes_without_pacemaker(ndb_image: str) -> None:
     """Run one NDB node of each type on a single host, in dependency order."""
-    options = {"options": "--plugin-dir=/opt/mysql-cluster/plugin"}
-    with open_sandbox(cluster.client, layers.ensure(cluster.client, ndb=True)) as sandbox:
+    with open_sandbox(engine.connect(), ndb_image) as sandbox:
         for name in AGENTS:
-            sandbox.assert_ocf_tester_passes(name, **(options if name == "ndb-sql" else {}))
+            sandbox.assert_ocf_tester_passes(name)
             if name != AGENTS[-1]:
                 started = sandbox.agent(name, "start", timeout=300)
                 assert started.rc == 0, started.output

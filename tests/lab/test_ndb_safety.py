@@ -18,6 +18,7 @@ import pytest
 from quorate.admin.node.status.model import Verdict
 from quorate.admin.node.status.observation import Observation
 from quorate.admin.node.status.report import build_report
+from quorate.admin.workstation.deploy.ndb_setup import PREFIX
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.render import render
@@ -29,7 +30,6 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import engine
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
-from quorate.lab.images.mysql_cluster import PREFIX
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from tests.support.lab.bind import install
@@ -45,7 +45,7 @@ fencing: none
 services:
   ndb-mgmd: {{parameters: {{data_memory: 64M, redo_files: "4", heartbeat_interval: 5s}}}}
   ndb-data: {{}}
-  ndb-sql: {{parameters: {{options: --plugin-dir={prefix}/plugin --performance-schema=OFF}}}}
+  ndb-sql: {{parameters: {{options: --performance-schema=OFF}}}}
 """
 NEEDED = ("/etc/corosync/", "/etc/quorate/")
 FILES = f"{DATA_DIR}/ndb_13_fs"
@@ -66,7 +66,7 @@ class Cluster:
 
     def start(self) -> None:
         nodes = [{"name": name, "address": address} for name, address in zip(NODES, self.addresses, strict=True)]
-        topology = parse_topology(TOPOLOGY.format(nodes=json.dumps(nodes), prefix=PREFIX))
+        topology = parse_topology(TOPOLOGY.format(nodes=json.dumps(nodes)))
         files = render(topology, Secrets({})).files
         cib = ConfigFile("/root/cib.xml", render_cib(build(topology)).encode())
         for name, node in zip(NODES, self.nodes, strict=True):

@@ -7,7 +7,6 @@ import json
 import pytest
 
 from quorate.lab.docker import engine
-from quorate.lab.images import layers
 from quorate.lib.rc import DEGRADED, ERR_ARGS, SUCCESS
 from tests.support.lab.pair import IPV4, IPV6, NAMES, SMALL_VM, Pair, listen_addresses
 from tests.support.lab.sandbox import Sandbox, open_sandbox
@@ -145,13 +144,13 @@ def test_metrics_and_packet_filters_on_ipv6(systemd_sandbox: Sandbox) -> None:
     assert first.run("python3", "-c", LOST_NODE) == (0, "")
 
 
-def test_ndb_forms_a_cluster_on_ipv6() -> None:
+def test_ndb_forms_a_cluster_on_ipv6(ndb_image: str) -> None:
     client = engine.connect()
-    with open_sandbox(client, layers.ensure(client, ndb=True), systemd=True) as sandbox:
+    with open_sandbox(client, ndb_image, systemd=True) as sandbox:
         pair = Pair(sandbox, IPV6)
         pair.succeed("ndb-mgmd", "start", api_hosts="fd00:51::9", heartbeat_interval="10s")
         pair.succeed("ndb-data", "start")
-        pair.succeed("ndb-sql", "start", options="--plugin-dir=/opt/mysql-cluster/plugin")
+        pair.succeed("ndb-sql", "start")
         pair.nodes[0].sh("mariadb -e 'CREATE DATABASE d; CREATE TABLE d.t (n INT PRIMARY KEY); INSERT d.t VALUES (7)'")
         assert pair.nodes[1].sh("mariadb -Ne 'SELECT n FROM d.t'") == "7"
         for name, port in (("ndb-mgmd", 1186), ("ndb-data", 2202), ("ndb-sql", 3306)):

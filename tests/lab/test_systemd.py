@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from quorate.lab.docker import engine
-from quorate.lab.images import layers, mysql_cluster
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING
 from tests.support.lab.pacemaker_shell import start_pacemaker
 from tests.support.lab.sandbox import PEERS, Sandbox, open_sandbox
@@ -231,13 +230,12 @@ def test_broker_does_not_inherit_the_file_limit_of_pacemaker(node: Sandbox, supe
     assert outcome.output.count("ESTAB") == count, outcome.output[-2000:]
 
 
-def test_ndb_nodes_run_in_the_shipped_units() -> None:
+def test_ndb_nodes_run_in_the_shipped_units(ndb_image: str) -> None:
     client, names = engine.connect(), ("ndb-mgmd", "ndb-data", "ndb-sql")
-    with open_sandbox(client, layers.ensure(client, ndb=True), systemd=True) as node:
+    with open_sandbox(client, ndb_image, systemd=True) as node:
         assert node.sh("systemd-analyze verify --man=no /lib/systemd/system/quorate-*") == ""
         for name in names:
-            options = f"--plugin-dir={mysql_cluster.PREFIX}/plugin" if name == "ndb-sql" else ""
-            expect(node, name, "start", options=options)
+            expect(node, name, "start")
             pid = show(node, f"quorate-{name}", "MainPID")
             assert node.sh(f"ps -o user= -p {pid}") == "mysql"
             node.sh(f"rm /run/quorate/{name}.pid")

@@ -44,7 +44,7 @@ NDB = """\
 nodes: [{name: n1, address: 127.0.0.1}]
 fencing: none
 tls: all
-services: {ndb-mgmd: {}, ndb-data: {}, ndb-sql: {parameters: {options: --plugin-dir=/opt/mysql-cluster/plugin}}}
+services: {ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}
 """
 NOVA_CLIENT = """
 import oslo_messaging, sqlalchemy

@@ -21,9 +21,9 @@ UPGRADE_TIMEOUT = 120.0
 """Seconds for a database server to finish starting. The upgrade of its system tables takes about ten."""
 
 
-def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str) -> str:
+def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str, client: str = "mariadb") -> str:
     """Run *statements* as root through the socket on *node*, and return the rows. Raises Failed."""
-    argv = ["mariadb", "--batch", "--skip-column-names", *options]
+    argv = [client, "--batch", "--skip-column-names", *options]
     result = cluster.exec(node, argv, stdin=statements, timeout=300, check=False)
     if result.rc:
         # The lines above the last one quote the statement, which may contain a password.

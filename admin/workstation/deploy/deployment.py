@@ -81,7 +81,7 @@ class Deployment:
         self._old_parameters = plan.new_parameters
         agents = deb.build(deb.sources())[1] if any(node.needs_agents for node in plan.nodes) else b""
         # If the fence agents are there already, a broken device is refused before anything has changed.
-        lacks_packages = any(node.packages for node in plan.nodes)
+        lacks_packages = any(node.packages or node.prepares_ndb for node in plan.nodes)
         if not lacks_packages:
             self._check_fencing(plan)
         self._change.record_revision(installs_agents=True)
@@ -90,6 +90,7 @@ class Deployment:
         self._files.save_clouds()
         self._rollout.undrain(self._cluster.nodes)
         self._install_packages(plan, agents)
+        self._set_up_ndb(plan)
         if lacks_packages:
             self._check_fencing(plan)
             call_each(partial(self._files.rehearse, before_outage=bool(plan.outages)), plan.running)
@@ -166,6 +167,11 @@ class Deployment:
                 with self._step(f"installing the agents on {node.name}"):
                     install(node)
                     trial.require_no_harm()
+
+    def _set_up_ndb(self, plan: Plan) -> None:
+        if nodes := [node for node in plan.nodes if node.installs_ndb or node.prepares_ndb]:
+            with self._step(f"setting up MySQL Cluster on {_names(nodes)}"):
+                call_each(self._planner.ndb.apply, nodes)
 
     def _prepare_machines(self, plan: Plan) -> None:
         def prepare(node: NodePlan) -> None:
@@ -465,7 +471,8 @@ class Deployment:
         new = [self._site.services[name] for name in self._planner.services_missing_in(self._pacemaker.cib())]
         clients = [service.name for service in new if service.project or service.is_http]
         self._start_all_but(clients)
-        if new or plan.adding or plan.is_pending(markers.RUN) or any(ACCOUNTS in node.files for node in plan.nodes):
+        lacks_accounts = any(ACCOUNTS in node.files or node.prepares_ndb for node in plan.nodes)
+        if new or plan.adding or plan.is_pending(markers.RUN) or lacks_accounts:
             with self._step("creating databases and accounts"):
                 self._updates.accounts.create()
         existing = {

@@ -21,6 +21,7 @@ from quorate.lib.errors import Failed
 
 _DATADIR = "/var/lib/quorate-plain"
 _SOCKET = f"--socket={_DATADIR}/socket"
+_PROGRAMS = f"{_DATADIR}.programs/usr/bin"
 _PORT = 3309
 _STATEMENTS = "/run/quorate-deploy.sql"
 _LOADING = "quorate_loading"
@@ -36,16 +37,17 @@ class Tables:
 
 
 @contextmanager
-def temporary_server(cluster: Cluster, node: str, databases: Collection[str]) -> Iterator[str]:
+def temporary_server(cluster: Cluster, node: str, databases: Collection[str], user: str = "mysql") -> Iterator[str]:
     """Run a temporary MariaDB with the empty *databases* on *node*. Yield its URL, which lacks the database's name."""
     password = secrets.token_hex(16)
     statements = [f"CREATE USER migration IDENTIFIED BY '{password}'"]
     statements += [
         f"CREATE DATABASE {name} CHARACTER SET utf8; GRANT ALL ON {name}.* TO migration" for name in databases
     ]
-    shell.run(cluster.remote, node, "temporary_database", "start", _DATADIR, str(_PORT), timeout=180)
+    start = shell.command("temporary_database", "start", _DATADIR, str(_PORT), user)
+    machines.run_to_completion(cluster, node, start, "starting a temporary MariaDB")
     try:
-        accounts.sql(cluster, node, ";".join(statements), _SOCKET)
+        accounts.sql(cluster, node, ";".join(statements), _SOCKET, client=f"{_PROGRAMS}/mariadb")
         yield f"mysql+pymysql://migration:{password}@127.0.0.1:{_PORT}/"
     finally:
         shell.run(cluster.remote, node, "temporary_database", "stop", _DATADIR)
@@ -53,7 +55,7 @@ def temporary_server(cluster: Cluster, node: str, databases: Collection[str]) ->
 
 def read(cluster: Cluster, node: str, database: str) -> Tables:
     """Dump *database* from the temporary server and convert it. Raises Failed if it cannot be converted."""
-    dump = ["mariadb-dump", _SOCKET, "--skip-lock-tables", "--skip-comments"]
+    dump = [f"{_PROGRAMS}/mariadb-dump", _SOCKET, "--skip-lock-tables", "--skip-comments"]
     definitions = cluster.exec(node, [*dump, "--no-data", database], timeout=120).out
     rows = [*dump, "--no-create-info", "--skip-add-locks", "--skip-disable-keys", "--complete-insert", "--hex-blob"]
     conversion = convert(read_schema(read_source(definitions, f"{database}.sql")), small=True)

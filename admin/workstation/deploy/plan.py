@@ -46,6 +46,8 @@ class NodePlan:
         pending: Its markers.
         is_complete: It is to get all its rendered files. Otherwise, nothing but *files* is looked at.
         switches_to_proxy: Its services list the brokers, and are to reach them through its HAProxy instead.
+        installs_ndb: The version of MySQL Cluster that it gets from the archive, or "".
+        prepares_ndb: It may lack MySQL Cluster's account, a directory, or the SQL node's database.
     """
 
     name: str
@@ -61,6 +63,8 @@ class NodePlan:
     pending: frozenset[str] = frozenset()
     is_complete: bool = False
     switches_to_proxy: bool = False
+    installs_ndb: str = ""
+    prepares_ndb: bool = False
 
 
 @dataclass(frozen=True)
@@ -159,6 +163,7 @@ class Plan:
             yield f"Install on {names}: {', '.join(packages)}. Correct any default that keeps them from starting."
         if names := ", ".join(node.name for node in self.nodes if node.needs_agents):
             yield f"Install this version of quorate-agents on {names}."
+        yield from self._ndb_steps()
         for paths, names in _grouped({node.name: node.corrections for node in self.nodes}):
             yield f"Correct on {names}: {', '.join(paths)}."
         if self.switches_to_proxy:
@@ -172,6 +177,12 @@ class Plan:
             yield f"Install the configuration, and start Corosync and Pacemaker on {names}."
         if self.reloads_corosync:
             yield "Reload Corosync's configuration."
+
+    def _ndb_steps(self) -> Iterator[str]:
+        for version, names in _grouped({node.name: (node.installs_ndb,) for node in self.nodes if node.installs_ndb}):
+            yield f"Install MySQL Cluster {version[0]} from its archive on {names}."
+        if names := ", ".join(node.name for node in self.nodes if node.prepares_ndb):
+            yield f"Create MySQL Cluster's account and directories on {names}, and initialise any empty SQL node."
 
     def _later_steps(self) -> Iterator[str]:
         if self.cib:

@@ -24,6 +24,7 @@ from quorate.admin.workstation.deploy import (
 )
 from quorate.admin.workstation.deploy.change import Change
 from quorate.admin.workstation.deploy.configuration_files import ConfigurationFiles
+from quorate.admin.workstation.deploy.ndb_setup import NdbSetup
 from quorate.admin.workstation.deploy.pacemaker import Pacemaker
 from quorate.admin.workstation.deploy.plan import (
     MOVE,
@@ -39,7 +40,7 @@ from quorate.admin.workstation.deploy.plan import (
 from quorate.admin.workstation.deploy.rollout import restart_outages
 from quorate.admin.workstation.deploy.site_directory import DEPLOYED_CIB
 from quorate.admin.workstation.deploy.survey import CorosyncConf, Questions, fingerprint
-from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, rabbitmq
+from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, database, rabbitmq
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT, KEY_REPOSITORIES
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, require_deployable
@@ -73,6 +74,7 @@ class Planner:
 
     Attributes:
         wanted: The topology's CIB.
+        ndb: Sets up MySQL Cluster from the archive that :meth:`plan` has checked.
     """
 
     def __init__(self, change: Change, files: ConfigurationFiles, allowed: Collection[str]) -> None:
@@ -82,6 +84,7 @@ class Planner:
         self._files = files
         self._allowed = allowed
         self._deployed: etree._Element | None = None
+        self.ndb = NdbSetup(change.cluster, change.site)
         self.wanted = parse(render_cib(build(change.cluster.topology)))
 
     def plan(self) -> Plan:
@@ -97,8 +100,9 @@ class Planner:
             require_subnets(self._cluster.topology, change.facts.values())
             secrets = self._with_keys_in_use(self._with_node_ids(stored))
             rendered = self._files.render(queues.with_broker_version(self._site, secrets, change.facts))
+            sql_nodes = [name for name, facts in change.members.items() if database.ACCOUNTS in facts.files]
             plan = Plan(
-                tuple(call_each(self._plan_node, self._cluster.topology.nodes).values()),
+                self.ndb.plan(call_each(self._plan_node, self._cluster.topology.nodes).values(), sql_nodes),
                 adopts=bool(change.members) and not change.is_recorded,
                 warnings=(*rendered.warnings, *preflight.advice(self._site)),
             )
@@ -113,7 +117,7 @@ class Planner:
 
     def _checkable(self, node: NodePlan) -> NodePlan:
         """Return the plan of *node* without the new files whose owner may only come with a missing package."""
-        if not node.packages:
+        if not (node.packages or node.prepares_ndb):
             return node
         present = self._change.facts[node.name].files
         files = (file for file in self._files.of(node.name) if file.path in present or file.group == "root")

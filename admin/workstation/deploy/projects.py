@@ -17,10 +17,10 @@ _STACK = ("corosync", "pacemaker", "crmsh", "resource-agents", "iproute2", "proc
 _API = ("uwsgi-plugin-python3", "python3-memcache")
 _PACKAGES = {
     "galera": ("mariadb-server", "mariadb-backup", "galera-4", "rsync", "nftables"),
-    # Debian has no MySQL Cluster. The services' migrations do not run on NDB, so they get a temporary MariaDB.
+    # Debian has no MySQL Cluster. What it needs depends on the machine: see ndb_setup.py.
     "ndb-mgmd": (),
     "ndb-data": (),
-    "ndb-sql": ("mariadb-server",),
+    "ndb-sql": (),
     "rabbitmq": ("rabbitmq-server",),
     "keystone": ("keystone", *_API, "python3-pymemcache"),
     "nova-api": ("nova-api", *_API),
@@ -91,7 +91,7 @@ def units(site: Site, node: str) -> list[str]:
         unit_names.append(site.services[name].parameters["unit"] if name in site.services else f"{name}.service")
         unit_names += _OTHER_UNITS.get(name, ())
     if "ndb-sql" in services_on(site, node):
-        unit_names.append("mariadb.service")
+        unit_names += ["mariadb.service", "mysql.service"]
     return unit_names
 
 

@@ -132,16 +132,20 @@ class Schemas:
             if not ndb.has_tables(self._cluster, node, name)
         ]
         missing = [project for project in names if owned[project].intersection(empty)]
-        with ndb.temporary_server(
-            self._cluster, node, [name for missing_name in missing for name in owned[missing_name]]
-        ) as url:
+        if not missing:
+            return
+        databases = [name for project in missing for name in owned[project]]
+        loading = threading.Lock()
+        with ndb.temporary_server(self._cluster, node, databases, self._site.database.parameters["user"]) as url:
 
             def migrate(project: str) -> None:
                 # oslo.config prefers its environment to its files.
                 sections = self._service(project).databases.items()
                 env = {f"OS_{section.upper()}__CONNECTION": f"{url}{name}?charset=utf8" for section, name in sections}
                 self._migrate(project, node, env)
+                tables = {name: ndb.read(self._cluster, node, name) for name in empty if name in owned[project]}
+                # NDB changes one table at a time, and mostly waits. Other projects migrate in the meantime.
+                with loading:
+                    ndb.load(self._cluster, node, tables)
 
             _for_each(migrate, missing)
-            tables = {name: ndb.read(self._cluster, node, name) for name in empty}
-        ndb.load(self._cluster, node, tables)

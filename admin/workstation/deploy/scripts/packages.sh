@@ -17,8 +17,18 @@ if [ ! -e $policy ] || grep -q $flag $policy; then
 fi
 
 apt() {
-    apt-get --quiet --yes -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confdef \
-        -o Dpkg::Options::=--force-confold --no-install-recommends "$@"
+    apt-get --quiet --yes -o APT::Get::Remove=false -o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confdef \
+        -o Dpkg::Options::=--force-confold --no-install-recommends "$@" || explain_conflict "$@"
+}
+
+# Ends the script if apt has failed because it may not remove a package. Otherwise, it returns 1.
+explain_conflict() {
+    [ "$1" != update ] || return 1
+    removed=$(apt-get --simulate --no-install-recommends "$@" 2>/dev/null | awk '$1 == "Remv" { printf " %s", $2 }')
+    [ -n "$removed" ] || return 1
+    echo "These installed packages conflict with the ones that this node needs:$removed"
+    echo "No package was removed. Remove them yourself if they are not in use, and run this command again."
+    exit 1
 }
 
 # pyScss randomly fails the configuration of Horizon's package: https://github.com/Kronuz/pyScss/issues/323.
@@ -38,7 +48,7 @@ else
     # dpkg needs no package lists. apt adds missing dependencies, and waits for the lock if dpkg did not get it.
     if [ -n "$agents" ] && ! dpkg --force-confold --install "$agents"; then
         apt update
-        apt install --fix-broken --no-remove
+        apt install --fix-broken
         dpkg --force-confold --install "$agents"
     fi
 fi

@@ -44,7 +44,7 @@ answer() {
 # Prints paths that show that a database, a broker or a cluster has been in use.
 data() {
     find /var/lib/mysql/ -mindepth 1 -maxdepth 1 \( -name grastate.dat -o -type d ! -name mysql ! -name sys \
-        ! -name performance_schema ! -name lost+found ! -name '.*' ! -empty \) -print -quit
+        ! -name performance_schema ! -name lost+found ! -name '[.#]*' ! -empty \) -print -quit
     find /var/lib/mysql-cluster/ -maxdepth 2 -name 'ndb_*_fs' -print -quit
     find /var/lib/rabbitmq/mnesia/ -maxdepth 7 -type d \
         \( -path '*/queues/*' -o -path '*/quorum/*/*' -o -path '*/stream/*' \) -print -quit

@@ -1,22 +1,39 @@
 #!/bin/sh
-# Usage: temporary_database stop DIRECTORY | start DIRECTORY PORT
+# Usage: temporary_database stop DIRECTORY | start DIRECTORY PORT USER
 # Runs an empty MariaDB for at most two hours. Both actions first remove an earlier one.
-datadir=$2
-pkill -KILL -f "^mariadbd --no-defaults --user=mysql --datadir=$datadir "
-rm -rf "$datadir"
+# Its programs are in DIRECTORY.programs/usr. They are only unpacked, because their packages conflict with Oracle's.
+datadir=$2 programs=$2.programs
+pkill -KILL -f "^mariadbd --no-defaults --user=[^ ]+ --datadir=$datadir "
+rm -rf "$datadir" "$programs"
 [ "$1" = start ] || exit 0
 
 set -eu
-mariadb-install-db --no-defaults --user=mysql --datadir="$datadir" --auth-root-authentication-method=socket \
-    --skip-test-db >/dev/null
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
-setsid timeout 2h mariadbd --no-defaults --user=mysql --datadir="$datadir" --socket="$datadir/socket" \
-    --pid-file="$datadir/pid" --bind-address=127.0.0.1 --port="$3" --innodb-flush-log-at-trx-commit=0 \
-    </dev/null >"$log" 2>&1 &
+umask 022
+user=$4
+mkdir "$programs"
+cd "$programs"
+if [ -x /usr/sbin/mariadbd ] && [ -x /usr/bin/mariadb-dump ]; then
+    ln -s /usr usr
+else
+    apt() { DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o DPkg::Lock::Timeout=600 "$@"; }
+    download() { apt download mariadb-server-core mariadb-server mariadb-client-core mariadb-client; }
+    download || { apt update && download; }
+    for package in ./*.deb; do dpkg-deb --extract "$package" .; done
+    libraries=$(for package in ./*-core_*.deb; do dpkg-deb --field "$package" Depends; done |
+        tr , '\n' | grep -v 'mariadb\|mysql' | paste -sd ,)
+    apt satisfy --no-remove --no-install-recommends "$libraries"
+fi
+PATH=$programs/usr/sbin:$programs/usr/bin:$PATH
+
+install -d -o "$user" -m 700 "$datadir"
+runuser -u "$user" -- "$programs/usr/bin/mariadb-install-db" --no-defaults --basedir="$programs/usr" \
+    --datadir="$datadir" --auth-root-authentication-method=socket --skip-test-db --force >/dev/null
+setsid timeout 2h mariadbd --no-defaults --user="$user" --datadir="$datadir" --basedir="$programs/usr" \
+    --socket="$datadir/socket" --pid-file="$datadir/pid" --bind-address=127.0.0.1 --port="$3" \
+    --innodb-flush-log-at-trx-commit=0 --innodb-file-per-table=0 --debug-no-sync </dev/null >log 2>&1 &
 for _ in $(seq 300); do
-    if mariadb --socket="$datadir/socket" --execute='SELECT 1' >/dev/null 2>&1; then exit 0; fi
+    if mariadb --no-defaults --socket="$datadir/socket" --execute='SELECT 1' >/dev/null 2>&1; then exit 0; fi
     sleep 0.2
 done
-tail -n 5 "$log" >&2
+tail -n 5 log >&2
 exit 1

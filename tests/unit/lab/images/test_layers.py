@@ -8,7 +8,7 @@ import pytest
 
 from quorate.admin.installer import contents
 from quorate.lab import paths
-from quorate.lab.images import layers, mysql_cluster
+from quorate.lab.images import layers
 from quorate.lab.images.apt import Sources
 
 SOURCES = Sources("bookworm", "http://a.example/debian", "http://s.example/debian-security")
@@ -94,16 +94,6 @@ def test_subpackages_and_scripts_affect_the_tag(copied: Path) -> None:
     assert changed(before) == ["node"]
 
 
-def test_ndb_layer_is_built_only_for_ndb_labs() -> None:
-    plain = layers.plan(12, SOURCES)
-    cluster = layers.plan(12, SOURCES, ndb=True)
-    assert [layer.tag for layer in cluster[:-2]] == [layer.tag for layer in plain[:-1]]
-    assert cluster[-2].name == "ndb"
-    prefix = mysql_cluster.tag_of(12, layers.root_tag(12, SOURCES))
-    assert f"COPY --from={prefix} " in cluster[-2].context()["Dockerfile"][0].decode()
-    assert cluster[-1].tag != plain[-1].tag
-
-
 def test_profiles_share_their_package_layers() -> None:
     default, cloud, full = (
         {layer.name: layer for layer in layers.plan(12, SOURCES, profile=name)} for name in ("default", "cloud", "full")
@@ -114,7 +104,7 @@ def test_profiles_share_their_package_layers() -> None:
 
 
 def test_pruning_keeps_the_layers_of_other_profiles_but_not_outdated_ones(copied: Path) -> None:
-    built = {layer.name: layer.tag for layer in layers.plan(12, SOURCES, ndb=True, profile="full")}
+    built = {layer.name: layer.tag for layer in layers.plan(12, SOURCES, profile="full")}
     (copied / "agents" / "keystone.py").write_text("# changed")
     kept = layers.current_tags(12, SOURCES)
     assert [name for name, tag in built.items() if tag not in kept] == ["node"]
