@@ -242,7 +242,7 @@ def test_ndb_nodes_run_in_the_shipped_units(ndb_image: str) -> None:
             expect(node, name, "probe")
             node.sh(f"kill -KILL {pid}")
             for action in ("stop", "start", "monitor"):
-                expect(node, name, action, options=options)
+                expect(node, name, action)
         for name in reversed(names):
             expect(node, name, "stop")
             assert show(node, f"quorate-{name}", "ActiveState") == "inactive"

@@ -21,14 +21,15 @@ apt() {
         -o Dpkg::Options::=--force-confold --no-install-recommends "$@" || explain_conflict "$@"
 }
 
-# Ends the script if apt has failed because it may not remove a package. Otherwise, it returns 1.
+# Names the packages that apt would have had to remove, if there are any. It always returns 1.
 explain_conflict() {
     [ "$1" != update ] || return 1
-    removed=$(apt-get --simulate --no-install-recommends "$@" 2>/dev/null | awk '$1 == "Remv" { printf " %s", $2 }')
+    removed=$(apt-get --simulate --no-install-recommends "$@" -o APT::Get::Remove=true 2>/dev/null |
+        awk '$1 == "Remv" { printf " %s", $2 }')
     [ -n "$removed" ] || return 1
     echo "These installed packages conflict with the ones that this node needs:$removed"
     echo "No package was removed. Remove them yourself if they are not in use, and run this command again."
-    exit 1
+    return 1
 }
 
 # pyScss randomly fails the configuration of Horizon's package: https://github.com/Kronuz/pyScss/issues/323.
