@@ -97,6 +97,8 @@ frontend:
       dashboard: dashboard
 
 config:
+  # Write it with `quorate ndb build -o mysql-cluster.tar.gz`, or name the generic archive from Oracle.
+  ndb-archive: mysql-cluster.tar.gz
   # One controller must be able to take all clients.
   haproxy: {maxconn: 20000}
   rabbitmq:
