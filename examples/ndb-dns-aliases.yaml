@@ -29,9 +29,7 @@ services:
   # {parameters: {data_memory: 16G, transaction_memory: 1G, redo_files: 256}} (docs/guides/ndb.md).
   ndb-mgmd: {}
   ndb-data: {}
-  ndb-sql:
-    # HAProxy sends the queries of all controllers to one SQL node.
-    parameters: {options: --max-connections=4000}
+  ndb-sql: {}
   rabbitmq:
     parameters:
       # Two copies of each classic queue, which needs RabbitMQ 3.

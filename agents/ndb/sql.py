@@ -33,6 +33,8 @@ if TYPE_CHECKING:
     from quorate.agents.common.sql_waits import Waits
     from quorate.lib.system.port_block import PortBlock
 
+OPTION_FILE = "/etc/mysql/quorate-ndb-sql.cnf"
+"""The only option file that the server reads. It need not exist."""
 STATUS_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
 # NDB assigns an epoch only to a transaction that all replicas have committed.
 COMMIT_EPOCH_QUERY = "SHOW SESSION STATUS LIKE 'Ndb_last_commit_epoch_session'"
@@ -148,7 +150,7 @@ class NdbSql(NdbNode):
         argv = [
             params.text("binary"),
             # Ignore the option files of any other MySQL or MariaDB on this host, whose paths and ports would clash.
-            "--no-defaults",
+            f"--defaults-file={OPTION_FILE}" if self.host.files.exists(OPTION_FILE) else "--no-defaults",
             f"--user={params.text('user')}",
             f"--datadir={params.text('datadir')}",
             f"--socket={params.text('socket')}",

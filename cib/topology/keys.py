@@ -10,6 +10,7 @@ from quorate.cib.pacemaker.options import Kind
 from quorate.cib.topology.compute_keys import COMPUTE
 from quorate.cib.topology.model import TLS_MODES
 from quorate.cib.topology.shape import TEXT, VALUE, Either, Key, Record, Scalar, Sequence, Shape, Table
+from quorate.cib.topology.workers import WORKERS
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import Parameter
 
@@ -318,6 +319,7 @@ TOPOLOGY = Record(
         "frontend": Key(FRONTEND, "Client-facing IP addresses and HAProxy."),
         "compute": Key(COMPUTE, "Settings to keep in place on the hypervisors."),
         "tls": Key(Scalar(choices=TLS_MODES), "Which connections use TLS. Default: sst."),
+        "workers": Key(WORKERS, "Processes on each node, for all services or by service. Default: by the node's size."),
         "config": Key(CONFIG, "Settings for `quorate config render`. They do not affect the CIB."),
         "defaults": Key(Sequence(DEFAULTS), "Rule-based resource and operation defaults."),
         "tags": Key(Table(Sequence(TEXT, min_items=1)), "Pacemaker tags: named lists of resource ids."),

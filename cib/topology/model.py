@@ -299,6 +299,7 @@ class Topology:
     config: Config = Config()
     compute: Compute = Compute()
     tls: str = TLS_MODES[0]
+    workers: tuple[tuple[str, int], ...] = ()
     fencing_enabled: bool = True
     implied: frozenset[str] = field(default=frozenset(), compare=False)
     warnings: tuple[str, ...] = field(default=(), compare=False)

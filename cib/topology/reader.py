@@ -32,6 +32,7 @@ from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.resources import read_resources
 from quorate.cib.topology.services import read_ordering, read_services
 from quorate.cib.topology.tls import read_tls, services_with_tls
+from quorate.cib.topology.workers import read_workers
 
 DEFAULT_NAME = "quorate"
 
@@ -104,6 +105,7 @@ def _read_root(root: Entry) -> Topology:
         config=read_config(items["config"]) if "config" in items else Config(),
         compute=compute,
         tls=tls,
+        workers=read_workers(items["workers"]) if "workers" in items else (),
         fencing_enabled=fencing.enabled,
         implied=_implied_settings(cluster) | _default_orders(items, services, resources),
         warnings=(

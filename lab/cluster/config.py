@@ -20,6 +20,8 @@ options { directory "/var/cache/bind"; pid-file none; session-keyfile none; recu
     notify no; rrset-order { order cyclic; }; };
 """
 _SETTINGS = Path(__file__).with_name("settings.yaml")
+_WORKERS = (("default", 1), ("keystone", 2), ("nova-api", 2))
+"""For a topology without the key ``workers``. Each node sees all processors of the host, although they share them."""
 
 
 def host_files(rendered: Rendered, host: str) -> tuple[File, ...]:
@@ -50,6 +52,7 @@ def with_lab_settings(topology: Topology) -> Topology:
     services = (*defaults.other_services, *topology.config.other_services, "ndb-sql" if on_ndb else "galera")
     return replace(
         topology,
+        workers=topology.workers or _WORKERS,
         config=replace(topology.config, settings=defaults.settings + topology.config.settings, other_services=services),
         frontend=replace(topology.frontend, proxy=topology.frontend.proxy or Placement()),
     )

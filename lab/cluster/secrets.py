@@ -10,7 +10,7 @@ from pathlib import Path
 
 from quorate.admin.workstation.deploy.identity import ADMIN_PASSWORD
 from quorate.admin.workstation.nodeconfig import output
-from quorate.admin.workstation.nodeconfig.secrets import BROKER_VERSION, GENERATION, NODE_IDS
+from quorate.admin.workstation.nodeconfig.secrets import BROKER_VERSION, GENERATION, MACHINE_SIZES, NODE_IDS
 from quorate.lib.errors import Failed
 
 SITE = "site"
@@ -59,7 +59,8 @@ class Secrets:
         public = (
             name
             for name in self.files
-            if name.startswith((NODE_IDS, GENERATION, BROKER_VERSION)) or name.endswith(("ca.pem", ".crt"))
+            if name.startswith((NODE_IDS, GENERATION, BROKER_VERSION, MACHINE_SIZES))
+            or name.endswith(("ca.pem", ".crt"))
         )
         secret_values = []
         for name in sorted(self.files.keys() - set(public)):

@@ -4,7 +4,6 @@ haproxy: {maxconn: 3000, nbthread: 1}
 memcached: {memory-limit: 64, threads: 1}
 
 galera:
-  max_connections: 400
   innodb_buffer_pool_size: 128M
   innodb_log_buffer_size: 8M
   wsrep_provider_options: gcache.size=64M
@@ -23,12 +22,9 @@ rabbitmq-env:
 
 openstack:
   keystone:
-    database: {max_overflow: 10}
     token: {expiration: 14400}
   nova:
     DEFAULT: {log_dir: /var/log/nova, enabled_apis: osapi_compute}
-    api_database: {max_pool_size: 5, max_overflow: 10}
-    database: {max_overflow: 10}
     # Debian's default exists only while its unit runs.
     oslo_concurrency: {lock_path: /var/lib/nova/tmp}
 

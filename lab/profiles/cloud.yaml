@@ -35,14 +35,9 @@ frontend:
       image: glance-api
       network: neutron-api
 
-# One worker for each service, so that three controllers fit on two cores.
 config:
   openstack:
     nova:
-      conductor: {workers: 1}
-      scheduler: {workers: 1}
       quota: {instances: 100, cores: 100}
-    glance:
-      DEFAULT: {workers: 1}
     neutron:
-      DEFAULT: {rpc_workers: 1, rpc_state_report_workers: 0, service_plugins: router}
+      DEFAULT: {rpc_state_report_workers: 0, service_plugins: router}

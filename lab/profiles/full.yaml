@@ -27,8 +27,6 @@ config:
       DEFAULT: {enabled_backends: fake}
       # The lab has no storage. Cinder's own test driver stores nothing.
       fake: {volume_driver: cinder.tests.fake_driver.FakeLoggingVolumeDriver, backend_host: cluster}
-    heat:
-      DEFAULT: {num_engine_workers: 1}
     ceilometer:
       # The lab has no Gnocchi, so only the events' pipeline runs, and it publishes to the broker.
-      notification: {workers: 1, pipelines: event}
+      notification: {pipelines: event}

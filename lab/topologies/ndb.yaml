@@ -27,7 +27,7 @@ services:
   ndb-sql:
     parameters:
       options: >-
-        --max-connections=400
+        --plugin-dir=/opt/mysql-cluster/plugin
   rabbitmq:
     # Lets the depth-10 monitor send a test message instead of running the RabbitMQ CLI tools every minute.
     parameters: {credentials_file: /etc/quorate/rabbitmq.login}

@@ -22,12 +22,6 @@ NETWORK = "172.30.93."
 FENCING = "fencing: [{name: power, agent: fence_quorate_lab, parameters: {secret_file: /root/fencing.secret}}]\n"
 _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
 
-# Debian's 8 and 16 workers, each with its own copy of the application, do not fit three times on two cores.
-_FEWER_WORKERS = rb"""#!/bin/sh
-for file in /etc/keystone/*uwsgi.ini /etc/nova/*uwsgi.ini /etc/placement/*uwsgi.ini; do
-    [ ! -e "$file" ] || sed -i 's/^processes = .*/processes = 2/; s/^lazy-apps = .*/lazy-apps = false/' "$file"
-done
-"""
 # The images were built without starting services, and without the one-node corosync.conf of Debian's package. A reboot
 # takes as long as the peers need to notice it, as on a real machine.
 _BOOT = rb"""#!/bin/sh -e
@@ -36,7 +30,6 @@ if [ -e /root/booted ]; then
 else
     touch /root/booted
     rm /usr/sbin/policy-rc.d
-    /root/fewer-workers
     systemctl enable ssh
     systemctl disable memcached
     [ ! -d /etc/corosync ] || printf '%s\n' 'totem {' 'version: 2' 'cluster_name: debian' '}' 'quorum {' \
@@ -120,8 +113,6 @@ class Machines:
         key = self.directory / "key"
         files = [
             File("/root/boot", _BOOT, mode=0o755),
-            File("/root/fewer-workers", _FEWER_WORKERS, mode=0o755),
-            File("/etc/apt/apt.conf.d/99workers", b'DPkg::Post-Invoke {"/root/fewer-workers";};\n'),
             File(_FENCE_AGENT, (paths.IMAGE / f"config/files{_FENCE_AGENT}").read_bytes(), mode=0o755),
             File("/root/fencing.secret", lab.secrets.fencing_secret.encode(), mode=0o400),
             File("/etc/ssh/ssh_host_ed25519_key", key.read_bytes(), mode=0o600),

@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from quorate.admin.workstation.deploy import markers, projects
+from quorate.admin.workstation.deploy.fence_packages import fence_packages
 from quorate.admin.workstation.deploy.survey import CorosyncConf, Facts, fingerprint, is_repository
 from quorate.admin.workstation.nodeconfig import database
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
@@ -258,10 +259,7 @@ def plan_node(
         restarts.add(SENTINEL)
     missing = [name for name in projects.packages(site, node.name) if name not in facts.installed]
     fence_agents = {device.agent for device in site.topology.fencing} - facts.installed
-    if fence_agents:
-        missing.append("fence-agents")
-    if "fence_ipmilan" in fence_agents:
-        missing.append("ipmitool")
+    missing += fence_packages(fence_agents, facts.system)
     return NodePlan(
         name=node.name,
         is_new=not is_member,

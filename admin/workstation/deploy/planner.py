@@ -40,11 +40,11 @@ from quorate.admin.workstation.deploy.plan import (
 from quorate.admin.workstation.deploy.rollout import restart_outages
 from quorate.admin.workstation.deploy.site_directory import DEPLOYED_CIB
 from quorate.admin.workstation.deploy.survey import CorosyncConf, Questions, fingerprint
-from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, database, rabbitmq
+from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, rabbitmq, sizing
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT, KEY_REPOSITORIES
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, require_deployable
-from quorate.admin.workstation.nodeconfig.secrets import NODE_IDS
+from quorate.admin.workstation.nodeconfig.secrets import NODE_IDS, Secrets
 from quorate.agents.ndb import mgmd
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.generate.xml import render_cib
@@ -99,6 +99,8 @@ class Planner:
             change.identify(self._questions)
             require_subnets(self._cluster.topology, change.facts.values())
             secrets = self._with_keys_in_use(self._with_node_ids(stored))
+            sizes = {node: facts.size for node, facts in change.facts.items()}
+            secrets = sizing.with_machine_sizes(Secrets(secrets, str(change.directory.secrets_path)), sizes)
             rendered = self._files.render(queues.with_broker_version(self._site, secrets, change.facts))
             sql_nodes = [name for name, facts in change.members.items() if database.ACCOUNTS in facts.files]
             plan = Plan(

@@ -17,12 +17,14 @@ from quorate.admin.installer import contents
 from quorate.admin.workstation.deploy import markers, shell
 from quorate.admin.workstation.deploy.record import NodeRecord
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.sizing import ASSUMED_SIZE, MachineSize
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Failed
 from quorate.lib.untrusted import printable
 
 NODE_RECORD = "/var/lib/quorate-site.json"
 _TIMEOUT = 300.0
+_COUNT = r"[1-9]\d{0,8}"
 _NAME = r"[\w:][\w.:-]{0,254}"
 _DIGEST = "[0-9a-f]{64}"
 _VERSION = r"[\w.:~+-]{0,100}"
@@ -102,6 +104,7 @@ class Facts:
         agents, agents_version: The :func:`agents_digest` and the version of the installed agents, or "".
         data: Printable text, only for messages, that shows that a database, a broker or a cluster has been in use.
         has_proxy: Whether HAProxy's configuration has a listener.
+        size: Its processors and memory, within the limits of its cgroup.
         installed: Those of the wanted packages and programs that are present.
         options: The :func:`simple_options` of each wanted file that root owns, by path.
         files: The :func:`fingerprint` of each wanted file that exists, by path.
@@ -110,6 +113,7 @@ class Facts:
 
     system: str = ""
     hostname: str = ""
+    size: MachineSize = ASSUMED_SIZE
     addresses: frozenset[str] = frozenset()
     subnets: frozenset[str] = frozenset()
     pending: frozenset[str] = frozenset()
@@ -135,6 +139,8 @@ class Reply(msgspec.Struct, forbid_unknown_fields=True):
 
     system: bytes
     hostname: bytes
+    processors: bytes
+    memory: bytes
     addresses: bytes
     subnets: bytes
     markers: bytes
@@ -192,6 +198,10 @@ def _facts(reply: Reply, answers: Mapping[str, bytes]) -> Facts:
     return Facts(
         system=_matching(_text(reply.system), r"[\w. -]{0,60}", "the system in /etc/os-release"),
         hostname=_matching(_text(reply.hostname), _NAME, "its host name"),
+        size=MachineSize(
+            int(_matching(_text(reply.processors), _COUNT, "the number of its processors")),
+            int(_matching(_text(reply.memory), _COUNT, "its memory in MiB")),
+        ),
         addresses=frozenset(str(ipaddress.ip_address(word)) for word in _text(reply.addresses).split()),
         subnets=frozenset(str(ipaddress.IPv4Network(word)) for word in _text(reply.subnets).split()),
         pending=frozenset(filter(markers.is_valid, _text(reply.markers).split("\0"))),

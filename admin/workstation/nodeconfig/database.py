@@ -1,13 +1,13 @@
 """Galera's server options, and the database accounts that the other files refer to.
 
-NDB needs no option file, because its agents generate config.ini and the servers' command lines.
+NDB's only option file has the connection limit. Its agents generate config.ini and the servers' command lines.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.admin.workstation.nodeconfig import durable, tls
+from quorate.admin.workstation.nodeconfig import durable, sizing, tls
 from quorate.admin.workstation.nodeconfig.certificates import Authority
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
 from quorate.admin.workstation.nodeconfig.mysql_check import CHECK_CONNECTIONS
@@ -16,6 +16,7 @@ from quorate.admin.workstation.nodeconfig.site import Deployed, Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.agents.common import sql_readiness
 from quorate.agents.common.clustered import parse_peers
+from quorate.agents.ndb.sql import OPTION_FILE
 from quorate.cib.topology.model import GALERA_TLS_MODES
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lib.errors import Problem
@@ -35,6 +36,9 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield the files of *host*."""
     if galera := site.on(host, "galera"):
         yield from read_by(["galera"], _galera_files(site, galera, host, secrets))
+    elif site.on(host, "ndb-sql"):
+        options = render_template("ndb-sql.cnf", max_connections=sizing.connection_limit(site, secrets))
+        yield ConfigFile(OPTION_FILE, options, read_by=("ndb-sql",))
     if site.database and host.name in site.database.hosts:
         yield ConfigFile(ACCOUNTS, _accounts(site, secrets), mode=0o600)
         login = f'[client]\nuser = {sql_readiness.ACCOUNT}\npassword = "{_readiness_password(secrets)}"\n'
@@ -68,7 +72,7 @@ def _galera_files(site: Site, galera: Deployed, host: Host, secrets: Secrets) ->
         check += _check_source_address(galera, host)
     # Debian's MariaDB logs to the journal and has no log directory, but the agent reads the error log.
     logs = (galera.parameters["log"].rpartition("/")[0], user)
-    options = _galera_options(site, galera, host)
+    options = _galera_options(site, galera, host, secrets)
     yield ConfigFile(GALERA_OPTIONS, options, log_directory=logs, precondition=check.decode())
 
 
@@ -82,7 +86,7 @@ def _check_source_address(galera: Deployed, host: Host) -> bytes:
     return render_template("galera-sources.sh", address=address, peers=peers.values(), admitted=admitted)
 
 
-def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
+def _galera_options(site: Site, galera: Deployed, host: Host, secrets: Secrets) -> bytes:
     port = galera.parameters["group_port"]
     settings = {name.replace("-", "_"): value for name, value in site.config.options("galera").items()}
     # The IST receiver listens on wsrep_node_address by itself.
@@ -106,6 +110,7 @@ def _galera_options(site: Site, galera: Deployed, host: Host) -> bytes:
         bind_address=site.listen_address(galera, host),
         sst_address=split_port(settings.get("wsrep_sst_receive_address", ""))[0] or host.address,
         directory=MYSQL_DIRECTORY,
+        max_connections=sizing.connection_limit(site, secrets),
         settings=settings,
     )
 

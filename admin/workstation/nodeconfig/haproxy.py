@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 
-from quorate.admin.workstation.nodeconfig import amqp_proxy, tls
+from quorate.admin.workstation.nodeconfig import amqp_proxy, sizing, tls
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS, majority_check
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
@@ -17,8 +18,8 @@ from quorate.lib.system.addresses import excludes
 
 _UPLOADS = ("glance-api", "dashboard")
 """The services that receive images, which can take any time."""
+_MAXCONN_STEP = 8000
 _GLOBAL = {
-    "maxconn": "8000",
     "user": "haproxy",
     "group": "haproxy",
     # AMQP connections never end, so each reload would leave a worker that the sentinel cannot steer.
@@ -50,7 +51,6 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     )
     if remote_clients and site.database and ("public", site.internal_address) in site.frontend.addresses:
         site.warnings.add("frontend: the database is offered on the public address; add one named 'internal'")
-    settings = _GLOBAL | site.config.options("haproxy")
     database_address = site.internal_address if remote_clients else None
     # Only Neutron's agents use the metadata API.
     addresses = {
@@ -65,6 +65,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "loopback": sum(bool(service.project) for service in http),
         "front_end": sum(map(len, addresses.values())),
     }
+    settings = {"maxconn": str(_maxconn(site, host, secrets, listeners))} | _GLOBAL | site.config.options("haproxy")
     galera_members = len(site.services["galera"].hosts) if "galera" in site.services else 0
     content = render_template(
         "haproxy.cfg",
@@ -87,6 +88,14 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     yield ConfigFile("/etc/haproxy/haproxy.cfg", content, checker="haproxy")
     if site.certificate == PROXY_CERTIFICATE:
         yield ConfigFile(PROXY_CERTIFICATE, b"".join(tls.identity(site, host, secrets)), mode=0o600)
+
+
+def _maxconn(site: Site, host: Host, secrets: Secrets, listeners: dict[str, int]) -> int:
+    """Return a limit whose share for the database fits its clients. HAProxy raises its limit on open files to match."""
+    without_proxy = [other.name for other in site.hosts if other.name not in site.proxy_hosts]
+    clients = max(sizing.connections(site, hosts, secrets) for hosts in ([host.name], without_proxy))
+    shares = sum(map(bool, listeners.values())) * listeners["database"]
+    return max(1, math.ceil(min(clients, sizing.MAX_CONNECTIONS) * shares / _MAXCONN_STEP)) * _MAXCONN_STEP
 
 
 def _limits(maxconn: str, listeners: dict[str, int]) -> dict[str, int]:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from urllib.parse import quote
 
-from quorate.admin.workstation.nodeconfig import amqp_proxy, database, memcached, rabbitmq, tls
+from quorate.admin.workstation.nodeconfig import amqp_proxy, database, memcached, rabbitmq, sizing, tls
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Host, Location, Site
@@ -15,6 +15,7 @@ from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.cib.topology.tls import CA_FILE
+from quorate.cib.topology.workers import OSLO_OPTIONS
 from quorate.lib.system.addresses import bracketed
 
 Sections = dict[str, dict[str, str]]
@@ -141,7 +142,15 @@ def _default_file(
         return ConfigFile(path, render_template("daemon.default", directory=directory) + stable_names)
     address = site.listen_address(service, host)
     keys = _tls_directory(service.project) if site.tls_everywhere and service.serves_our_certificate else ""
-    content = render_template("uwsgi.default", address=address, port=service.port, directory=directory, keys=keys)
+    content = render_template(
+        "uwsgi.default",
+        address=address,
+        port=service.port,
+        directory=directory,
+        keys=keys,
+        workers=sizing.workers(site, service, host.name, secrets),
+        preloads=service.name == "keystone",
+    )
     return ConfigFile(path, content + stable_names)
 
 
@@ -171,6 +180,9 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
     for service in services:
         for section, options in _service_sections(site, host, service, secrets).items():
             sections[section].update(options)
+        if service.name in OSLO_OPTIONS:
+            section, option = OSLO_OPTIONS[service.name]
+            sections[section][option] = str(sizing.workers(site, service, host.name, secrets))
     for section, options in site.config.sections("openstack", project).items():
         sections[section].update(options)
     return sections
@@ -376,7 +388,8 @@ def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secre
     )
     yield ConfigFile("/etc/openstack-dashboard/local_settings.d/_6000_quorate.py", content, "root", "www-data", 0o640)
     keys = "/etc/apache2/quorate-tls" if site.tls_everywhere and dashboard.serves_our_certificate else ""
-    yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", render_template("apache.conf", keys=keys))
+    content = render_template("apache.conf", keys=keys, workers=sizing.workers(site, dashboard, host.name, secrets))
+    yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", content)
     if keys:
         yield from tls.server_files(site, host, secrets, keys, "root")
     # Debian's ports.conf takes ports 80 and 443 on every address.

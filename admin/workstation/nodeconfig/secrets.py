@@ -15,6 +15,8 @@ GENERATION = "account-generation"
 """The file that counts the rotations of the services' passwords. It is absent until the first."""
 NODE_IDS = "node-ids"
 """The directory that keeps each node's Corosync id, so that removing a node does not renumber the others."""
+MACHINE_SIZES = "machine-sizes"
+"""The directory in which a deployment records each node's processors and memory, for the default of ``workers``."""
 BROKER_VERSION = "rabbitmq-version"
 """The file in which a deployment records RabbitMQ's major version, from 4 on, so that every render agrees with it."""
 

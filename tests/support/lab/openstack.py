@@ -11,13 +11,10 @@ CERTIFICATE_NAME = "api.cloud.test"
 # Only what a container needs: fewer workers, no AppArmor, and the keys that the image has removed.
 SETUP = f"""
 sed -i -e '/^apparmor-profile/d' -e 's/,apparmor//' -e 's/^processes = .*/processes = 1/' \\
-  /etc/keystone/keystone-uwsgi.ini /etc/nova/nova-api-uwsgi.ini
+  -e 's/^threads = .*/threads = 1/' /etc/keystone/keystone-uwsgi.ini /etc/nova/nova-api-uwsgi.ini
 install -d -o keystone -m 0700 /etc/keystone/fernet-keys
 openssl rand -base64 32 | tr +/ -_ | tr -d '\\n' > /etc/keystone/fernet-keys/0
 a2enmod ssl
-# The lab replaces this site. Debian's version embeds Horizon in Apache's workers, and sets no ServerName.
-sed -i -e '/^ServerName/d' -e 's/ process-group=.*//' -e 's/ processes=.*//' \\
-  /etc/apache2/sites-available/*alias-only.conf
 rm -f /usr/sbin/policy-rc.d
 ip address add 192.0.2.1/32 dev lo
 ip address add fd00::1/128 dev lo

@@ -51,11 +51,31 @@ data() {
     content /var/lib/pacemaker/cib/cib.xml | grep -q '<primitive ' && echo /var/lib/pacemaker/cib/cib.xml
 }
 
+# A container sees its own limits at the root of the cgroup tree, of version 2 or 1. Services run in system.slice.
+cgroup=/sys/fs/cgroup
+least() { grep -x '[1-9][0-9]*' | sort -n | head -n 1; }
+
+processors() {
+    env -u OMP_NUM_THREADS -u OMP_THREAD_LIMIT nproc
+    {
+        cat $cgroup/cpu.max $cgroup/system.slice/cpu.max
+        paste $cgroup/cpu/cpu.cfs_quota_us $cgroup/cpu/cpu.cfs_period_us
+    } | awk '/^[0-9]/ { print int(($1 + $2 - 1) / $2) }'
+}
+
+memory_mib() {
+    awk '/^MemTotal:/ { print int($2 / 1024) }' /proc/meminfo
+    cat $cgroup/memory.max $cgroup/system.slice/memory.max $cgroup/memory/memory.limit_in_bytes |
+        awk '{ print int($1 / 1048576) }'
+}
+
 exec 2>/dev/null
 echo '{'
 # shellcheck disable=SC1091
 (. /etc/os-release && echo "$ID ${VERSION_ID:-}") | field system
 uname -n | field hostname
+processors | least | field processors
+memory_mib | least | field memory
 hostname -I | field addresses
 ip -4 route list scope link | cut -d ' ' -f 1 | grep / | field subnets
 find /var/lib/quorate-deploy/ -mindepth 1 -maxdepth 1 -printf '%f\0' | field markers

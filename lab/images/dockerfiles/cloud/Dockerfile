@@ -8,5 +8,4 @@ RUN apt-get -q update && apt-get -q -y install nova-conductor nova-scheduler nov
       /etc/systemd/system/*.wants/glance-* /etc/systemd/system/*.wants/neutron-* \
       /etc/systemd/system/*.wants/openvswitch-* \
  && find /var/log/nova /var/log/placement /var/log/glance /var/log/neutron -type f -delete \
- && sed -i 's/^processes = .*/processes = 1/' /etc/*/*-uwsgi.ini \
  && apt-get clean && rm -rf /var/lib/apt/lists/*

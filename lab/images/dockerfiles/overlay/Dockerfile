@@ -5,6 +5,5 @@ RUN apt-get -q update && apt-get -q -y install cinder-api cinder-scheduler cinde
       ceilometer-agent-central ceilometer-agent-notification \
  && rm -f /etc/systemd/system/*.wants/cinder-* /etc/systemd/system/*.wants/heat-* \
       /etc/systemd/system/*.wants/ceilometer-* \
- && sed -i 's/^processes = .*/processes = 1/' /etc/cinder/*-uwsgi.ini /etc/heat/*-uwsgi.ini \
  && systemctl mask lvm2-monitor lvm2-lvmpolld.socket dm-event.socket blk-availability tgt rtslib-fb-targetctl \
  && apt-get clean && rm -rf /var/lib/apt/lists/*

@@ -341,6 +341,8 @@ class Machines:
             corosync_key=hashlib.sha256(key).hexdigest().encode() if key else b"",
             tls_everywhere=b"_tls" in machine.read("/etc/rabbitmq/rabbitmq-env.conf"),
             broker_version=b"",
+            processors=b"4",
+            memory=b"16000",
             agents=machine.agents.encode(),
             agents_version=machine.version.encode(),
             data=machine.data.encode(),

@@ -1,0 +1,52 @@
+"""The Debian packages of the fence agents. Debian 12 has one for nearly all, and Debian 13 one for each."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+# These two tables describe fence-agents 4.16.0-3, without the prefixes fence_ and fence-agents-.
+_SPLIT = """
+    ack-manual aliyun alom amt apc apc-snmp aws azure-arm bladecenter brocade cdu cisco-mds cisco-ucs compute crosslink
+    cyberpower-ssh docker drac drac5 dummy eaton-snmp eaton-ssh ecloud emerson eps gce hds-cb heuristics-ping hpblade
+    ibm-powervs ibm-vpc ibmblade ibmz ifmib ilo-moonshot ilo-mp ilo-ssh ilo2 intelmodular ipdu ipmilan ironic kdump
+    kubevirt ldom lindy-pdu lpar mpath netio nutanix-ahv openstack ovh ovm powerman pve raritan raritan-px3 rcd-serial
+    redfish rhevm rsa rsb sanbox2 sbd scsi skalar vbox virsh vmware vmware-rest vmware-soap vmware-vcloud wti xenapi zvm
+"""
+_SHIPPED_WITH = {
+    **dict.fromkeys(("idrac", "ilo3", "ilo4", "ilo5", "imm", "ipmilanplus"), "ipmilan"),
+    **dict.fromkeys(("ilo3-ssh", "ilo4-ssh", "ilo5-ssh"), "ilo-ssh"),
+    "epsr2": "eps",
+    "evacuate": "compute",
+    "ilo": "ilo2",
+    "lindypdu": "lindy-pdu",
+    "tripplite-snmp": "apc-snmp",
+    "zvmip": "zvm",
+}
+_TOOLS = {
+    "ipmilan": "ipmitool",
+    "sbd": "sbd",
+    "scsi": "sg3-utils",
+    **dict.fromkeys(("virsh", "ilo-ssh"), "openssh-client"),
+    **dict.fromkeys(("apc-snmp", "cisco-mds", "eaton-snmp", "ibmblade", "ifmib", "intelmodular", "ipdu"), "snmp"),
+}
+"""What the agents run. Debian 12's package does not depend on these."""
+
+
+def fence_packages(agents: Iterable[str], system: str) -> list[str]:
+    """Return the sorted packages for *agents*, such as ``fence_ipmilan``, on a *system* such as ``debian 13``.
+
+    An agent that Debian 13 does not have gets none there. The check of the fencing devices reports it.
+    """
+    packages = set()
+    for agent in agents:
+        name = agent.removeprefix("fence_").replace("_", "-")
+        name = _SHIPPED_WITH.get(name, name)
+        if name in ("virt", "xvm"):
+            packages.add("fence-virt")
+        elif system == "debian 12":
+            packages.add("fence-agents")
+        elif name in _SPLIT.split():
+            packages.add(f"fence-agents-{name}")
+        if name in _TOOLS:
+            packages.add(_TOOLS[name])
+    return sorted(packages)
