@@ -27,8 +27,8 @@ THREE, FIVE = ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4", "n5")
 # Not the first three, so that a position in the list changes.
 ODD = ("n1", "n3", "n5")
 BACK_ENDS = ("galera-clone", "memcached-clone", "rabbitmq-clone")
-# All nodes see the load of the one host.
-SHARED_HOST = "cluster: {options: {load-threshold: 9000%}}\n"
+# All nodes see the load and the processors of the one host.
+SHARED_HOST = "cluster: {options: {load-threshold: 9000%}}\nworkers: {default: 1, keystone: 2, nova-api: 2}\n"
 CHEAP_LOGINS = "openstack: {keystone: {identity: {password_hash_rounds: 4}}}"
 SMALL = "{SERVER_ADDITIONAL_ERL_ARGS: +S 2:2 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}"
 

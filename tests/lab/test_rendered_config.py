@@ -13,6 +13,7 @@ from quorate.admin.workstation.nodeconfig.render import render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import archive
+from tests.support.lab.openstack import NOVA_DATABASES
 from tests.support.lab.pair import enable_ipv6
 from tests.support.lab.sandbox import Sandbox
 
@@ -161,3 +162,26 @@ def test_https_front_end_on_the_standard_ports_verifies_its_backend(ipv6_node: S
 
     node.sh("cp /etc/ssl/certs/ca-certificates.crt /etc/ca.pem; systemctl restart haproxy")
     wait_for_check(node, "keystone", "DOWN,L6RSP")
+
+
+@pytest.mark.parametrize("supervisor", ["systemd", "direct"])
+def test_services_start_the_stated_workers(systemd_sandbox: Sandbox, supervisor: str) -> None:
+    node = systemd_sandbox
+    copy_script(
+        node,
+        "nodes: [{name: n1, address: 127.0.0.1}]\nfencing: none\n"
+        "services: {keystone: {}, nova-api: {}, dashboard: {}}\nworkers: {keystone: 3, nova-api: 1, dashboard: 2}",
+    )
+    node.sh(INSTALL.format("--replace-keys"))
+    node.sh(NOVA_DATABASES)
+    for agent in ("keystone", "nova-api", "dashboard"):
+        outcome = node.agent(agent, "start", timeout=300, supervisor=supervisor)
+        assert outcome.rc == 0, outcome.output
+    # uWSGI also has a master process.
+    counts = node.sh("pgrep -cu keystone uwsgi; pgrep -cu nova uwsgi; pgrep -cfu www-data ^horizon")
+    assert counts.split() == ["4", "2", "2"]
+    assert node.sh("grep -c 'WSGI app 0 .* ready' /var/log/keystone/keystone.log") == "1"
+    for agent in ("keystone", "nova-api", "dashboard"):
+        for action in ("monitor", "stop"):
+            outcome = node.agent(agent, action, supervisor=supervisor)
+            assert outcome.rc == 0, outcome.output

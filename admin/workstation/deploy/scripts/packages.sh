@@ -35,6 +35,63 @@ explain_conflict() {
 # pyScss randomly fails the configuration of Horizon's package: https://github.com/Kronuz/pyScss/issues/323.
 retry() { "$@" || { dpkg --configure --pending && "$@"; }; }
 
+# This directory exists while work is postponed, so the next run finishes that work after an interruption.
+postponed=/var/lib/quorate-postponed
+manage=/usr/share/openstack-dashboard/manage.py
+
+# Each of several hundred packages would start Python to compile its modules, on one processor.
+# Only this script's apt finds the replacement, which leaves private directories to the real program.
+postpone_compilation() {
+    install -d -m 755 $postponed
+    cat >$postponed/py3compile <<'END'
+#!/bin/sh
+[ "$# $1" = "2 -p" ] || [ ! -x /usr/bin/py3compile ] || exec /usr/bin/py3compile "$@"
+END
+    chmod 755 $postponed/py3compile
+}
+
+# Horizon's package builds its static files, and does it again when openstack-dashboard-apache has changed WEBROOT.
+# It skips the build while manage.py is not executable.
+postpone_static_files() {
+    if [ ! -e $manage ] && ! dpkg-statoverride --list $manage; then
+        touch $postponed/static
+        dpkg-statoverride --add root root 644 $manage
+    fi
+}
+
+finish_postponed() {
+    [ -d $postponed ] || return 0
+    if [ -e $postponed/static ]; then
+        [ ! -e $manage ] || chmod 755 $manage
+        if dpkg-statoverride --list $manage; then dpkg-statoverride --remove $manage; fi
+    fi
+    echo "Byte-compiling the Python modules"
+    # No service imports the test suites. A module that is not compiled still works, so a failure is only logged.
+    (umask 022 && find /usr/lib/python3/dist-packages -name tests -prune -o -name '*.py' -print0 |
+        xargs -0 -r -n 500 -P "$(nproc)" /usr/bin/python3 -I -W ignore -m compileall -q) || true
+    rm -r $postponed
+}
+
+install_packages() {
+    last=
+    for package; do
+        shift
+        if [ "$package" = openstack-dashboard-apache ]; then last=$package; else set -- "$@" "$package"; fi
+    done
+    postpone_compilation
+    [ -z "$last" ] || postpone_static_files
+    eval "$(apt-config shell search_path DPkg::Path)"
+    status=0
+    retry apt install --no-upgrade --no-remove -o "DPkg::Path=$postponed:${search_path:-$PATH}" "$@" || status=$?
+    finish_postponed
+    [ $status = 0 ] || exit $status
+    [ -n "$last" ] || return 0
+    retry apt install --no-upgrade --no-remove "$last"
+    # With other answers in debconf, WEBROOT has not changed.
+    [ -d /var/lib/openstack-dashboard/static/dashboard ] || retry dpkg-reconfigure openstack-dashboard
+}
+
+finish_postponed
 if [ "$2" = upgrade ]; then
     apt update
     retry apt upgrade --with-new-pkgs
@@ -44,12 +101,12 @@ else
     dpkg --configure --pending || true
     if [ $# -gt 0 ]; then
         apt update
-        retry apt install --no-upgrade "$@"
+        install_packages "$@"
     fi
     # dpkg needs no package lists. apt adds missing dependencies, and waits for the lock if dpkg did not get it.
     if [ -n "$agents" ] && ! dpkg --force-confold --install "$agents"; then
-        apt update
-        apt install --fix-broken
+        [ $# -gt 0 ] || apt update
+        apt install --fix-broken --no-remove
         dpkg --force-confold --install "$agents"
     fi
 fi

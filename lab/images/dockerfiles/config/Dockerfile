@@ -5,7 +5,9 @@ FROM ${BASE}
 RUN systemctl disable apache2 haproxy keystone mariadb memcached nova-api rabbitmq-server \
  && for unit in cron logd nova-api-metadata pcsd pcsd-ruby; do systemctl disable $unit || true; done
 COPY files/ /
-RUN a2dissite -q default-ssl \
+# `quorate deploy` makes the first two corrections too, but the tests of single agents use this image without it.
+RUN sed -i 's/^apparmor-profile/#&/; /^plugins/s/,apparmor//' /etc/keystone/keystone-uwsgi.ini \
+ && a2dissite -q default-ssl \
  && rm -f /etc/apache2/sites-enabled/000-default.conf \
  && install -d -m 0755 /etc/quorate \
  && install -d -o mysql -g adm -m 0750 /var/log/mysql \

@@ -84,6 +84,7 @@ def test_second_run_has_nothing_to_do() -> None:
     [
         ({"config": "{galera: {table_open_cache: 1234}}"}, {"galera"}),
         ({"config": "{rabbitmq: {net_ticktime: 20}}"}, {"rabbitmq"}),
+        ({"workers": "{keystone: 7}"}, {"keystone"}),
         ({"config": "{haproxy: {maxconn: 9000}}"}, {"haproxy"}),
         ({"config": "{openstack: {keystone: {token: {expiration: 600}}}}"}, {"keystone"}),
         ({"config": "{openstack: {nova: {DEFAULT: {debug: true}}}}"}, NOVA),
