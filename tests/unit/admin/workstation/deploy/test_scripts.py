@@ -33,7 +33,7 @@ class Shell:
     def run(
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
     ) -> Result:
-        moved = [re.sub(r"(?<=[ =<])(?=/var/|/run/|/etc/corosync/)", str(self._root), word) for word in argv]
+        moved = [re.sub(r"(?<=[ =<])(?=/var/|/run/|/etc/corosync/|/sys/fs/)", str(self._root), word) for word in argv]
         command = ["timeout", "--signal=KILL", str(timeout), *moved]
         done = subprocess.run(command, input=stdin or b"", capture_output=True, check=False)
         return Result(done.returncode, done.stdout.decode(), done.stderr.decode())
@@ -119,3 +119,22 @@ def test_machine_with_a_galera_state_is_never_prepared(node: Shell, tmp_path: Pa
     (tmp_path / "var/lib/mysql/grastate.dat").touch()
     with pytest.raises(Failed, match="has been part of a cluster"):
         machines.prepare(Cluster(topology(), node), "n1", [], "")
+
+
+@pytest.mark.parametrize(
+    "limits",
+    [
+        {"cpu.max": "50000 100000", "memory.max": "max", "system.slice/memory.max": "104857600"},
+        {
+            "cpu/cpu.cfs_quota_us": "50000",
+            "cpu/cpu.cfs_period_us": "100000",
+            "memory/memory.limit_in_bytes": "104857600",
+        },
+    ],
+)
+def test_size_of_a_machine_respects_its_cgroup(limits: dict[str, str], node: Shell, tmp_path: Path) -> None:
+    for name, value in limits.items():
+        path = tmp_path / "sys/fs/cgroup" / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(f"{value}\n")
+    assert survey(node, "n1", Questions()).size == (1, 100)
