@@ -24,10 +24,7 @@ fencing:
 services:
   ndb-mgmd: {}
   ndb-data: {}
-  ndb-sql:
-    parameters:
-      options: >-
-        --plugin-dir=/opt/mysql-cluster/plugin
+  ndb-sql: {}
   rabbitmq:
     # Lets the depth-10 monitor send a test message instead of running the RabbitMQ CLI tools every minute.
     parameters: {credentials_file: /etc/quorate/rabbitmq.login}

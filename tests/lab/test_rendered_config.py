@@ -180,7 +180,6 @@ def test_services_start_the_stated_workers(systemd_sandbox: Sandbox, supervisor:
     # uWSGI also has a master process.
     counts = node.sh("pgrep -cu keystone uwsgi; pgrep -cu nova uwsgi; pgrep -cfu www-data ^horizon")
     assert counts.split() == ["4", "2", "2"]
-    assert node.sh("grep -c 'WSGI app 0 .* ready' /var/log/keystone/keystone.log") == "1"
     for agent in ("keystone", "nova-api", "dashboard"):
         for action in ("monitor", "stop"):
             outcome = node.agent(agent, action, supervisor=supervisor)

@@ -40,7 +40,7 @@ from quorate.admin.workstation.deploy.plan import (
 from quorate.admin.workstation.deploy.rollout import restart_outages
 from quorate.admin.workstation.deploy.site_directory import DEPLOYED_CIB
 from quorate.admin.workstation.deploy.survey import CorosyncConf, Questions, fingerprint
-from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, rabbitmq, sizing
+from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, database, rabbitmq, sizing
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT, KEY_REPOSITORIES
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, require_deployable

@@ -149,7 +149,6 @@ def _default_file(
         directory=directory,
         keys=keys,
         workers=sizing.workers(site, service, host.name, secrets),
-        preloads=service.name == "keystone",
     )
     return ConfigFile(path, content + stable_names)
 

@@ -106,7 +106,7 @@ else
     # dpkg needs no package lists. apt adds missing dependencies, and waits for the lock if dpkg did not get it.
     if [ -n "$agents" ] && ! dpkg --force-confold --install "$agents"; then
         [ $# -gt 0 ] || apt update
-        apt install --fix-broken --no-remove
+        apt install --fix-broken
         dpkg --force-confold --install "$agents"
     fi
 fi
