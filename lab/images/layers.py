@@ -38,6 +38,7 @@ PROFILE_LAYERS = {"default": (), "cloud": ("cloud",), "full": ("cloud", "overlay
 
 _STOCK_LAYERS = LAYERS[: LAYERS.index("system") + 1]
 _MINIMAL_LAYERS = ("base", "system")
+_HYPERVISOR_LAYERS = (*_MINIMAL_LAYERS, "hypervisor")
 _COMPUTE_LAYERS = (*_STOCK_LAYERS, "compute", "node")
 _KHEPRI_RELEASE = 13
 
@@ -52,6 +53,7 @@ TITLES = {
     "overlay": "cinder, heat and ceilometer",
     "clients": "Tempest and Chromium",
     "compute": "Open vSwitch and QEMU",
+    "hypervisor": "nova-compute and the Open vSwitch agent",
     "khepri": "RabbitMQ from Debian's testing suite",
     "config": "configuration",
     "node": "agents",
@@ -96,7 +98,7 @@ def current_tags(release: int, sources: apt.Sources) -> set[str]:
     variants = itertools.product(PROFILE_LAYERS, {False, release >= _KHEPRI_RELEASE})
     chains = [plan(release, sources, khepri=khepri, profile=profile) for profile, khepri in variants]
     chains.append(_chain((*_STOCK_LAYERS, "clients"), release, sources))
-    chains += [_chain(names, release, sources) for names in (_COMPUTE_LAYERS, _MINIMAL_LAYERS)]
+    chains += [_chain(names, release, sources) for names in (_COMPUTE_LAYERS, _HYPERVISOR_LAYERS)]
     return {root_tag(release, sources), *(layer.tag for chain in chains for layer in chain)}
 
 
@@ -143,6 +145,12 @@ def ensure_compute(client: docker.DockerClient, release: int = apt.DEFAULT_RELEA
     """Like :func:`ensure`, for a hypervisor with the agents, Open vSwitch, Pacemaker Remote, QEMU and a kernel."""
     sources = apt.machine_sources(release)
     return _ensure_chain(client, _chain(_COMPUTE_LAYERS, release, sources), release, sources, Progress())
+
+
+def ensure_hypervisor(client: docker.DockerClient, release: int = apt.DEFAULT_RELEASE) -> str:
+    """Like :func:`ensure`, for a server without Quorate that has Debian's nova-compute and Open vSwitch agent."""
+    sources = apt.machine_sources(release)
+    return _ensure_chain(client, _chain(_HYPERVISOR_LAYERS, release, sources), release, sources, Progress())
 
 
 def ensure_stock(client: docker.DockerClient, release: int = apt.DEFAULT_RELEASE, *, minimal: bool = False) -> str:
