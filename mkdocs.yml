@@ -26,6 +26,7 @@ nav:
       - guides/install.md
       - guides/access.md
       - guides/deploy.md
+      - guides/first-server.md
       - guides/change.md
       - guides/migrate.md
       - guides/configure.md

@@ -21,6 +21,7 @@ from quorate.admin.workstation.deploy.plan import Plan
 from quorate.admin.workstation.deploy.restart import Restart
 from quorate.admin.workstation.deploy.rotate import Rotation
 from quorate.admin.workstation.deploy.site_directory import CLOUDS
+from quorate.admin.workstation.nodeconfig.output import PLAY
 from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cib.topology.reader import read_topology
 from quorate.cli.output import echo
@@ -172,6 +173,8 @@ def deploy(
         echo(f"To use them: export OS_CLIENT_CONFIG_FILE={(options.site / CLOUDS).absolute()} OS_CLOUD=admin")
     if dashboard := change.site.services.get("dashboard"):
         echo(f"Horizon is at {change.site.external_endpoint(dashboard).url}/horizon/")
+    if "nova-conductor" in change.site.services:
+        echo(f"To attach or update hypervisors: ansible-playbook -i INVENTORY {options.site / 'nodes' / PLAY}")
     if plan.steps():
         _advise_backup(options.site)
 

@@ -3,7 +3,7 @@
 
 TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents ndb deploy migration servers
 SOAK_PARTS := agents incidents matrices security tools harness random compute ndb-matrices heartbeat khepri \
-  address changes drill cloud ndb-servers debian13 debian13-cloud host corpus
+  address changes drill cloud first-server ndb-servers debian13 debian13-cloud host corpus
 
 # A part that fails does not keep the others from running. Each has its own make, so that lab-down runs again.
 define run_parts
@@ -51,6 +51,9 @@ part-address: engine lab-down
 
 part-changes: engine lab-down
 	$(ON_LAB) --part deploy --part changes
+
+part-first-server: engine lab-down
+	$(ON_LAB) --part first-server --capture no --exitfirst
 
 part-host: engine lab-down
 	@lab/setup.sh packages qemu-system-x86

@@ -50,16 +50,26 @@ def cib() -> None:
 
 
 @cib.command("init")
-def init_command() -> None:
+@click.option("--cloud", is_flag=True, help="Include all services that booting a server needs.")
+@click.option("--database", type=click.Choice(("galera", "ndb")), help="With --cloud: Galera (the default) or NDB.")
+@click.option(
+    "--frontend",
+    type=click.Choice(("address", "dns")),
+    help="With --cloud: one floating address (the default), or round-robin DNS aliases.",
+)
+def init_command(cloud: bool, database: str | None, frontend: str | None) -> None:
     """Print a commented example topology to start from.
 
     \b
-    Example:
+    Examples:
       quorate cib init > topology.yaml
+      quorate cib init --cloud --database ndb --frontend dns > topology.yaml
     """
-    from quorate.cib.topology.starter import starter
+    from quorate.cib.topology.starter import cloud_starter, starter
 
-    click.echo(starter(), nl=False)
+    if (database or frontend) and not cloud:
+        raise click.UsageError("--database and --frontend need --cloud")
+    click.echo(cloud_starter(database or "galera", frontend or "address") if cloud else starter(), nl=False)
 
 
 @cib.command("generate")

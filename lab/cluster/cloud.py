@@ -100,9 +100,17 @@ def populate(cluster: ClusterUnderTest, progress: Progress) -> None:
             cloud.network.create_subnet(network_id=network.id, ip_version=4, cidr="10.0.0.0/22", is_dhcp_enabled=False)
     with progress.step("waiting for the hypervisor"), connection(cluster, admin=True) as cloud:
         deadline = time.monotonic() + _HYPERVISOR_TIMEOUT
-        while not (any(cloud.placement.resource_providers()) and any(cloud.network.agents(host=HYPERVISOR))):
+        while not _has_hypervisor(cloud):
             if time.monotonic() > deadline:
                 console = cluster.require_machines().console(HYPERVISOR, lines=10)
                 raise Failed(f"{HYPERVISOR} did not register. Its console ends with:\n{console}")
             time.sleep(1)
-        cluster.exec(cluster.nodes[0], ["nova-manage", "cell_v2", "discover_hosts"], user="nova", timeout=120)
+
+
+def _has_hypervisor(cloud: Connection) -> bool:
+    """Nova lists a hypervisor only after a scheduler has discovered it."""
+    return (
+        any(cloud.placement.resource_providers())
+        and any(cloud.network.agents(host=HYPERVISOR))
+        and any(cloud.compute.hypervisors())
+    )

@@ -219,6 +219,9 @@ cloud:
   - cloud/test_clients.py
   - cloud/test_services.py
 
+first-server:
+  - test_first_server.py
+
 random:
   - test_random_faults.py
 

@@ -14,6 +14,7 @@ from quorate.admin.node.status.observation import Evidence
 from quorate.admin.workstation.deploy import (
     configuration,
     identity,
+    image_store,
     machines,
     markers,
     parameters,
@@ -94,6 +95,7 @@ class Deployment:
         if lacks_packages:
             self._check_fencing(plan)
             call_each(partial(self._files.rehearse, before_outage=bool(plan.outages)), plan.running)
+        self._check_image_store(plan)
         self._prepare_machines(plan)
         if bare:
             self._start_nodes(plan)
@@ -198,6 +200,17 @@ class Deployment:
             with self._step("checking the fence devices"):
                 for warning in preflight.check_fencing(self._cluster, plan.new_devices):
                     self._change.progress.note(warning)
+
+    def _check_image_store(self, plan: Plan) -> None:
+        """Refuse a new instance of Glance that would lose images. A store that is in use must not block a repair."""
+        if not self._planner.is_managed(image_store.SERVICE):
+            return
+        if problem := image_store.problem(self._cluster, self._site):
+            hosts = self._site.services[image_store.SERVICE].hosts
+            is_added = bool(plan.running) and image_store.SERVICE in plan.new_services
+            if is_added or any(node.is_new and node.name in hosts for node in plan.nodes):
+                raise Failed(f"{problem}.\n  {image_store.ADVICE}, and run this command again")
+            self._change.progress.note(f"warning: {problem}. {image_store.ADVICE}")
 
     def _stop_standalone(self, plan: Plan, node: NodePlan) -> None:
         """Stop the new APIs and daemons whose package was there already. Pacemaker would adopt them with old files."""

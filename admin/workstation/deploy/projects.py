@@ -34,8 +34,12 @@ _PACKAGES = {
     "sentinel": (),
 }
 """The packages of the services that are not named like their only package."""
-_OTHER_UNITS = {"nova-api": ("nova-api-metadata.service",), "nova-metadata": ("nova-api.service",)}
-"""Units that come with a service's package, and would take the port of a service on this or another node."""
+_OTHER_UNITS = {
+    "nova-api": ("nova-api-metadata.service",),
+    "nova-metadata": ("nova-api.service",),
+    "nova-novncproxy": ("nova-spicehtml5proxy.service",),
+}
+"""Units that come with a service's package, and would run unconfigured or take the port of another service."""
 
 MIGRATIONS = {
     "keystone": ("keystone-manage db_sync",),

@@ -212,6 +212,10 @@ def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secret
     if service.project == "heat":
         # Also without an engine, or install.sh would take this node for one that uses the default key.
         options["auth_encryption_key"] = _heat_key(secrets)
+    if service.name == "nova-scheduler":
+        # On every node, so that discovery survives the loss of one. A unique key lets only one scheduler map a host,
+        # and the others log a warning (nova.scheduler.manager._discover_hosts_in_cells). Only unmapped hosts are read.
+        return {"DEFAULT": options, "scheduler": {"discover_hosts_in_cells_interval": "30"}}
     return {"DEFAULT": options}
 
 

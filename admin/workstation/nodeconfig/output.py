@@ -11,10 +11,14 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from quorate.admin.workstation.nodeconfig.installer import install_script
-from quorate.admin.workstation.nodeconfig.render import Rendered, render
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, Rendered, render
 from quorate.admin.workstation.nodeconfig.secrets import GENERATION, NODE_IDS, Secrets
 from quorate.cib.topology.model import Topology
 from quorate.lib.errors import Problem
+from quorate.lib.scripts import read_script
+
+PLAY = "hypervisors.yaml"
+"""The Ansible play in ``nodes`` that installs the hypervisors' files."""
 
 _IGNORE = ".gitignore"
 _IGNORE_ALL = b"# Written by `quorate config render`. This directory contains secrets.\n*\n"
@@ -41,6 +45,8 @@ def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]
             with tempfile.TemporaryDirectory(prefix=".render-", dir=directory) as temporary:
                 staging = Path(temporary)
                 _write_nodes(staging / "new", rendered)
+                if HYPERVISORS in rendered.files or topology.compute.settings:
+                    _write_play(staging / "new", topology)
                 for name, value in ({_IGNORE: _IGNORE_ALL} | secrets.generated).items():
                     if name not in existing:
                         _add_secret(store / name, value, undo)
@@ -127,6 +133,15 @@ def _write_nodes(root: Path, rendered: Rendered) -> None:
         _write(root / host / "install.sh", install_script(host, files))
         for file in files:
             _write(root / host / "files" / file.path.lstrip("/"), file.content)
+
+
+def _write_play(root: Path, topology: Topology) -> None:
+    names = [PLAY]
+    services = {service.name for service in topology.services}
+    if services >= {"keystone", "placement", "nova-api", "nova-conductor", "nova-scheduler"}:
+        names.append("await_discovery.py")
+    for name in names:
+        _write(root / name, read_script(__name__, name).encode())
 
 
 def _write(path: Path, content: bytes) -> None:

@@ -1,4 +1,5 @@
-# Installs the files that `quorate config render` has written for the hypervisors.
+# Installs the hypervisors' files from the directory of this play. `quorate deploy` and `quorate config render` replace
+# that directory. To run a changed copy from elsewhere, add -e nodes=$PWD/site/nodes.
 - name: Configure the hypervisors
   hosts: hypervisors
   become: true
@@ -8,7 +9,7 @@
   max_fail_percentage: 0
   force_handlers: true
   vars:
-    nodes: "{{ site }}/nodes"
+    nodes: "{{ playbook_dir }}"
     own: "{{ nodes }}/{{ inventory_hostname }}"
     shared: "{{ nodes }}/all-hypervisors/files"
   tasks:
@@ -63,12 +64,34 @@
     - name: Require a rendered site
       ansible.builtin.assert:
         that: install.results | length > 0
-        fail_msg: "{{ nodes }} has no files for this host; site must be an absolute path"
+        fail_msg: "{{ nodes }} has no files for this host"
         quiet: true
 
     - name: Run the compute agents now and from a timer
       ansible.builtin.shell: systemctl daemon-reload && systemctl enable --now quorate-compute.service quorate-compute.timer
       when: (own ~ '/files/etc/systemd/system/quorate-compute.timer') is file
+      changed_when: false
+
+    - name: Restart the services whose files have changed
+      ansible.builtin.meta: flush_handlers
+
+    # Without their settings, the services can fail until systemd gives up. One that was stopped cleanly stays stopped.
+    - name: Start the enabled services that have failed
+      ansible.builtin.shell: |
+        for unit in $(systemctl list-units --failed --plain --no-legend 'nova-compute*' 'neutron-*-agent.service' | cut -d ' ' -f 1); do
+            systemctl --quiet is-enabled "$unit" || continue
+            systemctl reset-failed "$unit" && systemctl start "$unit" && echo "$unit" || exit
+        done
+      register: started
+      changed_when: started.stdout != ''
+
+    - name: Wait until Nova has discovered the hypervisor
+      ansible.builtin.shell:
+        cmd: >-
+          [ "$(systemctl is-active nova-compute.service)" = inactive ] ||
+          runuser -u nova -- python3 -I - {{ discovery_timeout | default(300) | int }}
+        stdin: "{{ lookup('file', nodes ~ '/await_discovery.py') }}"
+      when: (nodes ~ '/await_discovery.py') is file
       changed_when: false
 
   handlers:

@@ -11,11 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.workstation.nodeconfig.output import render_to
+from quorate.admin.workstation.nodeconfig.output import PLAY, render_to
 from quorate.cib.topology.reader import parse_topology
-from quorate.lab.paths import PROJECT
 
-PLAY = PROJECT / "examples/ansible/hypervisors.yaml"
 ANSIBLE = shutil.which("ansible-playbook", path=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
 TOPOLOGY = """
 nodes: [{name: a, address: 192.0.2.1}]
@@ -41,10 +39,6 @@ case "$*" in *start\\ quorate-amqp-proxy.service) haproxy -D -f /etc/quorate/amq
 """
 
 
-def test_guide_shows_the_play() -> None:
-    assert PLAY.read_text() in (PROJECT / "docs/guides/compute.md").read_text()
-
-
 @pytest.mark.root
 @pytest.mark.skipif(not all((ANSIBLE, shutil.which("haproxy"))), reason="needs ansible-core and haproxy")
 def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> None:
@@ -63,7 +57,7 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
 
     def play(*options: str) -> tuple[int, int]:
         """Return the numbers of changed and of failed tasks."""
-        argv = [str(ANSIBLE), "-vvv", "--diff", "-i", "inventory", str(PLAY), "-e", f"site={site}", *options]
+        argv = [str(ANSIBLE), "-vvv", "--diff", "-i", "inventory", f"site/nodes/{PLAY}", *options]
         done = subprocess.run(
             ["unshare", "--mount", "--net", "--pid", "--fork", "--mount-proc", "sh", "-ec", SANDBOX, "sh", *argv],
             cwd=tmp_path,
@@ -107,7 +101,7 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
     assert play() == (0, 1)
     assert "has another password" in output[-1]
     assert play("-e", "options=--replace-passwords") == (2, 0)
-    assert play("-e", "site=/nowhere") == (0, 1)
+    assert play("-e", "nodes=/nowhere") == (0, 1)
 
     stored = (site / "secrets").iterdir()
     secrets = [old, *(path.read_text().strip() for path in stored if path.name.endswith(("-password", "-secret")))]
