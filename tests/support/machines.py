@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from quorate.admin.workstation.cluster import File
 from quorate.lab import paths
@@ -91,14 +92,17 @@ class Machines:
         self.run("deploy", "--yes")
         return self.site
 
-    def install(self, node: str) -> None:
-        """Give *node* a new machine. It has the same host key, so the workstation need not accept a new one."""
+    def install(self, node: str, image: str = "", extra_files: Sequence[File] = (), **options: Any) -> None:
+        """Give *node* a new machine. It has the same host key, so the workstation need not accept a new one.
+
+        *options* are further arguments for its container.
+        """
         lab, network = self.lab, self.lab.layout.network
         for old in containers.of_lab(lab.client, lab.name):
             if old.name == lab.layout.container(node):
                 old.remove(force=True, v=True)
         container = lab.client.containers.create(
-            self.image,
+            image or self.image,
             ["/root/boot"],
             name=lab.layout.container(node),
             hostname=node,
@@ -109,6 +113,7 @@ class Machines:
             # A container exits where a machine would reset. Fencing kills it, which this policy respects.
             restart_policy={"Name": "unless-stopped"},
             **systemd.container_options(),
+            **options,
         )
         key = self.directory / "key"
         files = [
@@ -118,10 +123,29 @@ class Machines:
             File("/etc/ssh/ssh_host_ed25519_key", key.read_bytes(), mode=0o600),
             File("/root/.ssh/authorized_keys", key.with_suffix(".pub").read_bytes(), mode=0o600),
         ]
-        archive.put_files(container, files, archive.read_accounts(container))
+        archive.put_files(container, [*files, *extra_files], archive.read_accounts(container))
         container.start()
         systemd.wait_booted(lab.client, container)
         lab.exec(node, ["sh", "-c", "systemctl is-system-running --wait; systemctl is-active ssh"], timeout=600)
+
+
+def create_surroundings(machines: Machines) -> None:
+    """Create the workstation's ssh key, the network and the fence device. An earlier lab of that name is removed."""
+    lab, client, directory = machines.lab, machines.lab.client, machines.directory
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / "key"], check=True)
+    (directory / "known_hosts").write_text(f"* {(directory / 'key.pub').read_text()}")
+    # The default key exchange takes much more CPU time.
+    settings = f"User root\nIdentityFile {directory}/key\nUserKnownHostsFile {directory}/known_hosts\n"
+    hosts = "".join(f"Host {name}\nHostName {lab.address(name)}\n" for name in lab.nodes)
+    (directory / "ssh_config").write_text(f"{settings}KexAlgorithms curve25519-sha256\n{hosts}")
+    bringup.down(lab.name, client)
+    containers.check_range(client, lab.layout)
+    containers.create_network(client, lab.layout)
+    # The gateway needs Python, which a minimal machine lacks.
+    gateway = containers.create_gateway(client, lab.layout, layers.ensure_stock(client), machines.image)
+    files = bringup.gateway_files(lab.secrets, Path(fence_gateway.__file__).read_bytes())
+    archive.put_files(gateway, files, archive.read_accounts(gateway))
+    gateway.start()
 
 
 @contextmanager
@@ -134,22 +158,9 @@ def stock_machines(names: Sequence[str], release: int, directory: Path, *, minim
     image = layers.ensure_stock(client, release, minimal=minimal)
     (directory / "machines.yaml").write_text(f"{node_list(names)}{FENCING}services: {{}}\n")
     lab = open_lab(NAME, client, directory / "machines.yaml")
-    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / "key"], check=True)
-    (directory / "known_hosts").write_text(f"* {(directory / 'key.pub').read_text()}")
-    # The default key exchange takes much more CPU time.
-    settings = f"User root\nIdentityFile {directory}/key\nUserKnownHostsFile {directory}/known_hosts\n"
-    hosts = "".join(f"Host {name}\nHostName {lab.address(name)}\n" for name in names)
-    (directory / "ssh_config").write_text(f"{settings}KexAlgorithms curve25519-sha256\n{hosts}")
-    bringup.down(NAME, client)
+    machines = Machines(lab, image, directory)
     try:
-        containers.check_range(client, lab.layout)
-        containers.create_network(client, lab.layout)
-        # The gateway needs Python, which a minimal machine lacks.
-        gateway = containers.create_gateway(client, lab.layout, layers.ensure_stock(client), image)
-        files = bringup.gateway_files(lab.secrets, Path(fence_gateway.__file__).read_bytes())
-        archive.put_files(gateway, files, archive.read_accounts(gateway))
-        gateway.start()
-        machines = Machines(lab, image, directory)
+        create_surroundings(machines)
         call_each(machines.install, names)
         yield machines
     finally:

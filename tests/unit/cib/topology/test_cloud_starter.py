@@ -1,0 +1,36 @@
+"""The topologies of ``quorate cib init --cloud``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from quorate.admin.workstation.deploy import preflight
+from quorate.admin.workstation.nodeconfig.output import PLAY, render_to
+from quorate.admin.workstation.nodeconfig.render import require_deployable
+from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.cib.topology.reader import parse_topology
+from tests.support.cib.commands import run_cib
+
+
+@pytest.mark.parametrize("database", ["galera", "ndb"])
+@pytest.mark.parametrize("frontend", ["address", "dns"])
+def test_it_is_deployable_and_discovers_hypervisors(database: str, frontend: str, tmp_path: Path) -> None:
+    code, text = run_cib("init", "--cloud", "--database", database, "--frontend", frontend)
+    assert code == 0, text
+    topology = parse_topology(text)
+    site = Site(topology)
+    require_deployable(site)
+    assert ("ndb-sql" in site.services, bool(site.frontend.dns)) == (database == "ndb", frontend == "dns")
+    assert not topology.config.settings
+    assert (*topology.warnings, *preflight.advice(site), *render_to(topology, tmp_path)[0].warnings) == ()
+    assert (tmp_path / "nodes" / PLAY).exists()
+    assert (tmp_path / "nodes/await_discovery.py").exists()
+    for node in topology.nodes:
+        nova = tmp_path / f"nodes/{node.name}/files/etc/nova/nova.conf.d/60-quorate.conf"
+        assert "discover_hosts_in_cells_interval = 30" in nova.read_text()
+
+
+def test_a_choice_without_cloud_is_refused() -> None:
+    assert run_cib("init", "--database", "ndb")[0] == 2
