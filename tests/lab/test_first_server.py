@@ -20,8 +20,10 @@ from typing import Any, NamedTuple
 import pytest
 import requests
 
+from quorate.admin.workstation.progress import Progress
 from quorate.lab import paths
 from quorate.lab.faults.helpers import wait_until
+from quorate.lab.images import mysql_cluster
 from quorate.lib.cluster.parallel import call_each
 from tests.support.browser import check_horizon
 from tests.support.data_centre import CONTROLLERS, HYPERVISOR, NAME_SERVER, DataCentre, data_centre, guide_commands
@@ -99,8 +101,8 @@ def test_step_1_write_the_topology(centre: DataCentre) -> None:
     centre.shell(guide_commands(GUIDE, "Write the topology").replace("--cloud", "--cloud --database ndb --frontend dns"))
     text = (centre.directory / "topology.yaml").read_text().replace("192.0.2.", NETWORK)
     text = re.sub(r"^fencing:\n(  .*\n)+", FENCING, text, flags=re.MULTILINE)
-    archive = Path(os.environ.get("QUORATE_NDB_ARCHIVE") or ARCHIVE).absolute()
-    centre.describe(re.sub(r"ndb-archive: .*", f"ndb-archive: {archive}", text) + SHARED_HOST)
+    archive = Path(os.environ.get("QUORATE_NDB_ARCHIVE") or mysql_cluster.archive(centre.lab.client, Progress()))
+    centre.describe(re.sub(r"ndb-archive: .*", f"ndb-archive: {archive.absolute()}", text) + SHARED_HOST)
     centre.shell("quorate cib lint topology.yaml")
 
 

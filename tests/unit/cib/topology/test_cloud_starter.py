@@ -24,7 +24,8 @@ def test_it_is_deployable_and_discovers_hypervisors(database: str, frontend: str
     require_deployable(site)
     assert ("ndb-sql" in site.services, bool(site.frontend.dns)) == (database == "ndb", frontend == "dns")
     assert not topology.config.settings
-    assert (*topology.warnings, *preflight.advice(site), *render_to(topology, tmp_path)[0].warnings) == ()
+    warnings = (*topology.warnings, *preflight.advice(site), *render_to(topology, tmp_path)[0].warnings)
+    assert [warning.partition(":")[0] for warning in warnings] == (["tls"] if database == "ndb" else [])
     assert (tmp_path / "nodes" / PLAY).exists()
     assert (tmp_path / "nodes/await_discovery.py").exists()
     for node in topology.nodes:
