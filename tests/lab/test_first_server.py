@@ -98,7 +98,9 @@ def session(centre: DataCentre) -> requests.Session:
 
 
 def test_step_1_write_the_topology(centre: DataCentre) -> None:
-    centre.shell(guide_commands(GUIDE, "Write the topology").replace("--cloud", "--cloud --database ndb --frontend dns"))
+    centre.shell(
+        guide_commands(GUIDE, "Write the topology").replace("--cloud", "--cloud --database ndb --frontend dns")
+    )
     text = (centre.directory / "topology.yaml").read_text().replace("192.0.2.", NETWORK)
     text = re.sub(r"^fencing:\n(  .*\n)+", FENCING, text, flags=re.MULTILINE)
     archive = Path(os.environ.get("QUORATE_NDB_ARCHIVE") or mysql_cluster.archive(centre.lab.client, Progress()))

@@ -6,7 +6,7 @@ set -e
 case $1 in
     options)
         for file in "$2" "$2".d/*.conf; do
-            [ -e "$file" ] && [ "${file##*/}" != "$3" ] || continue
+            if [ ! -e "$file" ] || [ "${file##*/}" = "$3" ]; then continue; fi
             sed -nE '/^(\[|enabled_backends|default_store|filesystem_store_datadir)/p' "$file"
             echo
         done
