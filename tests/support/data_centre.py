@@ -80,7 +80,7 @@ class DataCentre(Machines):
         self.lab.exec("ns1", ["sh", "-ec", "rndc-confgen -a -u bind; systemctl enable --now named"])
 
     def install_hypervisor(self) -> None:
-        """Create or replace the hypervisor. Its services are enabled, and have Debian's settings."""
+        """Create or replace the hypervisor. Its services have Debian's settings."""
         image = layers.ensure_hypervisor(self.lab.client, RELEASE)
         self.install(HYPERVISOR, image, _IN_A_CONTAINER, dns=[NAME_SERVER], devices=["/dev/net/tun"])
 
