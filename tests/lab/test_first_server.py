@@ -84,6 +84,14 @@ def wait_ok(centre: DataCentre) -> None:
     print(f"After {time.monotonic() - started:.0f} s:\n{status.out}")
 
 
+def wait_for_the_hypervisor(centre: DataCentre) -> None:
+    def reports() -> bool:
+        compute = openstack(centre, "hypervisor list -f value -c State")
+        return compute.endswith("up") and openstack(centre, "network agent list -f value -c Alive").endswith("True")
+
+    wait_until("the hypervisor's services to report", reports, 300)
+
+
 def session(centre: DataCentre) -> requests.Session:
     """Log in as admin. Unlike OpenStack's clients, the session never repeats a request."""
     opened = requests.Session()
@@ -129,6 +137,7 @@ def test_step_4_attach_the_hypervisor(centre: DataCentre) -> None:
     centre.shell(guide_commands(GUIDE, "Attach the hypervisor"))
     assert openstack(centre, "hypervisor list -f value -c State").endswith("up")
     assert "changed=0" in centre.shell(guide_commands(GUIDE, "Attach the hypervisor"))
+    wait_for_the_hypervisor(centre)
 
 
 def test_step_5_boot_a_server(centre: DataCentre) -> None:
@@ -206,10 +215,5 @@ def test_step_8_a_total_power_loss_loses_no_acknowledged_write(centre: DataCentr
         codes = {url: client.get(url, timeout=60).status_code for url in urls}
     assert {url: code for url, code in codes.items() if code != 200} == {}
     assert "first ACTIVE" in openstack(centre, "server list -f value -c Name -c Status")
-
-    def has_returned() -> bool:
-        compute = openstack(centre, "hypervisor list -f value -c State")
-        return compute.endswith("up") and openstack(centre, "network agent list -f value -c Alive").endswith("True")
-
-    wait_until("the hypervisor's services to report", has_returned, 300)
+    wait_for_the_hypervisor(centre)
     boot(centre, "after-the-power-loss")
