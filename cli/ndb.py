@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 import shutil
 import sys
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
 
-from quorate.admin.workstation.ndb_schema import report, rules
+from quorate.admin.workstation.ndb_schema import report
 from quorate.admin.workstation.ndb_schema.check import check
+from quorate.admin.workstation.ndb_schema.connection import Connection
 from quorate.admin.workstation.ndb_schema.convert import convert
-from quorate.admin.workstation.ndb_schema.edits import diff
 from quorate.admin.workstation.ndb_schema.live import alters
 from quorate.admin.workstation.ndb_schema.loading import loadable
-from quorate.admin.workstation.ndb_schema.reading import read_schema
 from quorate.admin.workstation.ndb_schema.schema import Schema
+from quorate.admin.workstation.ndb_schema.server import TIMEOUT, temporary_server
 from quorate.admin.workstation.ndb_schema.sizes import BYTES_PER_CHARACTER
-from quorate.admin.workstation.ndb_schema.source import read_source
 from quorate.admin.workstation.nodeconfig import durable
 from quorate.cib.formats.files import refuse_overwriting, write_atomically
 from quorate.cib.formats.input_formats import decompress, is_compressed, read_bytes
@@ -35,6 +37,19 @@ CHARSET = click.option(
     metavar="NAME",
     help="Default character set, used where the file does not specify one.",
 )
+SERVER = click.option(
+    "--server",
+    metavar="PROGRAM",
+    help="The mariadbd or mysqld that reads the file. By default, the installed one. Use mysqld for a dump from MySQL.",
+)
+TIME_LIMIT = click.option(
+    "--timeout",
+    type=click.IntRange(1, 86400),
+    default=TIMEOUT,
+    show_default=True,
+    metavar="SECONDS",
+    help="Time limit for loading the file.",
+)
 
 
 @click.group()
@@ -45,13 +60,16 @@ def ndb() -> None:
 @ndb.command("check")
 @click.argument("file", metavar="FILE.sql")
 @CHARSET
+@SERVER
+@TIME_LIMIT
 @click.option("--json", "as_json", is_flag=True, help="Print the findings as JSON on standard output.")
 @click.option("--differences", is_flag=True, help="Also list how NDB differs from InnoDB at run time.")
-def check_command(file: str, charset: str, as_json: bool, differences: bool) -> int:
+def check_command(file: str, charset: str, server: str | None, timeout: int, as_json: bool, differences: bool) -> int:
     """Check the tables in FILE.sql for compatibility with NDB.
 
-    Every table is checked as if it had ENGINE=NDB. A statement that may affect tables but is not understood is
-    reported, and makes the verdict unknown. FILE.sql may be compressed, or - for standard input.
+    The file is loaded into a temporary, unprivileged server without networking. Every table is then checked as if it
+    had ENGINE=NDB. A statement that the server rejects is reported, and makes the verdict unknown.
+    FILE.sql may be compressed, or - for standard input.
 
     \b
     Examples:
@@ -59,10 +77,10 @@ def check_command(file: str, charset: str, as_json: bool, differences: bool) -> 
       quorate ndb check keystone.sql --json
 
     \b
-    Exit codes: 0 compatible; 1 errors found; 2 bad input; 4 a statement was not checked.
+    Exit codes: 0 compatible; 1 errors found; 2 bad input; 3 no server; 4 a statement was not checked.
     """
-    schema = _load_schema(file, charset)
-    findings = check(schema)
+    with _loaded(file, charset, server, timeout) as (schema, _):
+        findings = check(schema)
     if as_json:
         click.echo(json.dumps(report.as_json(file, schema, findings, differences=differences), indent=2))
     else:
@@ -73,6 +91,8 @@ def check_command(file: str, charset: str, as_json: bool, differences: bool) -> 
 @ndb.command("convert")
 @click.argument("file", metavar="FILE.sql")
 @CHARSET
+@SERVER
+@TIME_LIMIT
 @click.option("-o", "--output", metavar="FILE", help="Write atomically to FILE instead of standard output.")
 @click.option("--diff", "output_format", flag_value="diff", help="Print a unified diff and the reason for each change.")
 @click.option("--alter", "output_format", flag_value="alter", help="Print ALTER statements for a live database.")
@@ -82,10 +102,18 @@ def check_command(file: str, charset: str, as_json: bool, differences: bool) -> 
     is_flag=True,
     help="Shorten data node restarts by using fewer partitions and indexes. For tables with only thousands of rows.",
 )
-def convert_command(file: str, charset: str, output: str | None, output_format: str | None, small: bool) -> None:
+def convert_command(
+    file: str,
+    charset: str,
+    server: str | None,
+    timeout: int,
+    output: str | None,
+    output_format: str | None,
+    small: bool,
+) -> None:
     """Convert the tables in FILE.sql to ENGINE=NDB with minimal changes.
 
-    Tables are reordered so that each follows the tables that its foreign keys reference. All other text is preserved.
+    The file is loaded into a temporary server. The output creates its tables and rows in an empty database.
 
     Changes to columns and keys are listed on standard error. A TEXT or BLOB column in a table with ON DELETE CASCADE
     is narrowed, with a warning. If a row in the file would not fit, or another fix would require changes to the
@@ -98,25 +126,25 @@ def convert_command(file: str, charset: str, output: str | None, output_format: 
       quorate ndb convert keystone.sql --alter | mysql keystone
 
     \b
-    Exit codes: 0 converted; 1 something cannot be converted safely; 2 bad input; 4 a statement was not checked.
+    Exit codes: 0 converted; 1 no safe conversion; 2 bad input; 3 no server; 4 a statement was not checked.
     """
     refuse_overwriting(output, file)
-    schema = _load_schema(file, charset)
-    conversion = convert(schema, charset, small=small)
-    if conversion.refusals:
-        for line in report.refusals(file, conversion.refusals):
-            click.echo(line, err=True)
-        findings = [refusal.finding for refusal in conversion.refusals]
-        error = Inconclusive if report.verdict(findings) == "unknown" else Failed
-        raise error(f"{file}: not converted: {report.summary(findings)}")
-    if output_format == "diff":
-        text = diff(file, schema.source.text, conversion.text, conversion.changes)
-    elif output_format == "alter":
-        text = alters(conversion)
-    elif output_format == "json":
-        text = json.dumps(report.changes_json(file, conversion), indent=2) + "\n"
-    else:
-        text = loadable(conversion)
+    with _loaded(file, charset, server, timeout) as (schema, connection):
+        conversion = convert(schema, connection, small=small)
+        if conversion.refusals:
+            for line in report.refusals(file, conversion.refusals):
+                click.echo(line, err=True)
+            findings = [refusal.finding for refusal in conversion.refusals]
+            error = Inconclusive if report.verdict(findings) == "unknown" else Failed
+            raise error(f"{file}: not converted: {report.summary(findings)}")
+        if output_format == "diff":
+            text = report.diff(file, conversion)
+        elif output_format == "alter":
+            text = alters(conversion)
+        elif output_format == "json":
+            text = json.dumps(report.changes_json(file, conversion), indent=2) + "\n"
+        else:
+            text = loadable(conversion.after, connection)
     if output is None or output == "-":
         _print(text)
     else:
@@ -181,18 +209,19 @@ def durable_command(accounts: tuple[str, ...]) -> None:
     click.echo(durable.installation(accounts), nl=False)
 
 
-def _load_schema(file: str, charset: str) -> Schema:
+@contextmanager
+def _loaded(file: str, charset: str, program: str | None, timeout: int) -> Iterator[tuple[Schema, Connection]]:
     data = sys.stdin.buffer.read() if file == "-" else read_bytes(file)
     if is_compressed(data):
         data = decompress(data, file)
-    # Without --hex-blob, a dump contains binary data, which must pass through unchanged.
-    schema = read_schema(read_source(data.decode(errors="surrogateescape"), file), charset)
-    if not schema.tables:
-        skipped = [finding for finding in schema.findings if finding.rule is rules.NOT_CHECKED]
-        if skipped:
-            raise Problem(f"{file}:{skipped[0].line}: no table could be read: {skipped[0].reason}")
-        raise Problem(f"{file}: the file defines no tables")
-    return schema
+    with temporary_server(program, charset, timeout) as server:
+        schema = server.load(data.removeprefix(codecs.BOM_UTF8), charset)
+        if not schema.tables and report.verdict(schema.findings) != "invalid":
+            if schema.findings:
+                finding = schema.findings[0]
+                raise Problem(f"{file}:{finding.line}: no table could be read: {report.printable(finding.reason)}")
+            raise Problem(f"{file}: the file defines no tables")
+        yield schema, server.connection
 
 
 def _print(text: str) -> None:

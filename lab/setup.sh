@@ -11,9 +11,9 @@ set -euo pipefail
 readonly COMMAND=${1:-}
 readonly ENGINE_PACKAGES=(docker.io iptables)
 readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
-    curl openssh-client)
+    curl openssh-client mariadb-server-core mariadb-client-core)
 # What the lab needs of those packages, for a host without apt.
-readonly PROGRAMS=(debootstrap dpkg-deb dh crm_simulate crm xmllint python3 curl ssh)
+readonly PROGRAMS=(debootstrap dpkg-deb dh crm_simulate crm xmllint python3 curl ssh mariadb mariadb-install-db)
 readonly UNWANTED_SERVICES=(haproxy memcached pcsd pcsd-ruby pacemaker corosync prometheus ssh)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
@@ -102,6 +102,8 @@ install_missing() {
         # Accept a Docker engine that was not installed from Debian's package.
         case $package in
         docker.io) command -v dockerd >/dev/null 2>&1 && continue ;;
+        # Installing MariaDB would make apt remove MySQL.
+        mariadb-*) PATH=$PATH:/usr/sbin command -v mysqld >/dev/null && command -v mysql >/dev/null && continue ;;
         esac
         installed "$package" || missing+=("$package")
     done

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import platform
 import re
 import subprocess
 import tempfile
-from collections import defaultdict
+from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -14,18 +15,17 @@ import pytest
 
 from quorate.admin.workstation.cluster import File
 from quorate.admin.workstation.ndb_schema import rules
-from quorate.admin.workstation.ndb_schema.convert import Conversion
-from quorate.admin.workstation.ndb_schema.edits import Edit, apply_edits
+from quorate.admin.workstation.ndb_schema.connection import Connection, quoted
+from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
+from quorate.admin.workstation.ndb_schema.inspection import inspect
 from quorate.admin.workstation.ndb_schema.live import alters
 from quorate.admin.workstation.ndb_schema.loading import loadable
-from quorate.admin.workstation.ndb_schema.rewriting import remove_elements
 from quorate.admin.workstation.ndb_schema.schema import Schema
-from quorate.admin.workstation.ndb_schema.sizes import SIZED_TYPES, declared_length
-from quorate.admin.workstation.ndb_schema.source import Span
+from quorate.admin.workstation.ndb_schema.sizes import declared_length
 from quorate.cib.formats.input_formats import decode
 from quorate.lab.docker import archive, engine
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
-from tests.support.schemas import SQL_FILES, conversion, schema
+from tests.support.schemas import SQL_FILES, conversion, findings, schema, server, table_signature
 
 PACKAGES = {
     "mediawiki": "./usr/share/mediawiki/maintenance/tables-generated.sql",
@@ -33,6 +33,12 @@ PACKAGES = {
     "zabbix-server-mysql": "./usr/share/zabbix-server-mysql/schema.sql.gz",
 }
 SCHEMAS = (*PACKAGES, "dialect")
+FINDINGS = {
+    "mediawiki": {"index-prefix": 4, "key-blob": 7, "fulltext": 2, "unique-prefix": 1},
+    "roundcube-core": {"fk-update-cascade": 14, "fk-cascade-blob": 10},
+    "zabbix-server-mysql": {"fk-cascade-blob": 27, "stored-object": 4, "key-size": 2, "row-size": 3, "index-prefix": 2},
+}
+"""The number of findings by rule, for the packages of Debian 12."""
 START_MARIADB = """
 mariadb-install-db --no-defaults --user=mysql --datadir=/var/lib/plain --skip-test-db >/dev/null
 install -d -o mysql /run/mysqld
@@ -40,14 +46,6 @@ setsid mariadbd --no-defaults --user=mysql --datadir=/var/lib/plain --socket=/ru
   --innodb-flush-log-at-trx-commit=0 --debug-no-sync >/tmp/mariadb.log 2>&1 &
 timeout 300 sh -c 'until mariadb -e "DO 1" 2>/dev/null; do sleep 1; done'
 """
-COLUMNS = """SELECT table_name, column_name, UPPER(data_type), character_maximum_length, is_nullable = 'YES',
-  IFNULL(character_set_name, 'binary') FROM information_schema.columns WHERE table_schema = DATABASE()
-  ORDER BY ordinal_position"""
-KEYS = """SELECT table_name, index_name, NOT non_unique, GROUP_CONCAT(column_name ORDER BY seq_in_index)
-  FROM information_schema.statistics WHERE table_schema = DATABASE() GROUP BY 1, 2, 3"""
-FOREIGN_KEYS = """SELECT table_name, GROUP_CONCAT(column_name ORDER BY ordinal_position), referenced_table_name
-  FROM information_schema.key_column_usage WHERE table_schema = DATABASE() AND referenced_table_name IS NOT NULL
-  GROUP BY table_name, constraint_name, referenced_table_name"""
 ENGINES = """SELECT table_name, engine FROM information_schema.tables
   WHERE table_schema = DATABASE() AND table_type = 'BASE TABLE'"""
 
@@ -69,44 +67,23 @@ class Server:
         client = f"mariadb --default-character-set=utf8mb4 -NB {options} {self.database} </root/input.sql"
         return self.sandbox.run("sh", "-c", client)
 
-    def rows(self, sql: str) -> list[list[str]]:
+    def execute(self, sql: str) -> str:
         outcome = self.run(sql)
         assert outcome.rc == 0, outcome.output
-        return [line.split("\t") for line in outcome.output.splitlines()]
+        return "".join(f"{line}\n" for line in outcome.output.splitlines())
+
+    def rows(self, sql: str) -> list[list[str]]:
+        return [line.split("\t") for line in self.execute(sql).splitlines()]
 
     def dump(self) -> str:
         return self.sandbox.sh(f"mariadb-dump --routines --events {self.database}")
 
     def assert_has_the_tables_of(self, ours: Schema) -> None:
         """Compare the tables, columns, keys and foreign keys."""
-        assert [finding for finding in ours.findings if finding.rule is rules.NOT_CHECKED] == []
-        assert {table.name for table in ours.tables} == dict(self.rows(ENGINES)).keys()
-        columns, keys, foreign_keys = (self._by_table(query) for query in (COLUMNS, KEYS, FOREIGN_KEYS))
-        for table in ours.tables:
-            assert [
-                (name, kind.replace("POINT", "GEOMETRY"), kind in SIZED_TYPES and int(length), null == "1", charset)
-                for name, kind, length, null, charset in columns[table.name]
-            ] == [
-                (
-                    *(column.name, column.kind, column.kind in SIZED_TYPES and declared_length(column)),
-                    column.nullable and not any(part.column == column.name for part in primary),
-                    column.charset,
-                )
-                for primary in [table.primary.parts if table.primary else ()]
-                for column in table.columns
-            ], table.name
-            references = sorted((",".join(key.columns), key.parent) for key in table.foreign_keys)
-            assert sorted(foreign_keys[table.name]) == references, table.name
-            declared = {(key.name, str(+key.unique), ",".join(part.column for part in key.parts)) for key in table.keys}
-            # The server adds an index for a foreign key that has none.
-            implicit = {key for key in keys[table.name] if key[1] == "0" and key[2] in dict(references)}
-            assert set(keys[table.name]) - (implicit - declared) == declared, table.name
-
-    def _by_table(self, query: str) -> dict[str, list[tuple[str, ...]]]:
-        grouped = defaultdict(list)
-        for table, *values in self.rows(query):
-            grouped[table].append(tuple(values))
-        return grouped
+        theirs = inspect(Connection(self.execute, self.database))
+        assert {table.name: table_signature(table) for table in theirs.tables} == {
+            table.name: table_signature(table) for table in ours.tables
+        }
 
 
 @cache
@@ -144,43 +121,29 @@ def ndb(ndb_image: str) -> Iterator[Server]:
 
 def convert_after_manual_fixes(sql: str) -> Conversion:
     """Remove the keys that ``convert`` refuses, and the defaults that keep it from shrinking a row."""
-    while (result := conversion(sql)).refusals:
-        edits = []
+    result, connection = conversion(sql), server().connection
+    while result.refusals:
+        statements = []
         for table in result.schema.tables:
-            findings = [refusal.finding for refusal in result.refusals if refusal.finding.table == table.label]
-            names = {finding.column for finding in findings}
-            keys = [key for key in (*table.keys, *table.foreign_keys) if key.name in names]
-            indexes = {key.element.index for key in keys if key.element}
-            edits += [edit for removal in remove_elements(table, indexes).values() for edit in removal]
-            lines = {key.line for key in keys if not key.element}
-            statements = (each for each in result.schema.source.statements if each.line in lines)
-            edits += [Edit(Span(each.span.start, each.end), "") for each in statements]
-            if any(finding.rule is rules.ROW_SIZE for finding in findings):
-                defaults = re.compile(r"varchar\(\d{3,}\).*?(DEFAULT '[^']*')")
-                matches = defaults.finditer(sql, table.create.span.start, table.create.span.end)
-                edits += [Edit(Span(*match.span(1)), "") for match in matches]
-        assert edits, result.refusals
-        sql = apply_edits(sql, edits)
+            refused = [refusal.finding for refusal in result.refusals if refusal.finding.table == table.label]
+            names = {finding.column for finding in refused}
+            clauses = [f"DROP FOREIGN KEY {quoted(key.name)}" for key in table.foreign_keys if key.name in names]
+            clauses = clauses or [f"DROP KEY {quoted(key.name)}" for key in table.keys if key.name in names]
+            if any(finding.rule is rules.ROW_SIZE for finding in refused):
+                wide = (column for column in table.columns if column.default and declared_length(column) >= 100)
+                clauses += [f"ALTER {quoted(column.name)} DROP DEFAULT" for column in wide]
+            statements += [f"ALTER TABLE {quoted(table.name)} {clause};" for clause in clauses]
+        assert statements, result.refusals
+        connection.rows("".join(statements))
+        result = convert(inspect(connection), connection)
     return result
 
 
-@pytest.mark.parametrize("name", SCHEMAS)
-def test_tables_equal_those_that_mariadb_creates(mariadb: Server, name: str) -> None:
-    mariadb.use_new_database(name)
-    mariadb.rows(shipped(name))
-    mariadb.assert_has_the_tables_of(schema(shipped(name)))
-    mariadb.assert_has_the_tables_of(schema(mariadb.dump()))
-
-
-def test_every_keyword_that_mariadb_allows_is_read_as_a_name(mariadb: Server) -> None:
-    mariadb.use_new_database("keywords")
-    query = "SELECT word FROM information_schema.keywords UNION SELECT `function` FROM information_schema.sql_functions"
-    words = [word.lower() for (word,) in mariadb.rows(query) if word.isidentifier()]
-    create = "CREATE TABLE {0} ( {0} INT, CONSTRAINT {0} UNIQUE {0} ( {0} )) ENGINE=MEMORY;\n"
-    mariadb.run("".join(map(create.format, words)), "--force")
-    allowed = [name for name, _ in mariadb.rows(ENGINES)]
-    assert len(allowed) > 500
-    mariadb.assert_has_the_tables_of(schema("".join(map(create.format, allowed))))
+@pytest.mark.parametrize("name", PACKAGES)
+def test_findings_are_the_recorded_ones(name: str) -> None:
+    if platform.freedesktop_os_release().get("VERSION_CODENAME") != "bookworm":
+        pytest.skip("the findings were recorded for the packages of Debian 12")
+    assert Counter(finding.rule.id for finding in findings(shipped(name))) == FINDINGS[name]
 
 
 @pytest.mark.timeout(3600)
@@ -192,11 +155,11 @@ def test_what_convert_accepts_loads_into_ndb(mariadb: Server, ndb: Server, name:
         mariadb.use_new_database(f"{name}_to_dump")
         mariadb.rows(sql)
         sql = mariadb.dump()
-    converted = loadable(convert_after_manual_fixes(sql))
+    converted = convert_after_manual_fixes(sql).after
     ndb.use_new_database(f"{name}_{dumped}")
     try:
-        ndb.rows(converted)
-        ndb.assert_has_the_tables_of(schema(converted))
+        ndb.rows(loadable(converted, server().connection))
+        ndb.assert_has_the_tables_of(converted)
         assert set(dict(ndb.rows(ENGINES)).values()) == {"ndbcluster"}
     finally:
         ndb.run(f"DROP DATABASE {ndb.database}")
@@ -214,5 +177,5 @@ def test_alter_script_changes_nothing_unless_the_live_rows_fit(ndb: Server) -> N
     ndb.assert_has_the_tables_of(schema(sql))
     ndb.rows(f"UPDATE child SET c = LEFT(c, 1745); {script}")
     assert set(dict(ndb.rows(ENGINES)).values()) == {"ndbcluster"}
-    ndb.assert_has_the_tables_of(schema(conversion(sql).text))
+    ndb.assert_has_the_tables_of(conversion(sql).after)
     assert ndb.rows("SELECT CHAR_LENGTH(c) FROM child") == [["1745"]]

@@ -16,14 +16,13 @@ import pytest
 from quorate.admin.workstation.cluster import Cluster, File
 from quorate.admin.workstation.deploy.change import Change
 from quorate.admin.workstation.deploy.deployment import Deployment
-from quorate.admin.workstation.deploy.ndb import Tables, has_tables, load
+from quorate.admin.workstation.deploy.ndb import has_tables, load
 from quorate.admin.workstation.deploy.ndb_setup import PREFIX
-from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
+from quorate.admin.workstation.ndb_schema.connection import Connection
+from quorate.admin.workstation.ndb_schema.convert import Conversion
+from quorate.admin.workstation.ndb_schema.inspection import inspect
 from quorate.admin.workstation.ndb_schema.live import alters
-from quorate.admin.workstation.ndb_schema.loading import portable
-from quorate.admin.workstation.ndb_schema.reading import read_schema
-from quorate.admin.workstation.ndb_schema.schema import Table
-from quorate.admin.workstation.ndb_schema.source import read_source
+from quorate.admin.workstation.ndb_schema.loading import loadable
 from quorate.admin.workstation.nodeconfig import durable
 from quorate.admin.workstation.progress import Progress
 from quorate.agents.ndb import config
@@ -42,6 +41,7 @@ from quorate.lab.images import apt
 from quorate.lab.services import service
 from quorate.lab.workloads.sql import ROLLED_BACK, make_database
 from quorate.lib.errors import Failed
+from tests.support import schemas
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
 from tests.support.lab.damage import advised_rebuild, assert_rejoins
@@ -88,12 +88,12 @@ def test_every_table_of_the_services_is_in_ndb(cluster: Lab) -> None:
 
 
 def test_a_partly_loaded_database_is_not_taken_for_complete(cluster: Lab) -> None:
-    schema = convert(read_schema(read_source("CREATE TABLE t (i INT PRIMARY KEY);", "t.sql")))
+    script = "CREATE TABLE t (i INT PRIMARY KEY) ENGINE=NDB; INSERT INTO t VALUES (1), (1);"
     query(cluster, "n1", "CREATE DATABASE partial")
     try:
         # NDB does not know the offending key of a batched insert, so the server may report 1022 instead of 1062.
         with pytest.raises(Failed, match=r"ERROR (1022|1062) "):
-            load(cluster, "n1", {"partial": Tables(schema, "INSERT INTO t VALUES (1), (1);")})
+            load(cluster, "n1", {"partial": script})
         with pytest.raises(Failed, match="DROP DATABASE partial"):
             has_tables(cluster, "n1", "partial")
     finally:
@@ -351,30 +351,28 @@ def innodb_server(ndb_lab: Lab) -> Iterator[migrations.InnodbServer]:
 
 def assert_schema_matches(lab: Lab, database: str, conversion: Conversion) -> None:
     """Assert that the tables in *database* have the columns and keys of *conversion*."""
-    dump = ["mariadb-dump", "--skip-lock-tables", "--no-data", database]
-    loaded = read_schema(read_source(lab.exec(lab.nodes[0], dump, timeout=300).out, database))
+    loaded = inspect(Connection(lambda statements: query(lab, lab.nodes[0], statements), database))
     assert len(loaded.tables) > 10
-    expected = read_schema(read_source(conversion.text, database))
-    assert {table.name: table_signature(table) for table in loaded.tables} == {
-        table.name: table_signature(table) for table in expected.tables
+    assert {table.name: schemas.table_signature(table) for table in loaded.tables} == {
+        table.name: schemas.table_signature(table) for table in conversion.after.tables
     }
 
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("database", DATABASES)
 def test_live_schemas_match_the_migrations(cluster: Lab, innodb_server: migrations.InnodbServer, database: str) -> None:
-    assert_schema_matches(cluster, database, innodb_server.tables(database))
+    assert_schema_matches(cluster, database, schemas.conversion(innodb_server.dump(database)))
 
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("database", sorted(migrations.DATABASES.keys() - set(DATABASES)))
 def test_the_tables_of_other_services_load(cluster: Lab, innodb_server: migrations.InnodbServer, database: str) -> None:
-    conversion = innodb_server.tables(database)
+    conversion = schemas.conversion(innodb_server.dump(database))
     assert conversion.refusals == ()
     node = cluster.nodes[0]
     cluster.exec(node, ["mariadb", "--execute", f"CREATE DATABASE {database} CHARACTER SET utf8"])
     try:
-        load(cluster, node, {database: Tables(conversion, rows="")})
+        load(cluster, node, {database: loadable(conversion.after, schemas.server().connection)})
         assert_schema_matches(cluster, database, conversion)
     finally:
         cluster.exec(node, ["mariadb", "--execute", f"DROP DATABASE {database}"], timeout=600)
@@ -382,12 +380,13 @@ def test_the_tables_of_other_services_load(cluster: Lab, innodb_server: migratio
 
 @pytest.mark.timeout(1800)
 def test_live_tables_are_altered_from_innodb_to_ndb(cluster: Lab, innodb_server: migrations.InnodbServer) -> None:
-    conversion = convert(innodb_server.tables("keystone").schema, small=True)
+    dump = innodb_server.dump("keystone")
+    conversion = schemas.conversion(dump, small=True)
     first, second, *_ = cluster.nodes
     query(cluster, first, "CREATE DATABASE altered CHARACTER SET utf8")
     try:
         row = "INSERT INTO region (id, description) VALUES ('kept', '');"
-        for statements in (portable(conversion.schema.source.text), row, alters(conversion)):
+        for statements in (dump, row, alters(conversion)):
             cluster.exec(first, ["mariadb", "altered"], stdin=statements, timeout=900)
         assert_schema_matches(cluster, "altered", conversion)
         assert query(cluster, second, "SELECT id FROM altered.region").split() == ["kept"]
@@ -562,21 +561,3 @@ def test_running_cluster_switches_to_tls(cluster: Lab) -> None:
     # Give Pacemaker time to notice the failure. Until then it reports the lab as healthy.
     time.sleep(5)
     await_transporters(lab, total, total)
-
-
-def table_signature(table: Table) -> tuple[object, ...]:
-    """Return the properties of *table* that matter to an application.
-
-    Ignores integer display widths, which MySQL drops, and index prefixes, which NDB drops (rule index-prefix).
-    """
-    return (
-        *(
-            (
-                *(column.name, column.kind, () if "INT" in column.kind else (column.arguments, column.members)),
-                *(column.charset, column.nullable, column.default, column.auto_increment, column.generated),
-            )
-            for column in table.columns
-        ),
-        sorted((key.kind, key.name, [part.column for part in key.parts]) for key in table.keys),
-        sorted((key.name, key.columns, key.parent, key.parent_columns, key.on_delete) for key in table.foreign_keys),
-    )

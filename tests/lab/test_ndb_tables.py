@@ -8,12 +8,12 @@ from __future__ import annotations
 import pytest
 
 from quorate.admin.workstation.ndb_schema.check import check
+from quorate.admin.workstation.ndb_schema.connection import Connection
 from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
+from quorate.admin.workstation.ndb_schema.inspection import inspect
 from quorate.admin.workstation.ndb_schema.live import alters
-from quorate.admin.workstation.ndb_schema.reading import read_schema
 from quorate.admin.workstation.ndb_schema.rules import COLLATION, Severity
 from quorate.admin.workstation.ndb_schema.schema import Column, Schema
-from quorate.admin.workstation.ndb_schema.source import read_source
 from quorate.lab.docker.lab import Lab
 
 EXPECTED_ERRORS = {
@@ -33,20 +33,17 @@ EXPECTED_CHANGES = {
 
 
 @pytest.fixture(scope="module")
-def schemas(shared_lab: Lab) -> dict[str, Schema]:
-    """Each database as `mysqldump --no-data` shows it."""
-    dump = "mysqldump --no-data --skip-lock-tables {0}"
-    return {
-        name: read_schema(
-            read_source(shared_lab.exec(shared_lab.nodes[0], dump.format(name).split()).out, f"{name}.sql")
-        )
-        for name in EXPECTED_ERRORS
-    }
+def conversions(shared_lab: Lab) -> dict[str, Conversion]:
+    def execute(statements: str) -> str:
+        return shared_lab.exec(shared_lab.nodes[0], ["mariadb", "-NB"], stdin=statements).out
+
+    connections = {name: Connection(execute, name) for name in EXPECTED_ERRORS}
+    return {name: convert(inspect(connection), connection) for name, connection in connections.items()}
 
 
 @pytest.fixture(scope="module")
-def conversions(schemas: dict[str, Schema]) -> dict[str, Conversion]:
-    return {name: convert(schema) for name, schema in schemas.items()}
+def schemas(conversions: dict[str, Conversion]) -> dict[str, Schema]:
+    return {name: conversion.schema for name, conversion in conversions.items()}
 
 
 def column_signature(column: Column) -> tuple[object, ...]:
@@ -69,9 +66,8 @@ def test_check_predicts_exactly_the_errors_of_ndb(schemas: dict[str, Schema], na
 def test_conversion_makes_only_the_required_changes(conversions: dict[str, Conversion], name: str) -> None:
     conversion = conversions[name]
     assert conversion.refusals == ()
-    after = read_schema(read_source(conversion.text, name))
+    after = conversion.after
     assert [finding for finding in check(after) if finding.rule.severity is Severity.ERROR] == []
-    assert convert(after).text == conversion.text
     changed = set()
     for before in conversion.schema.tables:
         converted = after.table(before.database, before.name)

@@ -6,8 +6,8 @@ from quorate.admin.workstation.ndb_schema.schema import Table
 
 NDB = "NDB"
 _NDB_NAMES = ("NDB", "NDBCLUSTER")
-_GENERAL_PURPOSE = ("", "ARIA", "INNODB", "MYISAM")
-"""The engines that are converted. The empty string stands for the server's default engine."""
+_GENERAL_PURPOSE = ("ARIA", "INNODB", "MYISAM")
+"""The engines that are converted."""
 
 
 def is_ndb(engine: str) -> bool:
@@ -18,8 +18,3 @@ def is_ndb(engine: str) -> bool:
 def has_special_engine(table: Table) -> bool:
     """Whether *table* uses a special-purpose engine such as MEMORY, CSV or BLACKHOLE."""
     return not is_ndb(table.engine) and table.engine.upper() not in _GENERAL_PURPOSE
-
-
-def is_excluded(table: Table) -> bool:
-    """Whether *table* stays outside NDB, because it is temporary or uses a special-purpose engine."""
-    return table.temporary or has_special_engine(table)

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from quorate.admin.workstation.ndb_schema import rewriting, rules
+from quorate.admin.workstation.ndb_schema import rules
 from quorate.admin.workstation.ndb_schema.check import blob_columns, mismatched_columns
-from quorate.admin.workstation.ndb_schema.edits import Change, Edit
 from quorate.admin.workstation.ndb_schema.engines import NDB, has_special_engine, is_ndb
 from quorate.admin.workstation.ndb_schema.rules import Finding, Rule
 from quorate.admin.workstation.ndb_schema.schema import Column, Generated, Key, KeyKind, KeyPart, Schema, Table
@@ -21,8 +20,6 @@ from quorate.admin.workstation.ndb_schema.sizes import (
     key_size,
     row_size,
 )
-from quorate.admin.workstation.ndb_schema.source import Span
-from quorate.admin.workstation.ndb_schema.state import covers_columns
 
 ROW_RESERVE = 2048
 """Bytes to keep free in a row when converting TEXT to VARCHAR, so that a migration can add two VARCHAR(255)."""
@@ -43,10 +40,21 @@ class Refusal:
 
 
 @dataclass(frozen=True)
-class Fixes:
-    """The changes and refusals for one table."""
+class Change:
+    """One change to *table*, or to its column or key named *column*. *kind* is usually the ID of a rule."""
 
-    table: Table
+    kind: str
+    table: str
+    column: str
+    reason: str
+
+
+@dataclass(frozen=True)
+class Fixes:
+    """One table *before* and *after* its changes, and the refusals."""
+
+    before: Table
+    after: Table
     changes: tuple[Change, ...] = ()
     refusals: tuple[Refusal, ...] = ()
 
@@ -63,7 +71,7 @@ class _Fixer:
         self.findings = findings
         self.changes: list[Change] = []
         self.refusals: list[Refusal] = []
-        self.removed: dict[int, tuple[Key, str, str]] = {}
+        self.after = table
 
     def fixes(self) -> Fixes:
         stored = self._store_indexed_virtual_columns()
@@ -77,20 +85,25 @@ class _Fixer:
             elif finding.rule is rules.CHECK_NAME:
                 self._remove_check_name(finding)
             elif finding.rule is rules.KEY_DESCENDING:
-                self._make_ascending(finding, stored)
+                self._make_ascending(finding)
             elif finding.rule is rules.FK_WIDTH:
                 self._widen_foreign_key(finding)
-            elif finding.rule not in (*_INDEX_RULES, rules.TEMPORARY, rules.FK_ENGINE):
+            elif finding.rule not in (*_INDEX_RULES, rules.FK_ENGINE):
                 self._refuse(finding, refusal_reason(finding))
-        self._drop_removed_indexes()
         self._set_engine()
-        return Fixes(self.table, tuple(self.changes), tuple(self.refusals))
+        return Fixes(self.table, self.after, tuple(self.changes), tuple(self.refusals))
 
     def _refuse(self, finding: Finding, reason: str) -> None:
         self.refusals.append(Refusal(finding, reason))
 
-    def _change(self, rule: Rule, subject: str, line: int, reason: str, *edits: Edit) -> None:
-        self.changes.append(Change(rule.id, self.table.label, subject, line, reason, edits))
+    def _change(self, rule: Rule, changed: Column | Key, reason: str) -> None:
+        self.after = self.after.with_key(changed) if isinstance(changed, Key) else self.after.with_column(changed)
+        self.changes.append(Change(rule.id, self.table.label, changed.name, reason))
+
+    def _change_type(self, rule: Rule, column: Column, reason: str, kind: str, length: int = 0) -> None:
+        current = self.after.column(column.name) or column
+        sql_type, arguments = (f"{kind}({length})", (length,)) if length else (kind, ())
+        self._change(rule, replace(current, kind=kind, arguments=arguments, sql_type=sql_type.lower()), reason)
 
     def _findings_for(self, name: str, *matching_rules: Rule) -> list[Finding]:
         return [finding for finding in self.findings if finding.rule in matching_rules and finding.column == name]
@@ -100,16 +113,14 @@ class _Fixer:
         converted = set()
         for column in self.table.columns:
             keys = [key for key in self.table.keys if any(_refers_to(part, column) for part in key.parts)]
-            if column.generated is not Generated.VIRTUAL or not keys:
-                continue
-            if edits := rewriting.make_stored(self.table, column):
+            if column.generated is Generated.VIRTUAL and keys:
                 reason = "made STORED, because NDB cannot index a VIRTUAL column"
-                self._change(rules.VIRTUAL_KEY, column.name, column.line, reason, *edits)
+                self._change(rules.VIRTUAL_KEY, replace(column, generated=Generated.STORED), reason)
                 converted.add(column.name.lower())
         return frozenset(converted)
 
     def _trim_index(self, key: Key, stored: frozenset[str]) -> None:
-        """Shorten a non-unique index to the columns that NDB supports, or mark it for removal if none remain."""
+        """Shorten a non-unique index to the columns that NDB supports, or remove it if none remain."""
         findings = self._findings_for(key.name, *_INDEX_RULES)
         kept = self._supported_parts(key, stored)
         if not findings or (kept == key.parts and key.kind is not KeyKind.SPATIAL):
@@ -124,24 +135,13 @@ class _Fixer:
         if obstacle := self._trim_obstacle(key, shorter):
             self._refuse(findings[0], obstacle)
             return
-        if key.element is None and key.statement is None:
-            self._refuse(findings[0], _DEFINED_LATER)
-            return
         reasons = ", ".join(finding.reason for finding in findings)
         if not kept:
             reason = f"{reasons}; index removed, so update any query that names it in USE INDEX or FORCE INDEX"
-            if key.element:
-                self.removed[key.element.index] = (key, findings[0].rule.id, reason)
-            elif key.statement:
-                self._change(findings[0].rule, key.name, key.line, reason, Edit(key.statement, ""))
-            return
-        last, end = kept[-1].span, key.parts[-1].span
-        if last is None or end is None:
-            self._refuse(findings[0], _DEFINED_LATER)
-            return
-        columns = ", ".join(part.column for part in kept)
-        reason = f"{reasons}; index shortened to ({columns}), which affects only performance"
-        self._change(findings[0].rule, key.name, key.line, reason, Edit(Span(last.end, end.end), ""))
+        else:
+            columns = ", ".join(part.column for part in kept)
+            reason = f"{reasons}; index shortened to ({columns}), which affects only performance"
+        self._change(findings[0].rule, shorter, reason)
 
     def _supported_parts(self, key: Key, stored: frozenset[str]) -> tuple[KeyPart, ...]:
         """Return the longest run of leading key parts that NDB can index."""
@@ -163,8 +163,8 @@ class _Fixer:
         """Return the reason why *key* cannot be replaced with *shorter*, or "" if it can."""
         remaining = [other for other in self.table.keys if other is not key] + [shorter]
         for foreign_key in self.table.foreign_keys:
-            if covers_columns(key, foreign_key.columns) and not any(
-                covers_columns(other, foreign_key.columns) for other in remaining
+            if _covers_columns(key, foreign_key.columns) and not any(
+                _covers_columns(other, foreign_key.columns) for other in remaining
             ):
                 return f"foreign key {foreign_key.name!r} needs an index on all of its columns"
         for column in self.table.columns:
@@ -198,9 +198,7 @@ class _Fixer:
         for column in chosen:
             kind = _TO_BLOB_TYPE[column.kind]
             reason = f"{finding.reason}; changed to {kind}, which uses 264 bytes instead of {column_size(column):,}"
-            self._change(
-                finding.rule, column.name, column.line, reason, *rewriting.change_type(self.table, column, kind)
-            )
+            self._change_type(finding.rule, column, reason, kind)
 
     def _may_be_text(self, column: Column, used: set[str]) -> bool:
         return (
@@ -208,7 +206,6 @@ class _Fixer:
             and column.generated is None
             and not column.default
             and column.name.lower() not in used
-            and rewriting.declared_type(self.table, column) == column.kind
         )
 
     def _fix_cascade(self, finding: Finding) -> None:
@@ -217,9 +214,8 @@ class _Fixer:
             return  # Already fixed for another foreign key of this table.
         columns = blob_columns(self.table)
         for column in columns:
-            if column.kind not in _TO_INLINE_TYPE or rewriting.declared_type(self.table, column) != column.kind:
-                detail = "is defined by ALTER TABLE" if column.element is None else f"is {column.kind}"
-                self._refuse(finding, f"column {column.name!r} {detail} and cannot be converted to VARCHAR")
+            if column.kind not in _TO_INLINE_TYPE:
+                self._refuse(finding, f"column {column.name!r} is {column.kind} and cannot be converted to VARCHAR")
                 return
         tiny = {column.name: 255 for column in columns if column.kind.startswith("TINY")}
         free_bytes = ROW_LIMIT - ROW_RESERVE - row_size(self.table) + sum(map(column_size, columns))
@@ -232,9 +228,6 @@ class _Fixer:
         if free_bytes < 0 or any(length < MIN_VARCHAR_LENGTH for length in lengths.values()):
             self._refuse(finding, "the TEXT columns do not fit into the row as VARCHAR")
             return
-        begin = self.table.create.span.start
-        # A dump's header disables strict mode, so values that are too long would be silently truncated.
-        strict = (Edit(Span(begin, begin), f"{rewriting.STRICT}\n"),)
         for column in columns:
             kind, length = _TO_INLINE_TYPE[column.kind], lengths[column.name]
             unit = "characters" if kind == "VARCHAR" else "bytes"
@@ -242,63 +235,42 @@ class _Fixer:
                 "" if column.name in tiny else f"; it holds at most {length:,} {unit} (before: 65,535 bytes)"
             )
             reason = f"{finding.reason}; changed to {kind}({length}){capacity_note}"
-            edits = rewriting.change_type(self.table, column, f"{kind}({length})")
-            if column in wide[:1]:
-                edits += strict
-            self._change(finding.rule, column.name, column.line, reason, *edits)
+            self._change_type(finding.rule, column, reason, kind, length)
 
     def _remove_check_name(self, finding: Finding) -> None:
         """Let the server generate the constraint's name. Applications do not refer to it."""
-        constraint = next(constraint for constraint in self.table.checks if constraint.name == finding.column)
+        checks = (replace(check, name="") if check.name == finding.column else check for check in self.after.checks)
+        self.after = replace(self.after, checks=tuple(checks))
         reason = f"{finding.reason}; name removed, so that the server generates one"
-        self._change(finding.rule, constraint.name, constraint.line, reason, Edit(constraint.name_span, ""))
+        self.changes.append(Change(finding.rule.id, finding.table, finding.column, reason))
 
-    def _make_ascending(self, finding: Finding, stored: frozenset[str]) -> None:
+    def _make_ascending(self, finding: Finding) -> None:
         """Remove DESC. Indexes can be scanned backwards, so the direction matters only for mixed-order sorting."""
-        key = next(key for key in self.table.keys if key.name == finding.column)
-        if key.element is None and key.statement is None:
-            self._refuse(finding, _DEFINED_LATER)
-            return
-        edits = [Edit(part.descending, "") for part in self._supported_parts(key, stored) if part.descending]
-        if edits:
-            reason = f"{finding.reason}; changed to ascending order"
-            self._change(finding.rule, key.name, key.line, reason, *edits)
+        key = self.after.key(finding.column)
+        if key and any(part.descending for part in key.parts):
+            parts = tuple(replace(part, descending=False) for part in key.parts)
+            self._change(finding.rule, replace(key, parts=parts), f"{finding.reason}; changed to ascending order")
 
     def _widen_foreign_key(self, finding: Finding) -> None:
         """Widen child columns to the parent's length. The foreign key still restricts which values they accept."""
-        foreign_key = next(key for key in self.table.foreign_keys if key.label == finding.column)
+        foreign_key = next(key for key in self.table.foreign_keys if key.name == finding.column)
         parent = self.schema.parent(foreign_key)
         for column, other in mismatched_columns(self.table, parent, foreign_key) if parent else ():
             if any((change.kind, change.column) == (finding.rule.id, column.name) for change in self.changes):
                 continue  # Already widened for another finding.
             shorter = column.kind == other.kind and declared_length(column) < declared_length(other)
-            if not shorter or rewriting.declared_type(self.table, column) != column.kind:
+            if not shorter:
                 self._refuse(finding, "only a column of the same type that is shorter than its parent can be widened")
                 return
-            replacement = f"{column.kind}({declared_length(other)})"
-            edits = rewriting.change_type(self.table, column, replacement)
-            self._change(finding.rule, column.name, column.line, f"{finding.reason}; widened to {replacement}", *edits)
-
-    def _drop_removed_indexes(self) -> None:
-        for index, edits in rewriting.remove_elements(self.table, self.removed).items():
-            key, rule, reason = self.removed[index]
-            self.changes.append(Change(rule, self.table.label, key.name, key.line, reason, edits))
+            reason = f"{finding.reason}; widened to {column.kind}({declared_length(other)})"
+            self._change_type(finding.rule, column, reason, column.kind, declared_length(other))
 
     def _set_engine(self) -> None:
-        table = self.table
-        replacement, reason = NDB, f"changed from {table.engine or 'the default engine'} to NDB"
-        if table.temporary:
-            if table.engine and not is_ndb(table.engine):
-                return
-            replacement, reason = "InnoDB", "NDB does not support temporary tables"
-        elif is_ndb(table.engine) or has_special_engine(table):
-            return
-        edits = rewriting.set_engine(table, replacement)
-        line = table.create.source.line(edits[0].span.start)
-        self.changes.append(Change("engine", table.label, "", line, reason, edits))
+        if not is_ndb(self.table.engine) and not has_special_engine(self.table):
+            self.after = replace(self.after, engine=NDB)
+            self.changes.append(Change("engine", self.table.label, "", f"changed from {self.table.engine} to NDB"))
 
 
-_DEFINED_LATER = "it is defined after CREATE TABLE; convert the output of mysqldump --no-data instead"
 _REFUSAL_REASONS = {
     rules.UNIQUE_PREFIX: "a unique key on the full column would accept rows that are duplicates now",
     rules.FULLTEXT: "without the index, MATCH ... AGAINST fails with error 1191",
@@ -310,7 +282,7 @@ _REFUSAL_REASONS = {
     rules.SAVEPOINT: "remove the statement; the application must roll back the whole transaction instead",
     rules.COLLATION: "there is no close equivalent; choose a MySQL collation manually",
     rules.MARIADB_SYNTAX: "rewrite it for MySQL",
-    rules.NOT_CHECKED: "load the file into a scratch server, and convert the output of mysqldump instead",
+    rules.NOT_CHECKED: "correct or remove the statement",
     rules.FK_INDEX_DROPPED: "remove the statement, or drop the foreign key before it and add it back after",
     rules.NAME_LENGTH: "renaming it would require application changes",
 }
@@ -327,3 +299,9 @@ def _as_inline(column: Column, length: int) -> Column:
 
 def _refers_to(part: KeyPart, column: Column) -> bool:
     return part.column.lower() == column.name.lower()
+
+
+def _covers_columns(key: Key, columns: tuple[str, ...]) -> bool:
+    """Whether *columns* are the leading columns of *key*, in any order, as a foreign key requires."""
+    first = [part.column.lower() for part in key.parts[: len(columns)]]
+    return sorted(first) == sorted(column.lower() for column in columns)

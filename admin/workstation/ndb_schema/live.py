@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 
-from quorate.admin.workstation.ndb_schema import partitions, rules
+from quorate.admin.workstation.ndb_schema import rules
+from quorate.admin.workstation.ndb_schema.connection import literal, quoted
 from quorate.admin.workstation.ndb_schema.convert import Conversion
-from quorate.admin.workstation.ndb_schema.edits import Change, Edit, apply_edits
-from quorate.admin.workstation.ndb_schema.fixes import Fixes
+from quorate.admin.workstation.ndb_schema.definitions import column_definition, foreign_key_definition, key_definition
+from quorate.admin.workstation.ndb_schema.fixes import Change, Fixes
 from quorate.admin.workstation.ndb_schema.narrowing import Narrowing
-from quorate.admin.workstation.ndb_schema.rewriting import STRICT, quoted, quoted_table
-from quorate.admin.workstation.ndb_schema.schema import ForeignKey, Key, Schema, Table
-from quorate.admin.workstation.ndb_schema.source import Span
+from quorate.admin.workstation.ndb_schema.report import printable
+from quorate.admin.workstation.ndb_schema.schema import ForeignKey, Schema, Table
 from quorate.lib.errors import Failed
+
+_STRICT = "SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@SESSION.sql_mode, ''), 'STRICT_ALL_TABLES');"
 
 
 def alters(conversion: Conversion) -> str:
@@ -22,37 +24,31 @@ def alters(conversion: Conversion) -> str:
 
     The script first checks that the rows fit the narrowed columns, and fails without a change if they do not.
 
-    Raises Failed if an affected foreign key is unnamed, or if a VIRTUAL column would have to become STORED.
+    Raises Failed if a VIRTUAL column would have to become STORED.
     """
     fixes = [
         replace(table_fixes, changes=tuple(filter(_applies_to_live_table, table_fixes.changes)))
         for table_fixes in conversion.fixes
     ]
-    changed = [table_fixes for table_fixes in fixes if table_fixes.changes and not table_fixes.table.temporary]
+    changed = [table_fixes for table_fixes in fixes if table_fixes.changes]
     if not changed:
         return "-- Nothing to change.\n"
-    labels = {table_fixes.table.label for table_fixes in changed}
+    labels = {table_fixes.before.label for table_fixes in changed}
     keys = [
         (table, foreign_key)
         for table in conversion.schema.tables
         for foreign_key in table.foreign_keys
         if table.label in labels or _parent_label(conversion.schema, foreign_key) in labels
     ]
-    for table, foreign_key in keys:
-        if not foreign_key.name:
-            columns = ", ".join(foreign_key.columns)
-            raise Failed(
-                f"{conversion.schema.source.name}:{foreign_key.line}: cannot drop the unnamed foreign key of "
-                f"{table.label} ({columns}); convert the output of mysqldump --no-data instead"
-            )
     lines = [
         "-- Stop all services that write to these tables first. Foreign keys are not enforced until the script ends.",
         "-- Each ALTER copies its table. Strict mode makes it fail instead of truncating values.",
+        "SET NAMES utf8mb4;",
         *(_guard(narrowing) for narrowing in conversion.narrowings if narrowing.table.label in labels),
-        STRICT,
-        *(f"ALTER TABLE {quoted_table(table)} DROP FOREIGN KEY {quoted(key.name)};" for table, key in keys),
+        _STRICT,
+        *(f"{_alter(table)} DROP FOREIGN KEY {quoted(key.name)};" for table, key in keys),
         *(line for table_fixes in changed for line in _alter_table(table_fixes)),
-        *(_add_foreign_key(conversion.schema, table, key) for table, key in keys),
+        *(f"{_alter(table)} ADD {foreign_key_definition(key)};" for table, key in keys),
     ]
     return "\n".join(lines) + "\n"
 
@@ -74,64 +70,31 @@ def _parent_label(schema: Schema, foreign_key: ForeignKey) -> str:
     return parent.label if parent else ""
 
 
+def _alter(table: Table) -> str:
+    return f"ALTER TABLE {quoted(table.database, table.name)}"
+
+
 def _alter_table(fixes: Fixes) -> Iterator[str]:
-    table = fixes.table
-    text = table.create.source.text
-    edits = [edit for change in fixes.changes for edit in change.edits]
-    clauses: list[str] = []
-    for column in table.columns:
-        if column.element is None:
-            continue
-        span = column.element.span
-        after = apply_edits(text, edits, span)
-        if after == text[span.start : span.end]:
-            continue
-        if column.stored_span is not None:
-            raise Failed(
-                f"{table.create.source.name}:{column.line}: ALTER TABLE cannot change {table.label}.{column.name} "
-                "from VIRTUAL to STORED; convert a dump and reload it instead"
-            )
-        clauses.append(f"MODIFY COLUMN {after}")
-    clauses += [clause for key in table.keys for clause in _key_clauses(text, edits, key)]
-    if any(change.kind == "engine" for change in fixes.changes):
-        clauses.append("ENGINE=NDB")
-    clauses += [partitions.clause(change) for change in fixes.changes if change.kind == partitions.CHANGE_KIND]
     for change in fixes.changes:
-        yield f"-- {change.column or table.name}: {change.reason}"
-    yield f"ALTER TABLE {quoted_table(table)}\n  " + ",\n  ".join(clauses) + ";"
+        yield printable(f"-- {change.column or fixes.before.name}: {change.reason}")
+    yield f"{_alter(fixes.before)}\n  " + ",\n  ".join(_clauses(fixes.before, fixes.after)) + ";"
 
 
-def _key_clauses(text: str, edits: list[Edit], key: Key) -> Iterator[str]:
-    span, head, tail = key.element.span if key.element and not key.inline else None, "", ""
-    first, last = key.parts[0].span, key.parts[-1].span
-    if key.statement and first and last:
-        key_type = "UNIQUE KEY" if key.unique else "KEY"
-        span, head, tail = Span(first.start, last.end), f"{key_type} {quoted(key.name)} (", ")"
-    if span is None:
-        return
-    removed = any(edit.span.start <= span.start and span.end <= edit.span.end for edit in edits)
-    after = "" if removed else apply_edits(text, edits, span)
-    if after != text[span.start : span.end]:
-        yield f"DROP INDEX {quoted(key.name)}"
-        if after:
-            yield f"ADD {head}{after}{tail}"
-
-
-def _add_foreign_key(schema: Schema, table: Table, foreign_key: ForeignKey) -> str:
-    columns = foreign_key.target(schema.parent(foreign_key))
-    database = foreign_key.parent_database
-    target = quoted(foreign_key.parent)
-    if database:
-        target = f"{quoted(database)}.{target}"
-    clauses = [
-        f"ALTER TABLE {quoted_table(table)} ADD CONSTRAINT {quoted(foreign_key.name)}",
-        f"FOREIGN KEY ({_quoted_list(foreign_key.columns)}) REFERENCES {target} ({_quoted_list(columns)})",
-    ]
-    for event, action in (("DELETE", foreign_key.on_delete), ("UPDATE", foreign_key.on_update)):
-        if action:
-            clauses.append(f"ON {event} {action}")
-    return " ".join(clauses) + ";"
-
-
-def _quoted_list(names: Iterable[str]) -> str:
-    return ", ".join(map(quoted, names))
+def _clauses(before: Table, after: Table) -> Iterator[str]:
+    for old, new in zip(before.columns, after.columns, strict=True):
+        if old.generated != new.generated:
+            raise Failed(
+                f"ALTER TABLE cannot change {before.label}.{old.name} from VIRTUAL to STORED; "
+                "convert a dump and reload it instead"
+            )
+        if old != new:
+            yield f"MODIFY COLUMN {column_definition(after, new)}"
+    for key in before.keys:
+        if (new_key := after.key(key.name)) != key:
+            yield f"DROP INDEX {quoted(key.name)}"
+            if new_key:
+                yield f"ADD {key_definition(new_key)}"
+    if before.engine != after.engine:
+        yield f"ENGINE={after.engine}"
+    if before.comment != after.comment:
+        yield f"COMMENT={literal(after.comment)}"

@@ -1,68 +1,57 @@
-"""Make a converted dump loadable on MySQL Cluster: create parent tables first and remove MariaDB-only lines."""
+"""Write a script that creates a converted schema, with its rows and stored objects, in an empty MySQL Cluster."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from graphlib import CycleError, TopologicalSorter
 
-from quorate.admin.workstation.ndb_schema.convert import Conversion
-from quorate.admin.workstation.ndb_schema.reading import read_schema
-from quorate.admin.workstation.ndb_schema.source import read_source
+from quorate.admin.workstation.ndb_schema.collations import closest_collation
+from quorate.admin.workstation.ndb_schema.connection import Connection, decoded, literal, quoted
+from quorate.admin.workstation.ndb_schema.definitions import create_table
+from quorate.admin.workstation.ndb_schema.schema import Column, Schema, StoredObject, Table
+from quorate.admin.workstation.ndb_schema.sizes import BLOBS, STRING_TYPES
+from quorate.lib.errors import Failed
 
-_DATABASE = re.compile(r"^(?=USE |--\r?\n-- Current Database: )", re.MULTILINE)
-_TABLE = re.compile(r"(?:^--.*\n|^\r?\n)*^DROP TABLE IF EXISTS `", re.MULTILINE)
-"""The start of a table's section in a dump, including the preceding comment."""
-_END = re.compile(
-    r"^(?:/\*!40103 SET TIME_ZONE=@OLD|--\r?\n-- Final view structure |/\*!50001 DROP VIEW )", re.MULTILINE
+# Unlike the header of a dump, this keeps strict mode on, so that no value is silently truncated.
+_SESSION = (
+    "SET NAMES utf8mb4;\n"
+    "SET foreign_key_checks = 0, time_zone = '+00:00', sql_mode = 'NO_AUTO_VALUE_ON_ZERO,STRICT_ALL_TABLES';"
 )
+_BINARY_TYPES = BLOBS | {"BINARY", "VARBINARY", "GEOMETRY"}
+_INSERT_SIZE = 65536
+"""The characters after which a new INSERT begins. NDB limits the number of rows in a transaction."""
 
 
-def loadable(conversion: Conversion) -> str:
-    """Return the converted dump, reordering the tables within each database only where necessary."""
-    text, parts = portable(conversion.text), []
-    for part in _DATABASE.split(text):
-        database = part.split("`", 2)[1] if part.startswith("USE `") else ""
-        parents = {
-            table.name: {key.parent for key in table.foreign_keys if key.element and key.parent_database == database}
-            for table in conversion.schema.tables
-            if table.database == database
-        }
-        parts.append(parents_first(part, parents))
-    reordered = "".join(parts)
-    # A file that only resembles a dump may drop, alter or fill a table in the section of another.
-    return reordered if reordered != text and _effect(reordered) == _effect(text) else text
+def loadable(schema: Schema, connection: Connection) -> str:
+    """Return the script for *schema*. It drops no table. Rows and stored objects are read from *connection*."""
+    tables = _parents_first(schema.tables)
+    statements = [
+        _SESSION,
+        *(f"CREATE DATABASE IF NOT EXISTS {quoted(new.name)} COLLATE {new.collation};" for new in schema.databases),
+        *map(create_table, tables),
+        *_inserts(tables, connection),
+        *_stored_objects(schema.objects, connection),
+        "SET foreign_key_checks = 1;",
+    ]
+    return "\n".join(statements) + "\n"
 
 
-def _effect(text: str) -> tuple[object, ...]:
-    """Summarise what loading *text* does, in a form that changes if a statement precedes its table."""
-    schema = read_schema(read_source(text, ""))
-    return {table.label for table in schema.tables}, len(schema.findings), len(schema.writes)
+def _parents_first(tables: Sequence[Table]) -> list[Table]:
+    """Order *tables* so that each follows those that its foreign keys reference.
 
-
-def parents_first(dump: str, parents: Mapping[str, Collection[str]]) -> str:
-    """Reorder *dump* so that each table follows its *parents*, the tables that its foreign keys reference.
-
-    Dumps list tables alphabetically. For a missing parent, NDB creates a mock table with the columns of the first
-    foreign key that references it. A second foreign key to other columns then fails with error 1215.
+    For a missing parent, NDB creates a mock table with the columns of the first foreign key that references it.
+    A second foreign key to other columns then fails with error 1215.
     """
-    begins = [match.start() for match in _TABLE.finditer(dump)]
-    if not begins:
-        return dump
-    # The trailer creates the views and restores the session variables, so it must stay last.
-    end = _END.search(dump, begins[-1])
-    stops = [*begins[1:], end.start() if end else len(dump)]
-    sections = [dump[begin:stop] for begin, stop in zip(begins, stops, strict=True)]
-    names = [_table_name(section) for section in sections]
+    indexes = {(table.database, table.name): index for index, table in enumerate(tables)}
     dependencies = {
-        child: {index for index, other in enumerate(names) if other != name and other in parents.get(name, ())}
-        for child, name in enumerate(names)
+        child: {indexes.get((key.parent_database, key.parent), child) for key in table.foreign_keys} - {child}
+        for child, table in enumerate(tables)
     }
-    return dump[: begins[0]] + "".join(sections[index] for index in _stable_order(dependencies)) + dump[stops[-1] :]
+    return [tables[index] for index in _stable_order(dependencies)]
 
 
 def _stable_order(dependencies: Mapping[int, set[int]]) -> Iterator[int]:
-    """Sort topologically, preferring the lowest index, so that a dump that is already in order stays unchanged.
+    """Sort topologically, preferring the lowest index.
 
     Each cycle is broken at its lowest index by removing edges from *dependencies*.
     """
@@ -81,10 +70,73 @@ def _stable_order(dependencies: Mapping[int, set[int]]) -> Iterator[int]:
         yield first
 
 
-def _table_name(part: str) -> str:
-    return part.partition("DROP TABLE IF EXISTS `")[2].partition("`")[0]
+def _inserts(tables: Sequence[Table], connection: Connection) -> Iterator[str]:
+    names = [quoted(table.database, table.name) for table in tables]
+    columns = [[column for column in table.columns if not column.generated] for table in tables]
+    queries = (
+        f"SELECT {', '.join([str(index), *map(_selected, columns[index])])} FROM {name};"
+        for index, name in enumerate(names)
+    )
+    rows: list[list[str]] = [[] for _ in tables]
+    for number, *values in connection.rows("\n".join(queries)):
+        index = int(number)
+        if "NULL" in values:
+            raise Failed(f"a value in {tables[index].label} is too large to read; convert a dump without rows")
+        rows[index].append(f"({','.join(map(_value, columns[index], values))})")
+    for index, name in enumerate(names):
+        listed = ", ".join(quoted(column.name) for column in columns[index])
+        for batch in _batches(rows[index]):
+            yield f"INSERT INTO {name} ({listed}) VALUES\n" + ",\n".join(batch) + ";"
 
 
-def portable(dump: str) -> str:
-    """Remove the sandbox mode line that mariadb-dump writes and that other clients reject."""
-    return "".join(line for line in dump.splitlines(keepends=True) if not line.startswith(("/*!999999", "/*M!999999")))
+def _batches(rows: list[str]) -> Iterator[list[str]]:
+    start = size = 0
+    for end, row in enumerate(rows, 1):
+        size += len(row)
+        if size >= _INSERT_SIZE or end == len(rows):
+            yield rows[start:end]
+            start, size = end, 0
+
+
+def _selected(column: Column) -> str:
+    """Select a value as hexadecimal digits, or as "-" if it is NULL. HEX() itself returns NULL if it overflows."""
+    name = quoted(column.name)
+    # A FLOAT is printed with only six digits, unless it becomes a DOUBLE first.
+    value = {"FLOAT": f"{name} + 0e0", "BIT": f"{name} + 0"}.get(column.kind, name)
+    return f"IF({name} <=> NULL, '-', HEX(CAST({value} AS BINARY)))"
+
+
+def _value(column: Column, digits: str) -> str:
+    if digits == "-":
+        return "NULL"
+    if column.kind in _BINARY_TYPES or (column.kind in STRING_TYPES and not column.charset.startswith("utf8")):
+        return f"_{column.charset} X'{digits}'"
+    return decoded(digits) if column.kind == "BIT" else literal(decoded(digits))
+
+
+def _stored_objects(objects: Sequence[StoredObject], connection: Connection) -> Iterator[str]:
+    """Repeat the server's own definitions. As in a dump, placeholders let a view refer to a later one."""
+    for view in objects:
+        if view.columns:
+            columns = ", ".join(f"1 AS {quoted(name)}" for name in view.columns)
+            yield f"CREATE VIEW {quoted(view.database, view.name)} AS SELECT {columns};"
+    # The default database comes first, because USE cannot return to it.
+    for stored in sorted(objects, key=lambda stored: stored.database):
+        use = f"USE {quoted(stored.database)};\n" if stored.database else ""
+        (row,) = connection.rows(f"{use}SHOW CREATE {stored.kind} {quoted(stored.name)}")
+        mode, zone = "", "+00:00"
+        if stored.kind == "VIEW":
+            _, definition, _, collation = row
+            if not stored.database:
+                # The server omits the default database itself, but only if the view's DEFINER exists.
+                definition = definition.replace(f"{quoted(connection.database)}.", "")
+            use += f"DROP VIEW IF EXISTS {quoted(stored.name)};\n"
+        elif stored.kind == "EVENT":
+            _, mode, zone, definition, _, collation, *_ = row
+        else:
+            _, mode, definition, _, collation, *_ = row
+        # MariaDB's default sql_mode has NO_AUTO_CREATE_USER, which MySQL 8.0 removed.
+        mode = ",".join(flag for flag in mode.split(",") if flag != "NO_AUTO_CREATE_USER")
+        yield f"{use}SET sql_mode = {literal(mode)}, time_zone = {literal(zone)};"
+        yield f"SET collation_connection = {literal(closest_collation(collation))};"
+        yield f"DELIMITER ;;\n{definition}\n;;\nDELIMITER ;"

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import difflib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
 
 from quorate.admin.workstation.ndb_schema.behaviour import DIFFERENCES
 from quorate.admin.workstation.ndb_schema.convert import Conversion
-from quorate.admin.workstation.ndb_schema.edits import Change
-from quorate.admin.workstation.ndb_schema.fixes import Refusal
+from quorate.admin.workstation.ndb_schema.definitions import create_table
+from quorate.admin.workstation.ndb_schema.fixes import Change, Refusal
 from quorate.admin.workstation.ndb_schema.rules import RULES, Finding, Severity
 from quorate.admin.workstation.ndb_schema.schema import Schema
 
@@ -64,13 +65,13 @@ def notes(name: str, conversion: Conversion) -> Iterator[str]:
     """Yield one line for each warning, and for each other change to a column, key or option."""
     narrowed = {(narrowing.table.label, narrowing.column.name) for narrowing in conversion.narrowings}
     fixed = {rule.id for rule in RULES}
-    lines = [(finding.line, format_finding(name, finding)) for finding in conversion.warnings]
+    lines = [(finding.table, format_finding(name, finding)) for finding in conversion.warnings]
     lines += [
-        (change.line, f"{_place(name, change)}changed: {change.reason} [{change.kind}]")
+        (change.table, f"{_place(name, change)}changed: {change.reason} [{change.kind}]")
         for change in conversion.changes
         if change.kind in fixed and (change.table, change.column) not in narrowed
     ]
-    return (text for _, text in sorted(lines))
+    return (printable(text) for _, text in sorted(lines))
 
 
 def refusals(name: str, refused: Iterable[Refusal]) -> Iterator[str]:
@@ -88,7 +89,6 @@ def changes_json(name: str, conversion: Conversion) -> Json:
                 "kind": change.kind,
                 "table": change.table or None,
                 "column": change.column or None,
-                "line": change.line,
                 "reason": change.reason,
             }
             for change in conversion.changes
@@ -101,12 +101,27 @@ def format_finding(name: str, finding: Finding) -> str:
     """Return the line for *finding* in the file *name*."""
     rule = finding.rule
     error = f", MySQL error {rule.error}" if rule.error else ""
-    return f"{_place(name, finding)}{rule.severity}: {finding.reason} [{rule.id}{error}]"
+    return printable(f"{_place(name, finding)}{rule.severity}: {finding.reason} [{rule.id}{error}]")
+
+
+def diff(name: str, conversion: Conversion) -> str:
+    """Return the reason for each change, and a unified diff of the table definitions."""
+    lines = [printable(f"# {_place(name, change)}{change.kind}: {change.reason}") for change in conversion.changes]
+    before, after = ("\n".join(map(create_table, schema.tables)) for schema in (conversion.schema, conversion.after))
+    lines += difflib.unified_diff(before.split("\n"), after.split("\n"), name, f"{name} (NDB)", lineterm="")
+    return "".join(f"{line}\n" for line in lines)
+
+
+def printable(text: str) -> str:
+    """Replace control characters, so that a name from the file can neither end a comment nor control a terminal."""
+    return "".join(character if character.isprintable() else "?" for character in text)
 
 
 def _place(name: str, item: Finding | Change) -> str:
     subject = ".".join(filter(None, (item.table, item.column)))
-    return f"{name}:{item.line}: {subject}: " if subject else f"{name}:{item.line}: "
+    if isinstance(item, Finding) and item.line:
+        name = f"{name}:{item.line}"
+    return f"{name}: {subject}: " if subject else f"{name}: "
 
 
 def _finding_json(finding: Finding) -> Json:
@@ -117,6 +132,6 @@ def _finding_json(finding: Finding) -> Json:
         "evidence": str(finding.rule.evidence),
         "table": finding.table or None,
         "column": finding.column or None,
-        "line": finding.line,
+        "line": finding.line or None,
         "reason": finding.reason,
     }

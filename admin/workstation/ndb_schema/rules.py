@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from quorate.admin.workstation.ndb_schema.edits import Edit
-
 
 class Severity(StrEnum):
     """ERROR if NDB rejects the statement. WARNING if it accepts it but behaves differently from InnoDB."""
@@ -83,11 +81,10 @@ TEMPORARY = _error("temporary", "1478", _MANUAL, "a temporary table")
 PARTITIONS = _error("partitions", "", _MANUAL, "partitioning other than by KEY")
 SAVEPOINT = _error("savepoint", "1178", _MEASURED, "SAVEPOINT")
 MARIADB_SYNTAX = _error("mariadb-syntax", "", _MEASURED, "a type, option or clause that MySQL does not have")
-DATA_TOO_LONG = _error("data-too-long", "1406", _MEASURED, "`convert` only: a row that may not fit a narrowed column")
-NOT_CHECKED = Rule("not-checked", Severity.UNKNOWN, "", _MANUAL, "a statement whose effect on the tables is unknown")
+DATA_TOO_LONG = _error("data-too-long", "1406", _MEASURED, "`convert` only: a row that does not fit a narrowed column")
+NOT_CHECKED = Rule("not-checked", Severity.UNKNOWN, "", _MANUAL, "a statement that the temporary server rejects")
 NARROWED = _warning("narrowed", "", _MEASURED, "`convert` only: a TEXT or BLOB column that now holds less")
 STORED_OBJECT = _warning("stored-object", "", _MANUAL, "a view, trigger, routine or event, which is not distributed")
-MARIADB_COMMENT = _warning("mariadb-comment", "", _MANUAL, "a versioned comment that only MariaDB executes")
 INDEX_PREFIX = _warning("index-prefix", "", _MEASURED, "a prefix index, which NDB extends to the full column")
 OTHER_ENGINE = _warning("other-engine", "", _MANUAL, "a table that keeps its engine and is not replicated")
 FK_OUTSIDE = _warning("fk-outside", "", _MANUAL, "a foreign key to a table that is not defined in the file")
@@ -99,7 +96,7 @@ RULES = (
     *(AUTO_INCREMENT_KEY, AUTO_INCREMENT_PRIMARY),
     *(FK_UPDATE_CASCADE, FK_CASCADE_BLOB, FK_NOT_UNIQUE, FK_WIDTH, FK_ENGINE, FK_SET_DEFAULT, FK_INDEX_DROPPED),
     *(TEMPORARY, PARTITIONS, SAVEPOINT, MARIADB_SYNTAX, DATA_TOO_LONG, NOT_CHECKED),
-    *(INDEX_PREFIX, OTHER_ENGINE, FK_OUTSIDE, NARROWED, STORED_OBJECT, MARIADB_COMMENT),
+    *(INDEX_PREFIX, OTHER_ENGINE, FK_OUTSIDE, NARROWED, STORED_OBJECT),
 )
 
 
@@ -111,9 +108,8 @@ class Finding:
     table: str
     column: str
     """The affected column, key or foreign key. Empty if the finding concerns the whole table."""
-    line: int
     reason: str
-    edit: Edit | None = None
-    """The fix, if it is a plain replacement that does not depend on the table."""
-    superseded: bool = False
-    """Whether a later statement removes the cause."""
+    line: int = 0
+    """The line of a statement that the server rejected. 0 for all other findings."""
+    fix: str = ""
+    """What a conversion does about it, if that is a plain replacement that does not depend on the table."""

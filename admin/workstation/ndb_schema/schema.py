@@ -1,12 +1,11 @@
-"""An immutable model of the tables defined by an SQL file, with the source position of each definition."""
+"""An immutable model of the tables in a database server."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from quorate.admin.workstation.ndb_schema.rules import Finding
-from quorate.admin.workstation.ndb_schema.source import Source, Span, Statement
 
 
 class KeyKind(StrEnum):
@@ -27,36 +26,27 @@ class Generated(StrEnum):
 
 
 @dataclass(frozen=True)
-class Element:
-    """The position of a definition within CREATE TABLE: its index in the list, and its source span."""
-
-    index: int
-    span: Span
-
-
-@dataclass(frozen=True)
 class Column:
     """A column. For ``varchar(255)``, *kind* is ``VARCHAR`` and *arguments* is ``(255,)``."""
 
     name: str
     kind: str
     arguments: tuple[int, ...]
+    sql_type: str
+    """The complete type, such as ``int(10) unsigned``."""
     members: int
     """The number of ENUM or SET members."""
     charset: str
     """The character set after applying table and database defaults. ``binary`` for non-character types."""
+    collation: str
     nullable: bool
-    default: bool
-    """Whether it has a default that is not NULL."""
+    default: str
+    """The default as SQL. Empty if there is none, or if it is NULL."""
     auto_increment: bool
     generated: Generated | None
-    line: int
-    element: Element | None
-    """None if the column was defined or changed by ALTER TABLE."""
-    type_span: Span | None = None
-    """The span of the type name and its arguments, such as ``varchar(255)``."""
-    stored_span: Span | None = None
-    """For a virtual column, the span of the VIRTUAL keyword, or the empty span where STORED can be inserted."""
+    expression: str
+    attributes: tuple[str, ...]
+    """The clauses that no rule looks at, such as COMMENT and ON UPDATE."""
 
 
 @dataclass(frozen=True)
@@ -65,23 +55,20 @@ class KeyPart:
 
     column: str
     prefix: int | None = None
-    span: Span | None = None
-    descending: Span | None = None
-    """The span of the DESC keyword, including the preceding whitespace."""
+    descending: bool = False
+    expression: str = ""
 
 
 @dataclass(frozen=True)
 class Key:
-    """A key or index. It is *inline* if it is declared as part of a column definition."""
+    """A key or index."""
 
     kind: KeyKind
     name: str
     parts: tuple[KeyPart, ...]
-    line: int
-    element: Element | None
-    inline: bool = False
-    statement: Span | None = None
-    """The CREATE INDEX statement with its delimiter, if that defines the key."""
+    hashed: bool
+    invisible: bool
+    comment: str
 
     @property
     def unique(self) -> bool:
@@ -91,7 +78,7 @@ class Key:
 
 @dataclass(frozen=True)
 class ForeignKey:
-    """A foreign key; no *parent_columns* means the parent's primary key."""
+    """A foreign key. An action is empty if it is the server's default."""
 
     name: str
     columns: tuple[str, ...]
@@ -100,58 +87,47 @@ class ForeignKey:
     parent_columns: tuple[str, ...]
     on_delete: str
     on_update: str
-    line: int
-    element: Element | None
-    inline: bool = False
-
-    @property
-    def label(self) -> str:
-        """The constraint name, or the column list if it is unnamed."""
-        return self.name or ", ".join(self.columns)
-
-    def target(self, parent: Table | None) -> tuple[str, ...]:
-        """Return the referenced columns of *parent*, or an empty tuple if they are unknown."""
-        primary = parent.primary if parent else None
-        return self.parent_columns or tuple(part.column for part in (primary.parts if primary else ()))
 
 
 @dataclass(frozen=True)
 class Check:
-    """A named CHECK constraint. *name_span* covers ``CONSTRAINT name``."""
+    """A CHECK constraint. If *name* is empty, the server generates one."""
 
     name: str
-    line: int
-    name_span: Span
+    expression: str
+    enforced: bool
+    column: str = ""
+    """The column whose definition includes the constraint, if any."""
 
 
 @dataclass(frozen=True)
 class Table:
-    """A table after all statements have been applied. *engine* is empty if none was specified."""
+    """A table. *database* is empty for the connection's default database."""
 
     database: str
     name: str
-    line: int
-    create: Statement
-    options_at: int
-    """The offset at which a table option can be inserted into CREATE TABLE."""
-    engine: str = ""
-    columns: tuple[Column, ...] = ()
-    keys: tuple[Key, ...] = ()
-    foreign_keys: tuple[ForeignKey, ...] = ()
-    checks: tuple[Check, ...] = ()
-    temporary: bool = False
-    partitions: str = ""
+    engine: str
+    collation: str
+    columns: tuple[Column, ...]
+    keys: tuple[Key, ...]
+    foreign_keys: tuple[ForeignKey, ...]
+    checks: tuple[Check, ...]
+    comment: str
+    options: tuple[str, ...]
+    """The options that no rule looks at, such as ``MAX_ROWS=100``."""
+    partitions: str
     """The partitioning type, such as ``HASH`` or ``LINEAR KEY``. Empty if there is no PARTITION BY clause."""
-    elements: tuple[Span, ...] = ()
-    """The spans of the definitions in CREATE TABLE, in order."""
-    engine_span: Span | None = None
-    """The span of the engine name in CREATE TABLE."""
-    engine_spans: tuple[Span, ...] = ()
-    """The spans of all engine names, including those in ALTER TABLE."""
-    comment_span: Span | None = None
-    """The span of the table comment, including its quotes."""
-    charset: str = "utf8mb4"
-    """The default character set for columns."""
+    partition_columns: str
+    partition_count: int
+
+    def with_column(self, column: Column) -> Table:
+        """Return a copy in which *column* replaces the one of the same name."""
+        return replace(self, columns=tuple(column if old.name == column.name else old for old in self.columns))
+
+    def with_key(self, key: Key) -> Table:
+        """Return a copy in which *key* replaces the one of the same name. A key without parts is removed."""
+        keys = (key if old.name == key.name else old for old in self.keys)
+        return replace(self, keys=tuple(kept for kept in keys if kept.parts))
 
     @property
     def label(self) -> str:
@@ -173,32 +149,31 @@ class Table:
 
 
 @dataclass(frozen=True)
-class EarlierTable:
-    """A table and its *parents* as they were before the statement at line *until* changed it."""
+class Database:
+    """A database other than the connection's default one."""
 
-    table: Table
-    parents: tuple[Table, ...]
-    until: int
+    name: str
+    collation: str
 
 
 @dataclass(frozen=True)
-class Write:
-    """A statement that stores values in *table*. *position* is the index of the token after the table references."""
+class StoredObject:
+    """A view or stored program. *kind* is its keyword, such as ``TRIGGER``. Only a view has *columns*."""
 
-    statement: Statement
-    table: Table
-    position: int
+    kind: str
+    database: str
+    name: str
+    columns: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class Schema:
-    """The tables that an SQL file defines, and the *findings* about its statements."""
+    """The contents of some databases, and the *findings* from loading and inspecting them."""
 
-    source: Source
     tables: tuple[Table, ...]
     findings: tuple[Finding, ...] = ()
-    earlier: tuple[EarlierTable, ...] = ()
-    writes: tuple[Write, ...] = ()
+    databases: tuple[Database, ...] = ()
+    objects: tuple[StoredObject, ...] = ()
 
     def table(self, database: str, name: str) -> Table | None:
         """Look up a table by database and name."""

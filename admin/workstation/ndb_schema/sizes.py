@@ -40,8 +40,6 @@ BYTES_PER_CHARACTER = {
 
 TEXTS = frozenset({"TINYTEXT", "TEXT", "MEDIUMTEXT", "LONGTEXT"})
 BLOBS = frozenset({"TINYBLOB", "BLOB", "MEDIUMBLOB", "LONGBLOB"})
-BLOB_CAPACITY = {"TINY": 2**8 - 1, "": 2**16 - 1, "MEDIUM": 2**24 - 1}
-"""The bytes that a TEXT or BLOB type holds, by its prefix."""
 SPATIAL_TYPES = frozenset({"GEOMETRY"})
 BLOB_TYPES = TEXTS | BLOBS | SPATIAL_TYPES | {"JSON"}
 """The types that NDB stores in a separate blob table, except for an inline prefix."""
@@ -69,11 +67,6 @@ KINDS = frozenset(_BYTES) | frozenset(_TIMES) | STRING_TYPES | BLOB_TYPES | {"DE
 def declared_length(column: Column) -> int:
     """Return the type's length argument, which is in characters, bytes or bits. It defaults to 1."""
     return column.arguments[0] if column.arguments else 1
-
-
-def smallest_blob(family: str, size: int) -> str:
-    """Return the smallest type of *family*, TEXT or BLOB, that holds *size* bytes."""
-    return next((prefix for prefix, capacity in BLOB_CAPACITY.items() if size <= capacity), "LONG") + family
 
 
 def width(column: Column) -> int:

@@ -8,9 +8,6 @@ from dataclasses import dataclass
 
 from docker.models.containers import Container
 
-from quorate.admin.workstation.ndb_schema.convert import Conversion, convert
-from quorate.admin.workstation.ndb_schema.reading import read_schema
-from quorate.admin.workstation.ndb_schema.source import read_source
 from quorate.lab.docker import engine
 from quorate.lab.images.layers import IMAGE_LABEL
 
@@ -57,15 +54,14 @@ class InnodbServer:
         assert done.exit_code == 0, f"{err[-1500:]}{out[-1500:]}"
         return out
 
-    def tables(self, database: str) -> Conversion:
-        """Run the migrations of *database*, and return its schema converted for NDB."""
+    def dump(self, database: str) -> str:
+        """Run the migrations of *database*, and return a dump of its tables."""
         section, migrate = DATABASES[database]
         file = f"/srv/{database}.conf"
         url = f"mysql+pymysql://root@localhost/{database}?unix_socket={SOCKET}"
         self.run(f"mariadb --execute='CREATE DATABASE IF NOT EXISTS {database} CHARACTER SET utf8'")
         self.run(f"printf '[{section}]\\nconnection = {url}\\n' >{file}; {migrate.format(file=file)}")
-        dump = self.run(f"mariadb-dump --skip-comments --no-data {database}")
-        return convert(read_schema(read_source(dump, f"{database}.sql")))
+        return self.run(f"mariadb-dump --skip-comments --no-data {database}")
 
 
 @contextmanager

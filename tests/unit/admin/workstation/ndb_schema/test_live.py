@@ -6,7 +6,7 @@ import pytest
 
 from quorate.admin.workstation.ndb_schema.live import alters
 from quorate.lib.errors import Failed
-from tests.support.schemas import conversion
+from tests.support.schemas import contents, conversion, converted, server, shown
 
 KEYSTONE = """\
 CREATE TABLE `role` (
@@ -30,14 +30,14 @@ def statements(sql: str) -> list[str]:
 
 
 def test_foreign_keys_are_dropped_first_and_restored_last() -> None:
-    guard, first, *rest = statements(KEYSTONE)
+    _, guard, first, *rest = statements(KEYSTONE)
     assert "FROM `role_option` WHERE CHAR_LENGTH(`option_value`) > 9247" in guard
     assert first.startswith("SET SESSION sql_mode = ")
     assert "STRICT_ALL_TABLES" in first
     assert rest == [
         "ALTER TABLE `role_option` DROP FOREIGN KEY `fk`",
         "ALTER TABLE `role` ENGINE=NDB",
-        "ALTER TABLE `role_option` MODIFY COLUMN `option_value` varchar(9247) DEFAULT NULL COMMENT 'a; b',"
+        "ALTER TABLE `role_option` MODIFY COLUMN `option_value` varchar(9247) NULL COMMENT 'a; b',"
         " DROP INDEX `long`, ADD KEY `long` (`role_id`), DROP INDEX `gone`, ENGINE=NDB",
         "ALTER TABLE `role_option` ADD CONSTRAINT `fk` FOREIGN KEY (`role_id`) REFERENCES `role` (`id`)"
         " ON DELETE CASCADE ON UPDATE NO ACTION",
@@ -53,35 +53,37 @@ def test_each_change_has_its_reason() -> None:
 
 def test_foreign_key_to_a_changed_table_is_recreated_with_qualified_names() -> None:
     sql = (
-        "USE `a`; CREATE TABLE p (id int PRIMARY KEY, t text, KEY k (t(9))) ENGINE=NDB;"
-        "CREATE TABLE b.c (`x``y` int, CONSTRAINT f FOREIGN KEY (`x``y`) REFERENCES a.p) ENGINE=NDB;"
+        "CREATE DATABASE a; CREATE DATABASE b; USE a;"
+        "CREATE TABLE p (id int PRIMARY KEY, t text, KEY k (t(9))) ENGINE=NDB;"
+        "CREATE TABLE b.c (`x``y` int, CONSTRAINT f FOREIGN KEY (`x``y`) REFERENCES a.p (id)) ENGINE=NDB;"
     )
-    assert statements(sql)[1:] == [
+    assert statements(sql)[2:] == [
         "ALTER TABLE `b`.`c` DROP FOREIGN KEY `f`",
-        "ALTER TABLE `a`.`p` DROP INDEX `k`",
+        "ALTER TABLE `a`.`p` DROP INDEX `k`, ENGINE=NDB",
+        "ALTER TABLE `b`.`c` ENGINE=NDB",
         "ALTER TABLE `b`.`c` ADD CONSTRAINT `f` FOREIGN KEY (`x``y`) REFERENCES `a`.`p` (`id`)",
     ]
 
 
 def test_unchanged_tables_produce_no_statements() -> None:
-    sql = "CREATE TABLE a (i int) ENGINE=NDB; CREATE TEMPORARY TABLE b (i int); CREATE TABLE c (i int) ENGINE=MEMORY"
+    sql = "CREATE TEMPORARY TABLE b (i int); CREATE TABLE c (i int) ENGINE=MEMORY"
     assert alters(conversion(sql)) == "-- Nothing to change.\n"
 
 
-@pytest.mark.parametrize(
-    ("sql", "message"),
-    [
-        (
-            "CREATE TABLE p (id int PRIMARY KEY);\nCREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (id))",
-            "t.sql:2: cannot drop the unnamed foreign key of c (x)",
-        ),
-        (
-            "CREATE TABLE t (a int,\n v int AS (a), KEY (v))",
-            "t.sql:2: ALTER TABLE cannot change t.v from VIRTUAL to STORED",
-        ),
-    ],
-)
-def test_change_that_alter_cannot_make_is_rejected(sql: str, message: str) -> None:
-    with pytest.raises(Failed) as caught:
-        alters(conversion(sql))
-    assert str(caught.value).startswith(message)
+def test_change_that_alter_cannot_make_is_rejected() -> None:
+    with pytest.raises(Failed, match=r"cannot change t\.v from VIRTUAL to STORED"):
+        alters(conversion("CREATE TABLE t (a int, v int AS (a), KEY (v))"))
+
+
+def test_altering_gives_the_same_tables_as_loading() -> None:
+    sql = f"{KEYSTONE} CREATE TABLE `x\nDROP TABLE role;` (r varchar(9) REFERENCES role (id), KEY (r)) CHARSET=utf8mb3;"
+    assert contents(sql + alters(conversion(sql, small=True))) == contents(converted(sql, small=True))
+
+
+def test_script_changes_nothing_unless_the_live_rows_fit() -> None:
+    script, connection = alters(conversion(KEYSTONE)), server().connection
+    connection.rows("INSERT role VALUES ('a'); INSERT role_option VALUES ('a', REPEAT('é', 9248))")
+    before = shown(connection)
+    with pytest.raises(Failed, match="option_value has a value longer than 9247 characters"):
+        connection.rows(script)
+    assert shown(connection) == before

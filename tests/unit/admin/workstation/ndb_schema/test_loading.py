@@ -1,85 +1,53 @@
-"""Tests for ordering the tables of a dump by their foreign keys."""
+"""Tests for the script that creates a converted schema."""
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
-from quorate.admin.workstation.ndb_schema.loading import loadable, parents_first, portable
-from tests.support.schemas import conversion
-
-HEAD = "/*!40014 SET FOREIGN_KEY_CHECKS=0 */;\n"
-TAIL = "/*!40103 SET TIME_ZONE=@OLD_TIME_ZONE */;\n/*!40014 SET FOREIGN_KEY_CHECKS=@OLD_FOREIGN_KEY_CHECKS */;\n"
+from tests.support.schemas import SQL_FILES, assert_converts, contents, converted, server
 
 
-def table(name: str) -> str:
-    return f"DROP TABLE IF EXISTS `{name}`;\nCREATE TABLE `{name}` (\n  `id` int NOT NULL\n) ENGINE=NDB;\n"
+@pytest.mark.parametrize(("parents", "order"), [("bcc", "cba"), ("aab", "abc"), ("bax", "abc"), ("ccb", "bca")])
+def test_tables_follow_their_parents_as_far_as_cycles_allow(parents: str, order: str) -> None:
+    tables = map("CREATE TABLE {} (id int PRIMARY KEY REFERENCES {} (id));".format, "abc", parents)
+    assert re.findall("CREATE TABLE `(.)`", converted(f"SET foreign_key_checks = 0; {''.join(tables)}")) == list(order)
 
 
-def test_table_follows_its_parents() -> None:
-    dump = HEAD + table("a") + table("b") + table("c") + TAIL
-    parents = {"a": {"b", "a"}, "b": {"c", "elsewhere"}, "c": set()}
-    assert parents_first(dump, parents) == HEAD + table("c") + table("b") + table("a") + TAIL
+def test_definitions_and_values_are_preserved() -> None:
+    sql = (SQL_FILES / "values.sql").read_text() + "ALTER TABLE t DROP joined;"
+    # CHECKSUM TABLE is not repeatable with a generated column, and SHOW CREATE TABLE does not show every default.
+    defaults = "INSERT t (id) VALUES (3);"
+    assert contents(converted(sql) + defaults) == contents(sql + defaults)
 
 
-def test_ordered_dump_is_unchanged() -> None:
-    dump = HEAD + table("a") + table("c") + table("b") + table("d") + TAIL
-    assert parents_first(dump, {"b": {"a"}, "d": {"c"}}) == dump
+def test_many_rows_are_split_into_several_statements() -> None:
+    sql = "CREATE TABLE t (id int PRIMARY KEY) SELECT seq AS id FROM seq_1_to_20000"
+    assert converted(sql).count("INSERT") == 3
+    assert_converts(sql, sql)
 
 
-def test_comments_and_rows_move_with_their_table() -> None:
-    """Older dump tools write a view twice. Both sections must be kept."""
-    a, b = (f"--\n-- Table {name}\n--\n\n{table(name)}INSERT INTO `{name}` VALUES (1);\n" for name in "ab")
-    view = "DROP TABLE IF EXISTS `v`;\nCREATE VIEW v AS SELECT 1;\n"
-    assert parents_first(HEAD + a + view + b + view + TAIL, {"a": {"b"}}) == HEAD + view + b + a + view + TAIL
+def test_unusual_syntax_is_converted_to_a_stable_script() -> None:
+    script = converted((SQL_FILES / "dialect.sql").read_text())
+    assert converted(script) == script
 
 
-def test_tables_stay_in_their_database() -> None:
-    def child(name: str, parent: str) -> str:
-        return table(name).replace(
-            "NOT NULL\n", f"NOT NULL PRIMARY KEY,\n  FOREIGN KEY (`id`) REFERENCES `{parent}` (`id`)\n"
-        )
-
-    key = table("b").replace("NOT NULL", "NOT NULL PRIMARY KEY")
-    one, two = "CREATE DATABASE `one`;\n\nUSE `one`;\n", "CREATE DATABASE `two`;\n\nUSE `two`;\n"
-    dump = HEAD + one + key + child("c", "b") + two + child("a", "b") + key + TAIL
-    assert loadable(conversion(dump)) == HEAD + one + key + child("c", "b") + two + key + child("a", "b") + TAIL
-
-
-@pytest.mark.parametrize(
-    "layout",
-    [
-        "DROP TABLE IF EXISTS `a`;\nDROP TABLE IF EXISTS `b`;\n{b}\n{a}\n",
-        "DROP TABLE IF EXISTS `a`;\n{a}\nDROP TABLE IF EXISTS `b`;\n{b}\nALTER TABLE a ADD c int;\n",
-        "DROP TABLE IF EXISTS `a`;\n{a}\nDROP TABLE IF EXISTS `b`;\n{b}\nINSERT INTO a VALUES (1);\n",
-    ],
-)
-def test_file_that_only_resembles_a_dump_keeps_its_order(layout: str) -> None:
-    sql = layout.format(
-        a="CREATE TABLE a (x int, FOREIGN KEY (x) REFERENCES b (id)) ENGINE=NDB;",
-        b="CREATE TABLE b (id int PRIMARY KEY) ENGINE=NDB;",
-    )
-    assert loadable(conversion(sql)) == sql
+@pytest.mark.parametrize("definer", ["root@localhost", "application@'%'"])
+def test_stored_objects_keep_their_database_and_definer(definer: str) -> None:
+    sql = f"""CREATE DATABASE d; USE d; CREATE TABLE t (n int); INSERT t VALUES (1);
+        CREATE VIEW b AS SELECT 1 AS n; CREATE DEFINER={definer} VIEW a AS SELECT n FROM b;
+        CREATE OR REPLACE DEFINER={definer} VIEW b AS SELECT n FROM t;
+        CREATE DEFINER={definer} TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.n = 2;
+        CREATE DEFINER={definer} FUNCTION f() RETURNS int RETURN 1;
+        CREATE DEFINER={definer} PROCEDURE p() SELECT 'a;\\n';
+        CREATE DEFINER={definer} EVENT e ON SCHEDULE EVERY 1 DAY DO DELETE FROM t;"""
+    script = converted(sql)
+    assert script.count(f"DEFINER=`{definer.partition('@')[0]}`") == 6
+    assert converted(script) == script
+    assert server().connection.rows("SELECT n FROM d.t") == [["1"]]
 
 
-def test_views_come_after_their_tables() -> None:
-    view = "--\n-- Final view structure for view `v`\n--\n\n/*!50001 CREATE VIEW `v` AS SELECT id FROM a */;\n"
-    dump = HEAD + table("a") + table("b") + view + TAIL
-    assert parents_first(dump, {"a": {"b"}}) == HEAD + table("b") + table("a") + view + TAIL
-
-
-def test_cycle_keeps_its_order() -> None:
-    dump = HEAD + table("a") + table("b") + TAIL
-    assert parents_first(dump, {"a": {"b"}, "b": {"a"}}) == dump
-
-
-def test_child_of_a_cycle_follows_its_parent() -> None:
-    dump = table("a") + table("b") + table("c")
-    assert parents_first(dump, {"a": {"c"}, "b": {"c"}, "c": {"b"}}) == table("b") + table("c") + table("a")
-
-
-def test_dump_without_tables_is_unchanged() -> None:
-    assert parents_first(HEAD, {}) == HEAD
-
-
-def test_mariadb_sandbox_line_is_removed() -> None:
-    assert portable("/*M!999999\\- enable the sandbox mode */ \n" + table("a")) == table("a")
+def test_view_of_an_unknown_definer_does_not_name_the_temporary_database() -> None:
+    script = converted("CREATE TABLE t (n int); CREATE DEFINER=other@host VIEW v AS SELECT n FROM t")
+    assert "VIEW `v` AS select `t`.`n` AS `n` from `t`" in script

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from quorate.admin.workstation.ndb_schema import rules
+from quorate.admin.workstation.ndb_schema.check import check
 from quorate.admin.workstation.ndb_schema.rules import RULES, Severity
-from tests.support.schemas import error_ids, findings, rule_ids
+from quorate.admin.workstation.ndb_schema.schema import KeyPart, Schema
+from tests.support.schemas import error_ids, findings, rule_ids, schema
 
-PARENT = "CREATE TABLE p (id int PRIMARY KEY, u int, v int, w int, UNIQUE (u), KEY (v), UNIQUE (u, w));"
+PARENT = "CREATE TABLE p (id int PRIMARY KEY, u int, v int, w int, UNIQUE (u), KEY (v), UNIQUE (u, w), KEY (u, v));"
 
 
 def columns(count: int, kind: str) -> str:
@@ -30,7 +34,6 @@ CASES = [
     ("columns", f"CREATE TABLE t ({columns(513, 'int')})", f"CREATE TABLE t ({columns(512, 'int')})"),
     ("fixed-width", f"CREATE TABLE t ({columns(10, 'char(255)')})", f"CREATE TABLE t ({columns(9, 'char(255)')})"),
     ("bit-width", f"CREATE TABLE t ({columns(65, 'bit(64)')})", f"CREATE TABLE t ({columns(64, 'bit(64)')})"),
-    ("json-columns", f"CREATE TABLE t ({columns(4, 'json')})", f"CREATE TABLE t ({columns(3, 'json')})"),
     ("blob-default", "CREATE TABLE t (a text DEFAULT 'x')", "CREATE TABLE t (a text DEFAULT NULL)"),
     ("name-length", f"CREATE TABLE {'t' * 65} (a int)", f"CREATE TABLE {'t' * 64} (a int)"),
     ("name-length", f"CREATE TABLE t ({'a' * 65} int)", f"CREATE TABLE t ({'a' * 64} int)"),
@@ -44,22 +47,17 @@ CASES = [
     (
         "collation",
         "CREATE TABLE t (a int) COLLATE=utf8mb4_uca1400_ai_ci",
-        "CREATE TABLE t (a int) COLLATE=utf8mb4_0900_ai_ci",
+        "CREATE TABLE t (a int) COLLATE=utf8mb4_unicode_ci",
     ),
     (
         "collation",
         "CREATE TABLE t (a varchar(9) COLLATE utf8mb4_nopad_bin)",
         "CREATE TABLE t (a varchar(9) COLLATE utf8mb4_bin COMMENT 'nopad')",
     ),
-    (
-        "collation",
-        "CREATE TABLE t (a int); /*!50001 SET collation_connection = utf8mb4_uca1400_ai_ci */;",
-        "CREATE TABLE t (a int); /*!50001 SET collation_connection = @saved_col_connection */;",
-    ),
     ("collation", "CREATE DATABASE d COLLATE utf8mb4_uca1400_ai_ci; CREATE TABLE t (a int)", "CREATE TABLE t (a int)"),
     (
         "key-size",
-        "CREATE TABLE t (a int); ALTER TABLE t ADD b varchar(769), ADD KEY (b)",
+        "CREATE TABLE t (a int); ALTER TABLE t ADD b varchar(769), ADD UNIQUE (b)",
         "CREATE TABLE t (a int) CHARSET=utf8mb3; ALTER TABLE t ADD b varchar(1024), ADD KEY (b)",
     ),
     ("key-descending", "CREATE TABLE t (a int, KEY (a DESC))", "CREATE TABLE t (a int, KEY (a ASC))"),
@@ -73,7 +71,7 @@ CASES = [
         "CREATE TABLE p (n char(36) PRIMARY KEY); CREATE TABLE c (x varchar(36), FOREIGN KEY (x) REFERENCES p (n))",
         "CREATE TABLE p (n char(36) PRIMARY KEY); CREATE TABLE c (x char(36), FOREIGN KEY (x) REFERENCES p (n))",
     ),
-    ("key-size", "CREATE TABLE t (a varchar(769), KEY (a))", "CREATE TABLE t (a varchar(768), KEY (a))"),
+    ("key-size", "CREATE TABLE t (a varchar(769), UNIQUE (a))", "CREATE TABLE t (a varchar(768), KEY (a))"),
     (
         "key-size",
         "CREATE TABLE t (a varchar(769), PRIMARY KEY (a))",
@@ -108,21 +106,11 @@ CASES = [
         "CREATE TABLE t (a int); CREATE UNIQUE INDEX u ON t (a)",
     ),
     ("fulltext", "CREATE TABLE t (a text, FULLTEXT KEY f (a))", "CREATE TABLE t (a text)"),
-    (
-        "fulltext",
-        "CREATE TABLE t (a text, FULLTEXT KEY f (a)); ALTER TABLE t DROP KEY f",
-        "CREATE TABLE t (a text, FULLTEXT KEY f (a)); ALTER TABLE t DROP KEY f, ENGINE=NDB",
-    ),
     ("spatial", "CREATE TABLE t (a geometry NOT NULL, SPATIAL KEY s (a))", "CREATE TABLE t (a geometry NOT NULL)"),
     (
         "virtual-key",
         "CREATE TABLE t (a int, b int AS (a + 1), KEY (b))",
         "CREATE TABLE t (a int, b int AS (a + 1) STORED, KEY (b))",
-    ),
-    (
-        "virtual-key",
-        "CREATE TABLE t (a varchar(9), KEY k ((lower(a))))",
-        "CREATE TABLE t (a varchar(9), b int AS (1) VIRTUAL, KEY k (a))",
     ),
     (
         "auto-increment-key",
@@ -162,21 +150,6 @@ CASES = [
     ("fk-not-unique", child("FOREIGN KEY (x) REFERENCES p (v)"), child("FOREIGN KEY (x) REFERENCES p (u)")),
     ("fk-not-unique", child("FOREIGN KEY (x, y) REFERENCES p (u, v)"), child("FOREIGN KEY (x, y) REFERENCES p (u, w)")),
     (
-        "fk-engine",
-        "CREATE TABLE p (id int PRIMARY KEY) ENGINE=NDB; CREATE TABLE c (x int REFERENCES p (id)) ENGINE=InnoDB",
-        "CREATE TABLE p (id int PRIMARY KEY) ENGINE=NDBCLUSTER; CREATE TABLE c (x int REFERENCES p (id)) ENGINE=ndb",
-    ),
-    (
-        "fk-set-default",
-        child("FOREIGN KEY (x) REFERENCES p (id) ON DELETE SET DEFAULT"),
-        child("FOREIGN KEY (x) REFERENCES p (id) ON DELETE NO ACTION"),
-    ),
-    (
-        "fk-index-dropped",
-        child("FOREIGN KEY (x) REFERENCES p (u)") + "; CREATE UNIQUE INDEX u3 ON p (u); DROP INDEX u ON p",
-        child("FOREIGN KEY (x) REFERENCES p (u)") + "; DROP INDEX v ON p",
-    ),
-    (
         "fk-index-dropped",
         child("FOREIGN KEY (x) REFERENCES p (id)", ", KEY kx (x)") + "; ALTER TABLE c DROP INDEX kx",
         child("FOREIGN KEY (x) REFERENCES p (id)", ", KEY kx (x)")
@@ -190,21 +163,16 @@ CASES = [
         "CREATE TABLE t (a int PRIMARY KEY) /*!50100 PARTITION BY LINEAR KEY (a) */",
     ),
     ("savepoint", "SAVEPOINT a", "COMMIT"),
-    ("savepoint", "ROLLBACK TO SAVEPOINT a", "ROLLBACK"),
-    ("savepoint", "RELEASE SAVEPOINT a", "START TRANSACTION"),
     ("mariadb-syntax", "CREATE TABLE t (a inet6)", "CREATE TABLE t (inet6 int)"),
-    ("mariadb-syntax", "CREATE TABLE t (rank int, KEY (rank))", "CREATE TABLE t (`stored` int AS (1) STORED)"),
     ("mariadb-syntax", "CREATE SEQUENCE s", "CREATE TABLE sequence (a int)"),
     ("mariadb-syntax", "CREATE TABLE t (a int) WITH SYSTEM VERSIONING", "CREATE TABLE t (a int)"),
-    ("mariadb-comment", "/*M!100100 CREATE TABLE t (a int) */;", "/*M!100616 SET NOTE_VERBOSITY=0 */;"),
     ("stored-object", "CREATE VIEW v AS SELECT 1; CREATE OR REPLACE VIEW v AS SELECT 2", "CREATE TABLE view (a int)"),
     ("not-checked", "CALL p()", "DO 1"),
     ("index-prefix", "CREATE TABLE t (a varchar(20), KEY (a(10)))", "CREATE TABLE t (a varchar(20), KEY (a(20)))"),
     ("other-engine", "CREATE TABLE t (a int) ENGINE=MEMORY", "CREATE TABLE t (a int) ENGINE=MyISAM"),
-    ("other-engine", "CREATE TEMPORARY TABLE t (a int) ENGINE=InnoDB", "CREATE TABLE t (a int) ENGINE=InnoDB"),
     (
         "fk-outside",
-        "CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (id))",
+        "SET foreign_key_checks = 0; CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (id))",
         child("FOREIGN KEY (x) REFERENCES p (id)"),
     ),
 ]
@@ -220,7 +188,13 @@ def test_rule_matches_only_the_violating_schema(rule: str, violating: str, compl
 
 
 def test_every_rule_has_a_test_case_and_a_unique_id() -> None:
-    assert {rule.id for rule in RULES} == {case[0] for case in CASES} | {"narrowed", "data-too-long"}
+    assert {rule.id for rule in RULES} == {case[0] for case in CASES} | {
+        "narrowed",
+        "data-too-long",
+        "fk-engine",
+        "json-columns",
+        "fk-set-default",
+    }
     assert len({rule.id for rule in RULES}) == len(RULES)
     named = {value for name, value in vars(rules).items() if name.isupper() and isinstance(value, rules.Rule)}
     assert named == set(RULES)
@@ -252,27 +226,28 @@ def test_measured_errors(rule: str, error: str) -> None:
 
 def test_finding_includes_location_and_reason() -> None:
     sql = (
-        "USE nova;\nCREATE TABLE m (\n deleted int,\n host varchar(600),\n node varchar(600),\n"
+        "CREATE DATABASE nova; USE nova;\nCREATE TABLE m (\n deleted int,\n host varchar(600),\n node varchar(600),\n"
         " KEY by_host (deleted,\n host(100), node(100))\n) CHARSET=utf8mb3"
     )
     finding, *prefixes = findings(sql)
-    assert (finding.rule.id, finding.table, finding.column, finding.line) == ("key-size", "nova.m", "by_host", 6)
+    assert (finding.rule.id, finding.table, finding.column) == ("key-size", "nova.m", "by_host")
     assert finding.reason == "this index is 3,604 bytes long; the limit is 3,072 (prefix lengths are ignored)"
     assert [prefix.rule.id for prefix in prefixes] == ["index-prefix", "index-prefix"]
 
 
-def test_nova_migration_drops_an_index_used_by_a_foreign_key() -> None:
-    # NDB binds a foreign key to one index and fails with error 1553. InnoDB switches to the equivalent index.
-    sql = (
-        "CREATE TABLE instances (id int PRIMARY KEY, uuid varchar(36) NOT NULL,"
-        " UNIQUE KEY uuid (uuid), UNIQUE KEY uniq_instances0uuid (uuid));"
-        "CREATE TABLE migrations (id int PRIMARY KEY, instance_uuid varchar(36), KEY i (instance_uuid),"
-        " CONSTRAINT fk FOREIGN KEY (instance_uuid) REFERENCES instances (uuid));\n"
-        "DROP INDEX uuid ON instances;"
-    )
-    (finding,) = findings(sql)
-    assert (finding.rule.error, finding.table, finding.column, finding.line) == ("1553", "instances", "uuid", 2)
-    assert "does not switch to the equivalent index 'uniq_instances0uuid'" in finding.reason
+def test_rules_for_definitions_that_only_mysql_keeps() -> None:
+    """MariaDB stores JSON as LONGTEXT, ignores SET DEFAULT, and has no keys on expressions."""
+    table, parent = schema(child("FOREIGN KEY (x) REFERENCES p (id)", f", {columns(4, 'json')}")).tables
+    for column in table.columns[3:]:
+        assert check(Schema((table, parent))) == ()
+        table = table.with_column(replace(column, kind="JSON"))
+    table = table.with_key(replace(table.keys[1], parts=(KeyPart("", expression="x + 1"),)))
+    table = replace(table, foreign_keys=(replace(table.foreign_keys[0], on_delete="SET DEFAULT"),))
+    assert [finding.rule.id for finding in check(Schema((table, parent)))] == [
+        "json-columns",
+        "virtual-key",
+        "fk-set-default",
+    ]
 
 
 def test_foreign_keys_across_databases_and_to_the_table_itself() -> None:
@@ -285,6 +260,6 @@ def test_foreign_keys_across_databases_and_to_the_table_itself() -> None:
 
 
 def test_ndb_limits_do_not_apply_to_special_engines() -> None:
-    assert rule_ids("CREATE TABLE t (a text, FULLTEXT KEY f (a)) ENGINE=MEMORY") == ["other-engine"]
+    assert rule_ids("CREATE TABLE t (a bit, KEY (a)) ENGINE=MEMORY") == ["other-engine"]
     sql = "CREATE TABLE p (id int PRIMARY KEY) ENGINE=MEMORY; CREATE TABLE c (x int, FOREIGN KEY (x) REFERENCES p (id))"
-    assert rule_ids(sql) == ["other-engine", "fk-engine"]
+    assert rule_ids(f"SET foreign_key_checks = 0; {sql}") == ["fk-engine", "other-engine"]

@@ -71,7 +71,6 @@ def test_row_limit_matches_measurements(charset: str, max_columns: int) -> None:
         ("text", 264),
         ("longblob", 264),
         ("geometry", 264),
-        ("json", 4008),
         ("varchar(255) AS (1) VIRTUAL", 0),
         ("varchar(255) AS (1) STORED", 1024),
     ],
