@@ -6,7 +6,7 @@ create table if not exists user (
   procedures double precision default -1.5e-3, view dec(8,2) default .5, 2fa bool default true, größe middleint,
   a$b character varying(9) binary, comment long varchar, engine char(2) ascii, charset bit(3) default b'101',
   timestamp timestamp(3) null default current_timestamp(3) on update current_timestamp(3), date date default curdate(),
-  text text(70000), period float(30), vector set('a','b)c') charset latin1, first point, `odd``name; --` blob(10),
+  text text(70000), period float(30), `vector` set('a','b)c') charset latin1, first point, `odd``name; --` blob(10),
   end int, constraint primary key using btree (id), unique user (role),
   index date (date asc, timestamp desc) comment 'x', constraint begin check (view > 0)
 ) engine InnoDB, default character set = utf8mb4, comment 'ENGINE=MyISAM';
