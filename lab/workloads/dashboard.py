@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import http.client
 import itertools
 import re
 import time
@@ -11,8 +12,10 @@ from http.cookies import CookieError, SimpleCookie
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.cluster.clients import Endpoint, Login
-from quorate.lab.workloads.base import Call, LoadProfile
-from quorate.lab.workloads.http import Http, Reply
+from quorate.lab.workloads.base import Call, LoadProfile, Refused
+from quorate.lab.workloads.http import Http, Reply, UnexpectedStatus
+from quorate.lib.errors import Failed
+from quorate.lib.untrusted import printable
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
@@ -23,6 +26,8 @@ PORT = 80
 LOGIN, LOGOUT = "/horizon/auth/login/", "/horizon/auth/logout/"
 PROTECTED_PAGE = "/horizon/project/api_access/"
 """A cheap page that requires a login."""
+_FIRST_PAGE_TIMEOUT = 120
+_MAX_REDIRECTIONS = 5
 _CSRF_TOKEN = re.compile(r'name="csrfmiddlewaretoken" value="([^"]+)"')
 _REGION = re.compile(r'name="region" value="([^"]*)"')
 
@@ -44,7 +49,19 @@ class Dashboard:
         self._login = Login({}, "", {})
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
+        """Load the page after the login once, because it is too expensive for every operation.
+
+        Raises Failed if no endpoint serves it.
+        """
         self._login = cluster.api_login()
+        reasons = []
+        for endpoint in cluster.endpoints(self.service):
+            try:
+                self.open().load_first_page(endpoint, _FIRST_PAGE_TIMEOUT)
+                return
+            except (NotLoggedIn, Refused, UnexpectedStatus, OSError, ValueError, http.client.HTTPException) as error:
+                reasons.append(f"{endpoint.address}: {printable(str(error))}")
+        raise Failed(f"the page after Horizon's login does not load ({'; '.join(reasons)}). See Apache's error log")
 
     def open(self) -> DashboardSession:
         return DashboardSession(self._login)
@@ -67,6 +84,24 @@ class DashboardSession:
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         browser = _Browser(self._http, endpoint, time.monotonic() + timeout)
+        self._log_in(browser)
+        _expect_session(browser.request("GET", PROTECTED_PAGE), PROTECTED_PAGE)
+        browser.request("GET", LOGOUT).expect(200, 302)
+
+    def load_first_page(self, endpoint: Endpoint, timeout: float) -> None:
+        """Log in and follow the redirections, within *timeout* seconds. Raises NotLoggedIn if that page fails."""
+        browser = _Browser(self._http, endpoint, time.monotonic() + timeout)
+        reply = self._log_in(browser)
+        root = "/horizon" if endpoint.root is None else endpoint.root
+        for _ in range(_MAX_REDIRECTIONS):
+            path = urllib.parse.urlsplit(reply.header("Location")).path
+            reply = browser.request("GET", f"/horizon/{path.removeprefix(root).lstrip('/')}")
+            if not reply.header("Location"):
+                break
+        _expect_session(reply, path)
+        browser.request("GET", LOGOUT).expect(200, 302)
+
+    def _log_in(self, browser: _Browser) -> Reply:
         page = browser.request("GET", LOGIN).expect(200).body.decode("utf-8", "replace")
         csrf_token, region = _CSRF_TOKEN.search(page), _REGION.search(page)
         if csrf_token is None:
@@ -77,19 +112,22 @@ class DashboardSession:
             "username": self._login.user.get("name"),
             "password": self._login.password,
         }
-        if browser.request("POST", LOGIN, urllib.parse.urlencode(form)).status != 302:
+        reply = browser.request("POST", LOGIN, urllib.parse.urlencode(form))
+        if reply.status != 302:
             raise NotLoggedIn("the login was rejected")
-        protected = browser.request("GET", PROTECTED_PAGE)
-        # Without a session there is a redirection to the login page.
-        if protected.status != 200 or b"/auth/logout/" not in protected.body:
-            raise NotLoggedIn(f"status {protected.status} for {PROTECTED_PAGE}")
-        browser.request("GET", LOGOUT).expect(200, 302)
+        return reply
 
     def interrupt(self) -> None:
         self._http.interrupt()
 
     def close(self) -> None:
         self._http.close()
+
+
+def _expect_session(reply: Reply, path: str) -> None:
+    # Without a session there is a redirection to the login page.
+    if reply.status != 200 or b"/auth/logout/" not in reply.body:
+        raise NotLoggedIn(f"status {reply.status} for {path}")
 
 
 class _Browser:

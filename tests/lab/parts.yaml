@@ -101,6 +101,7 @@ ndb:
 deploy:
   - test_deploy.py::TestCloud::test_a_machine_with_data_is_refused_and_a_dry_run_changes_nothing
   - test_deploy.py::TestCloud::test_it_completes_after_being_killed_five_times
+  - test_deploy.py::TestCloud::test_every_panel_of_horizon_loads
   - test_deploy.py::TestCloud::test_a_second_run_changes_nothing_and_runs_cannot_overlap
   - test_deploy.py::TestCloud::test_slips_and_a_hostile_account_do_no_harm
   - test_deploy.py::TestCloud::test_a_galera_setting_restarts_only_galera
@@ -158,6 +159,7 @@ security:
   - test_tls_everywhere.py
 
 tools:
+  - test_horizon.py
   - test_doctor.py
   - test_foreign_schemas.py
   - test_loading.py

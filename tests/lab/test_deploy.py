@@ -15,8 +15,10 @@ from contextlib import suppress
 from subprocess import TimeoutExpired
 
 import pytest
+import yaml
 
 from quorate.lab import paths
+from tests.support.browser import check_horizon
 from tests.support.clients import ApiClient, QueueClient, SqlClient, under_load
 from tests.support.lab.release import RELEASE
 from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_machines
@@ -58,6 +60,12 @@ def changed(before: dict[str, str], after: dict[str, str]) -> tuple[str, ...]:
 
 def sql(machines: Machines, node: str, statement: str) -> str:
     return machines.lab.exec(node, ["mariadb", "-NB"], stdin=statement).out.strip()
+
+
+def horizon_panels(machines: Machines, user: str = "admin") -> list[str]:
+    """Open every panel as *user*, who has the administrator's password."""
+    lab, password = machines.lab, (machines.site / "secrets/admin-password").read_text().strip()
+    return check_horizon(lab.client, lab.layout.network, f"http://{NETWORK}10/horizon/", user, password)
 
 
 def assert_clean(machines: Machines) -> None:
@@ -109,6 +117,16 @@ class TestCloud:
         assert f"http://{NETWORK}10:8774/v2.1" in output
         assert f"Horizon is at http://{NETWORK}10:80/horizon/" in output
         assert_clean(machines)
+
+    def test_every_panel_of_horizon_loads(self, machines: Machines, client: ApiClient) -> None:
+        (readme,) = re.findall(r"^```yaml\n(nodes:.*?)^```", (paths.PROJECT / "README.md").read_text(), re.M | re.S)
+        assert yaml.safe_load(readme)["services"] == yaml.safe_load(guide_topology())["services"]
+        keystone = client.connect().identity
+        password = (machines.site / "secrets/admin-password").read_text().strip()
+        project, user = keystone.create_project(name="web"), keystone.create_user(name="web", password=password)
+        keystone.assign_project_role_to_user(project, user, keystone.find_role("member"))
+        assert "admin/flavors" in horizon_panels(machines)
+        assert "project/key_pairs" in horizon_panels(machines, "web")
 
     def test_a_second_run_changes_nothing_and_runs_cannot_overlap(self, machines: Machines) -> None:
         def state() -> object:
@@ -300,6 +318,7 @@ class TestCloud:
         assert "Install on n1, n2, n3: placement-api." in output
         assert client.connect().placement.post("/resource_providers", json={"name": "compute1"}).ok
         assert sql(machines, "n3", "SELECT name FROM placement.resource_providers") == "compute1"
+        assert "admin/hypervisors" in horizon_panels(machines)
         assert [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")] == others
         assert_clean(machines)
 

@@ -531,7 +531,11 @@ class Deployment:
                 return report, []
             services = [name for name in self._site.services if self._planner.is_managed(name)]
             use_endpoints = partial(self.identity.use_endpoints, services)
-            return report, self._pacemaker.retry("the endpoints to answer", use_endpoints, timeout)
+            endpoints = self._pacemaker.retry("the endpoints to answer", use_endpoints, timeout)
+        if "dashboard" in services:
+            with self._step("logging in to Horizon"):
+                self._pacemaker.retry("the page after Horizon's login to load", self.identity.use_dashboard, timeout)
+        return report, endpoints
 
 
 def _names(nodes: Collection[NodePlan]) -> str:

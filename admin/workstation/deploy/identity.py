@@ -21,6 +21,7 @@ from quorate.admin.workstation.nodeconfig.site import Location, Site
 from quorate.cib.topology.model import Node
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.scripts import read_script
 from quorate.lib.system.addresses import bracketed
 from quorate.lib.untrusted import printable
 
@@ -84,6 +85,26 @@ class Identity:
     def use_endpoints(self, services: Sequence[str]) -> list[str]:
         """Log in, send a request through each registered endpoint of *services*, and return those URLs."""
         return self._run(requests={api.type: api.request for name, api in projects.APIS.items() if name in services})
+
+    def use_dashboard(self) -> None:
+        """Log in to Horizon as ``admin`` at its users' URL, and load the page that follows.
+
+        A site with single sign-on has no login form, and says so with another ``probe_path``. Nothing is done then.
+        """
+        dashboard = self._site.services["dashboard"]
+        if not dashboard.parameters["probe_path"].endswith("/auth/login/"):
+            return
+        location = self._site.external_endpoint(dashboard)
+        request = {
+            "url": location.url,
+            "ca_file": location.ca_file or projects.ca_file(self._site),
+            "password": self._secrets.password(ADMIN_PASSWORD),
+        }
+        node = (*self._nodes(), self._site.topology.nodes[0])[0].name
+        argv = ["python3", "-I", "-c", read_script(__name__, "horizon_login.py")]
+        result = self._cluster.exec(node, argv, stdin=json.dumps(request), timeout=300, check=False)
+        if result.rc:
+            raise Failed(f"{node}: {result.last_line()}; see /var/log/apache2/error.log on the dashboard's nodes")
 
     def _nodes(self) -> list[Node]:
         hosts = self._site.services["keystone"].hosts

@@ -16,6 +16,7 @@ from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.cib.topology.tls import CA_FILE
 from quorate.cib.topology.workers import OSLO_OPTIONS
+from quorate.lib.scripts import read_script
 from quorate.lib.system.addresses import bracketed
 
 Sections = dict[str, dict[str, str]]
@@ -28,6 +29,7 @@ TRUSTEES = ("heat",)
 """The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
 # heat-engine starts only with these (heat.common.config.startup_sanity_check).
 _HEAT_KEY_LENGTHS = (16, 24, 32)
+_HORIZON_OVERRIDES = "openstack_dashboard.local.quorate_overrides"
 _WITHOUT_BROKER = ("keystone", "placement")
 # oslo.messaging ignores the options that it does not know. Debian 12's has only the first and the last.
 _QUORUM_QUEUES = {
@@ -385,11 +387,14 @@ def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secre
         "horizon.py",
         allowed_hosts=[*filter(None, names), *map(bracketed, addresses)],
         secret_key=secrets.password("horizon-secret-key"),
+        overrides=_HORIZON_OVERRIDES,
         keystone_url=url,
         ca_file=ca_file,
         behind_tls=bool(site.certificate) or (site.tls_everywhere and dashboard.uses_tls),
     )
     yield ConfigFile("/etc/openstack-dashboard/local_settings.d/_6000_quorate.py", content, "root", "www-data", 0o640)
+    module = f"/usr/lib/python3/dist-packages/{_HORIZON_OVERRIDES.replace('.', '/')}.py"
+    yield ConfigFile(module, read_script(__name__, "horizon_overrides.py").encode())
     keys = "/etc/apache2/quorate-tls" if site.tls_everywhere and dashboard.serves_our_certificate else ""
     content = render_template("apache.conf", keys=keys, workers=sizing.workers(site, dashboard, host.name, secrets))
     yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", content)

@@ -24,7 +24,7 @@ if os.geteuid() == 0:
     options.add_argument("--no-sandbox")
 options.set_capability("goog:loggingPrefs", {"performance": "ALL"})
 with webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver")) as browser:
-    browser.get(f"{URL}/auth/login/?next=/horizon/project/api_access/")
+    browser.get(f"{URL}/auth/login/")
     browser.find_element(By.NAME, "username").send_keys(auth["username"])
     browser.find_element(By.NAME, "password").send_keys(auth["password"] + "\n")
     WebDriverWait(browser, 120).until(lambda _: "/auth/login" not in browser.current_url)

@@ -13,12 +13,14 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.workstation.cluster import File
+from quorate.lab import layout
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import cloud
 from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.operations import active_nodes, await_state
+from tests.support.browser import check_horizon
 from tests.support.lab.sandbox import Sandbox
 
 # The first test also creates the lab.
@@ -114,6 +116,16 @@ def test_heat_creates_a_volume_without_the_node_of_cinder_volume(lab: Lab, works
         assert workstation.sh(f"openstack volume show -f value -c status {name} 2>/dev/null") == "available"
         workstation.sh(f"openstack stack delete --wait --yes {name}")
         assert name not in workstation.sh("openstack volume list")
+
+
+@pytest.mark.parametrize("admin", [True, False], ids=["admin", "member"])
+def test_every_panel_of_horizon_loads(lab: Lab, workstation: Sandbox, admin: bool) -> None:
+    auth = cloud.cloud_settings(lab, admin=admin, aliases=True)["auth"]
+    url, dns = "http://dashboard.cloud.test/horizon/", lab.layout.servers[layout.DNS]
+    image = workstation.container.attrs["Image"]
+    panels = check_horizon(lab.client, lab.layout.network, url, auth["username"], auth["password"], dns, image=image)
+    assert {"project/instances", "project/images", "project/routers"} <= set(panels)
+    assert ("admin/hypervisors" in panels) == admin
 
 
 def test_horizon_session_survives_its_node(lab: Lab, workstation: Sandbox) -> None:
