@@ -29,21 +29,28 @@ fencing: none
 services: {keystone: {}, nova-api: {}, dashboard: {}}
 config:
   openstack:
-    keystone: {identity: {password_hash_rounds: 4}}
+    keystone:
+      identity: {password_hash_rounds: 4}
+      database: {connection: "mysql+pymysql://test@127.0.0.1/keystone"}
     nova:
-      api_database: {connection: "sqlite:////var/lib/nova/api"}
-      database: {connection: "sqlite:////var/lib/nova/cell"}
+      api_database: {connection: "mysql+pymysql://test@127.0.0.1/api"}
+      database: {connection: "mysql+pymysql://test@127.0.0.1/cell"}
 """
 # The public endpoints do not resolve, like DNS aliases on a node that does not use their name server.
 SETUP = f"""
 sh /root/install.sh --replace-keys
 sed -i 's/^processes = .*/processes = 1/' /etc/keystone/*uwsgi.ini /etc/nova/*uwsgi.ini
+systemctl start mariadb
+mariadb -e 'CREATE USER test@localhost'
+for name in keystone api cell; do
+  mariadb -e "CREATE DATABASE $name CHARSET utf8; GRANT ALL ON $name.* TO test@localhost"
+done
 runuser -u keystone -- keystone-manage db_sync
 runuser -u keystone -- keystone-manage bootstrap --bootstrap-password '{PASSWORD}' --bootstrap-region-id regionOne \\
   --bootstrap-internal-url {SERVER}:5000/v3 --bootstrap-public-url http://identity.invalid/v3
 runuser -u nova -- nova-manage api_db sync
 runuser -u nova -- nova-manage db sync --local_cell
-runuser -u nova -- nova-manage cell_v2 map_cell0 --database_connection sqlite:////var/lib/nova/cell
+runuser -u nova -- nova-manage cell_v2 map_cell0 --database_connection mysql+pymysql://test@127.0.0.1/cell
 systemctl start keystone nova-api apache2
 curl -sSf --retry 60 --retry-delay 2 --retry-all-errors {SERVER}:5000/v3 {SERVER}:8774/
 """
