@@ -16,13 +16,13 @@ import urllib.request
 TIMEOUT = 60
 
 
-def read(opener, request):
+def read(opener: urllib.request.OpenerDirector, request: urllib.request.Request | str) -> tuple[str, str]:
     """Follow the redirections, and return the last URL and its page."""
     with opener.open(request, timeout=TIMEOUT) as response:
         return response.url, response.read().decode("utf-8", "replace")
 
 
-def login_page(opener, server):
+def login_page(opener: urllib.request.OpenerDirector, server: str) -> tuple[str, str]:
     """Like read(), for the login form. Debian's sites serve Horizon at either of two paths."""
     try:
         return read(opener, f"{server}/horizon/auth/login/")
@@ -32,7 +32,7 @@ def login_page(opener, server):
     return read(opener, f"{server}/auth/login/")
 
 
-def log_in(opener, server, password):
+def log_in(opener: urllib.request.OpenerDirector, server: str, password: str) -> None:
     """Exit unless the login leads to a page without an error message."""
     login, page = login_page(opener, server)
     if urllib.parse.urlsplit(login).hostname != urllib.parse.urlsplit(server).hostname:
@@ -40,8 +40,8 @@ def log_in(opener, server, password):
     form = {"username": "admin", "password": password, "domain": "Default", "auth_type": "credentials"}
     form |= {"region": "default", **dict(re.findall(r'name="(csrfmiddlewaretoken|region)" value="([^"]+)"', page))}
     url, page = read(opener, urllib.request.Request(login, urllib.parse.urlencode(form).encode(), {"Referer": login}))
-    # The scripts include templates for error messages.
-    page = re.sub(r"(?s)<script\b.*?</script>", "", page)
+    # Every page has templates for error messages, and a message for browsers without JavaScript.
+    page = re.sub(r"(?s)<(script|noscript)\b.*?</\1>", "", page)
     if alert := re.search(r'(?s)class="[^"]*\balert-danger\b[^>]*>(.*?)</div>', page):
         text = html.unescape(re.sub(r"<[^>]*>", " ", alert[1]))
         sys.exit(f"{url} shows '{' '.join(text.split())[:200]}'")
@@ -49,7 +49,7 @@ def log_in(opener, server, password):
         sys.exit(f"the login has led to {url} without a session")
 
 
-def main():
+def main() -> None:
     wanted = json.load(sys.stdin)
     try:
         context = ssl.create_default_context()

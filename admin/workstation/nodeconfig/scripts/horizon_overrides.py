@@ -5,6 +5,7 @@ registered, so links to them still resolve, and the compressed static files stay
 https://docs.openstack.org/horizon/latest/configuration/customizing.html#horizon-customization-module-overrides.
 """
 
+# mypy: disable-error-code="import-not-found, no-untyped-def, no-untyped-call"
 import horizon
 from django.urls import reverse
 from openstack_dashboard import views
