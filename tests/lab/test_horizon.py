@@ -26,6 +26,7 @@ SERVER = "http://127.0.0.1"
 TOPOLOGY = """
 nodes: [{name: n1, address: 127.0.0.1}]
 fencing: none
+workers: {default: 1}
 services: {keystone: {}, nova-api: {}, dashboard: {}}
 config:
   openstack:
@@ -39,7 +40,6 @@ config:
 # The public endpoints do not resolve, like DNS aliases on a node that does not use their name server.
 SETUP = f"""
 sh /root/install.sh --replace-keys
-sed -i 's/^processes = .*/processes = 1/' /etc/keystone/*uwsgi.ini /etc/nova/*uwsgi.ini
 systemctl start mariadb
 mariadb -e 'CREATE USER test@localhost'
 for name in keystone api cell; do

@@ -57,7 +57,7 @@ def crawl(browser, url, user, password):
     panels = []
     while True:
         # The panels of the user's settings appear in the menu only on their own pages.
-        paths = select(browser, "a.openstack-panel, .navbar a[href$='/settings/']", "pathname")
+        paths = select(browser, "a.openstack-panel, .navbar a[href$='/settings/']:not([href*='?'])", "pathname")
         offered = [path.removeprefix(urlsplit(url).path).strip("/") for path in paths]
         new = [panel for panel in dict.fromkeys(offered) if panel not in panels]
         if not new:
