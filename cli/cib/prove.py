@@ -63,7 +63,8 @@ _MAX_ACTIONS_SHOWN = 12
 @click.option("--time-limit", type=click.FloatRange(1), metavar="SECONDS", help="Start no new case after SECONDS.")
 @click.option("--json", "as_json", is_flag=True, help="Print the full result as JSON.")
 @click.option("--html", metavar="FILE", help="Also write a self-contained HTML report to FILE.")
-@click.option("-q", "--quiet", is_flag=True, help="Print only violations, unknown verdicts and the summary.")
+@click.option("--table", is_flag=True, help="Also print a table of all cases, with the instances that remain in each.")
+@click.option("-q", "--quiet", is_flag=True, help="Omit the progress bar, the assumptions and what was not checked.")
 @cluster_options
 def prove_command(
     file: str,
@@ -82,6 +83,7 @@ def prove_command(
     time_limit: float | None,
     as_json: bool,
     html: str | None,
+    table: bool,
     quiet: bool,
 ) -> int:
     """Simulate faults with Pacemaker's scheduler and check the availability invariants.
@@ -89,6 +91,7 @@ def prove_command(
     TOPOLOGY|CIB is a topology file, a CIB in XML or crmsh syntax, - for standard input, or "live". The faults are the
     loss of one or two nodes, a monitor failure and a failed start of each instance, network partitions, and random
     sequences of three events. Recovery from each fault is checked too. No cluster is needed or modified.
+    The output has an example of each violation, the cases that failed, and the conclusion.
 
     \b
     Examples:
@@ -126,7 +129,7 @@ def prove_command(
     if as_json:
         click.echo(json.dumps(report.document(proof), indent=2))
     else:
-        _print(proof, quiet)
+        _print(proof, table=table, quiet=quiet)
     return _EXIT_CODES[proof.verdict]
 
 
@@ -153,10 +156,11 @@ def _apply_overrides(
     )
 
 
-def _print(proof: Proof, quiet: bool) -> None:
+def _print(proof: Proof, *, table: bool, quiet: bool) -> None:
     console = Console(width=None if Console().is_terminal else 150, soft_wrap=True)
-    if not quiet:
+    if table:
         console.print(matrix(proof))
+    if not quiet:
         if waiting := ", ".join(proof.waiting_for_fencing):
             _print_line(console, f"not recovered while a lost node cannot be fenced: {waiting}", style="dim")
         for line in proof.assumptions:
@@ -167,6 +171,8 @@ def _print(proof: Proof, quiet: bool) -> None:
         _print_line(console, f"unknown: {line}", style="yellow")
     for example in proof.counterexamples:
         _print_example(console, example)
+    if not table and (failed := [str(result.case) for result in proof.results if result.verdict == INVALID]):
+        _print_line(console, f"failed cases: {'; '.join(failed)}", style="red")
     _print_line(
         console,
         f"{proof.name}: {report.summary(proof)}",

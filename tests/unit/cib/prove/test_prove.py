@@ -398,10 +398,13 @@ def test_command_output_and_exit_codes(small: str, tmp_path: Path) -> None:
     assert (result.return_value, result.exception) == (0, None)
     assert "all invariants hold in 2 cases" in result.stdout
     assert html.read_text().startswith("<!DOCTYPE html>")
+    assert "loss of n1" not in result.stdout
+    assert "loss of n1" in run(quorate_command, ["cib", "prove", str(good), "--only", "loss of n1", "--table"]).stdout
 
     result = run(
         quorate_command, ["cib", "prove", str(bad), "-q", "--only", "failure of galera on n1"], standalone_mode=False
     )
+    assert "failed cases: failure of galera on n1\n" in result.stdout
     assert result.return_value == 1
     assert "violated: undisturbed: healthy instance disrupted: restart keystone:1 on n2" in result.stdout
     assert "after failure of galera on n1" in result.stdout
