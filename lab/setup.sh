@@ -2,7 +2,8 @@
 # Prepare this host for the Quorate lab.
 #
 #   lab/setup.sh packages    install missing packages with apt, including any given as further arguments
-#   lab/setup.sh engine      also start the Docker engine if it is not running
+#   lab/setup.sh engine      also start the Docker engine if it is not running, and check that it can run a container
+#   lab/setup.sh only        install only the packages given as further arguments
 #
 # The script is idempotent and leaves existing installations unchanged.
 # If DOCKER_HOST is set, that engine is used and is never started or modified.
@@ -19,7 +20,8 @@ readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
 readonly LOCK=/run/quorate-setup.lock
 readonly APT_LOG=/var/log/quorate-setup.log
-readonly ENGINE_START_TIMEOUT=60 # seconds
+readonly ENGINE_START_TIMEOUT=30 # seconds
+readonly CONTAINER_TIMEOUT=40    # seconds
 readonly APT_LOCK_TIMEOUT=600    # seconds; a freshly booted host may be running unattended upgrades
 
 if [ "$(id -u)" = 0 ]; then LOG=/var/log/quorate-dockerd.log; else LOG=; fi
@@ -27,6 +29,7 @@ if [ "$(id -u)" = 0 ]; then LOG=/var/log/quorate-dockerd.log; else LOG=; fi
 log() { printf 'setup: %s\n' "$*"; }
 die() {
     printf 'setup: %s\n' "$*" >&2
+    [ "$COMMAND" != engine ] || log "'make demo' needs no Docker: it generates a CIB and simulates the loss of each node" >&2
     exit 3
 }
 
@@ -116,9 +119,9 @@ install_missing() {
         return
     fi
     # Only the installation runs as root, so that the tests leave no files of root in the checkout.
-    if [ "$(id -u)" != 0 ] && [ "$COMMAND" = packages ] && command -v sudo >/dev/null; then
+    if [ "$(id -u)" != 0 ] && [ "$COMMAND" != engine ] && command -v sudo >/dev/null; then
         log "packages: using sudo to install ${missing[*]}"
-        sudo bash "$0" packages "${missing[@]}" || die "could not install ${missing[*]}: install them as root"
+        sudo bash "$0" "$COMMAND" "${missing[@]}" || die "could not install ${missing[*]}: install them as root"
         return
     fi
     need_root "installing ${missing[*]}"
@@ -150,7 +153,7 @@ install_missing() {
     fi
 }
 
-# Send /_ping to Docker. Returns 0 if it responds, 1 if it is unreachable, and 2 if permission is denied.
+# Send /_ping to Docker. Returns 0 if it responds, 1 if it is unreachable, 2 if permission is denied, and 3 on a timeout.
 ping_engine() {
     python3 "$(dirname "$0")/scripts/ping_engine.py"
 }
@@ -175,7 +178,8 @@ last_log_lines() {
 }
 
 start_engine() {
-    local rc=0 pid waited
+    local rc=0 pid started errors
+    command -v python3 >/dev/null || install_missing python3
     ping_engine || rc=$?
     case $rc in
     0)
@@ -183,16 +187,19 @@ start_engine() {
         return
         ;;
     2) die "you have no permission to use the Docker engine at ${DOCKER_HOST:-unix://$SOCKET}: run as root or join the group 'docker'" ;;
+    3) die "the Docker engine at ${DOCKER_HOST:-unix://$SOCKET} does not answer in time: see its log, or restart it" ;;
     esac
     [ -z "${DOCKER_HOST:-}" ] || die "no Docker engine answers at DOCKER_HOST=$DOCKER_HOST: start it, or unset DOCKER_HOST"
     need_root "starting the Docker engine"
+    errors=$(unshare --mount --net true 2>&1) ||
+        die "Docker cannot run here, because root may not create namespaces ($errors): use a virtual machine or a privileged container"
     has_apt || require_programs dockerd iptables
     install_missing "${ENGINE_PACKAGES[@]}"
     # The tests and benchmarks run the client, which Debian 13's docker.io only recommends.
     command -v docker >/dev/null || install_missing docker-cli
     if [ -d /run/systemd/system ] && systemctl cat docker.service >/dev/null 2>&1; then
         log "engine: starting docker.service"
-        systemctl start docker.service || die "docker.service did not start: see journalctl -u docker"
+        timeout $ENGINE_START_TIMEOUT systemctl start docker.service || die "docker.service did not start: see journalctl -u docker"
     else
         remove_stale_pid_files
         log "engine: starting dockerd (log: $LOG)"
@@ -201,9 +208,10 @@ start_engine() {
         pid=$!
         disown "$pid"
     fi
-    for ((waited = 0; waited < ENGINE_START_TIMEOUT * 5; waited++)); do
+    started=$SECONDS
+    while ((SECONDS - started < ENGINE_START_TIMEOUT)); do
         if ping_engine; then
-            log "engine: ready after $((waited / 5)) s"
+            log "engine: ready after $((SECONDS - started)) s"
             return
         fi
         if [ -n "${pid:-}" ] && ! kill -0 "$pid" 2>/dev/null; then
@@ -216,7 +224,27 @@ start_engine() {
     die "the Docker engine did not answer within $ENGINE_START_TIMEOUT s"
 }
 
+# An engine can answer and still be unable to run the lab. Without this check, that shows only after the images are built.
+check_containers() {
+    local errors rc=0
+    if ! command -v docker >/dev/null; then
+        log "engine: not checking that containers start, because the docker command is not installed"
+        return
+    fi
+    errors=$(DOCKER_HOST=${DOCKER_HOST:-unix://$SOCKET} timeout --kill-after 3 $CONTAINER_TIMEOUT \
+        bash "$(dirname "$0")/scripts/try_container.sh" 2>&1 </dev/null) || rc=$?
+    case $rc in
+    0) ;;
+    124 | 137) die "the Docker engine did not run a container within $CONTAINER_TIMEOUT s: see its log, or restart it" ;;
+    *) die "the Docker engine cannot run a container with the privileges of a lab node: $errors" ;;
+    esac
+}
+
 case $COMMAND in
+only)
+    acquire_lock
+    install_missing "${@:2}"
+    ;;
 packages)
     has_apt || require_programs "${PROGRAMS[@]}"
     acquire_lock
@@ -225,11 +253,12 @@ packages)
 engine)
     has_apt || require_programs "${PROGRAMS[@]}"
     acquire_lock
-    install_missing "${PACKAGES[@]}"
     start_engine
+    check_containers
+    install_missing "${PACKAGES[@]}"
     ;;
 *)
-    echo "usage: ${0##*/} packages | engine" >&2
+    echo "usage: ${0##*/} packages [PACKAGE...] | only PACKAGE... | engine" >&2
     exit 2
     ;;
 esac

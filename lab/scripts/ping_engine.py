@@ -1,4 +1,4 @@
-"""Send /_ping to Docker. Exit with 0 if it responds, 1 if it is unreachable, and 2 if permission is denied."""
+"""Send /_ping to Docker. Exit codes: 0 it responds; 1 it is unreachable; 2 permission is denied; 3 it times out."""
 
 import os
 import socket
@@ -27,6 +27,8 @@ def main() -> None:
         sys.exit(0 if b" 200 " in sock.recv(64) else 1)
     except PermissionError:
         sys.exit(2)
+    except (TimeoutError, BlockingIOError):  # the latter if the backlog of a Unix socket is full
+        sys.exit(3)
     except (OSError, ValueError):
         sys.exit(1)
 
