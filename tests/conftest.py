@@ -7,6 +7,7 @@ import os
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.record.junit import Recorder
 from tests.support.lab.parts import PARTS
 
 # Use reproducible examples and no deadlines, because the test machine may be busy.
@@ -25,6 +26,10 @@ os.environ["PATH"] += ":/usr/sbin"
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--part", action="append", choices=list(PARTS), help="run this part of tests/lab/parts.yaml")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    Recorder.register(config)
 
 
 @pytest.fixture(autouse=True)
