@@ -40,6 +40,10 @@ INSTALLER = PYTHONPATH=.src $(PYTHON) -BSm quorate.admin.installer
 help: ## List the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 30
 
+.PHONY: demo
+demo: ## Without Docker: generate a CIB, load it with crmsh, verify it and simulate the loss of each node
+	@examples/demo.sh
+
 .PHONY: lab
 lab: engine $(VENV)/.installed ## Start the three-node lab, run the smoke scenarios and write an HTML report
 	$(UP)
@@ -67,7 +71,7 @@ soak: ## Run the rest: the full matrices, QEMU, Khepri, Tempest and random fault
 include tests/parts.mk
 
 .PHONY: check
-check: $(VENV)/.installed docs check-scripts ## Run ruff, shellcheck, erlc, mypy and the import checks, and build the documentation
+check: $(VENV)/.installed docs check-scripts ## Run ruff, shellcheck, erlc, mypy and the import checks, and check the documentation
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
@@ -89,8 +93,18 @@ coverage: packages $(VENV)/.installed ## Measure the branch coverage of the test
 	@echo "The lines are in build/coverage/html/index.html."
 
 .PHONY: docs
-docs: $(VENV)/.installed ## Build the documentation in build/docs and check its links
+docs: $(VENV)/.installed ## Check the documentation against the code, and build it in build/docs
+	$(BIN)/python -m tests.documentation.check
 	$(BIN)/mkdocs build --strict
+
+.PHONY: reference
+reference: $(VENV)/.installed ## Update the generated sections of the documentation
+	$(BIN)/python -m tests.documentation.generate
+
+.PHONY: test-record
+test-record: $(VENV)/.installed ## Add the JUnit files of test-all and soak to the test record (RESULTS)
+	$(BIN)/python -m tests.record.summary $(wildcard $(RESULTS)/*.xml)
+	$(BIN)/python -m tests.documentation.generate
 
 .PHONY: chaos
 chaos: engine $(VENV)/.installed ## Run fault scenarios under client load and write a report (SCENARIOS, REPORT)

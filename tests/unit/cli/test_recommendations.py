@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import ast
 import re
 from collections.abc import Iterator
@@ -12,9 +11,8 @@ from pathlib import Path
 import click
 import pytest
 
-from quorate.admin.commands import COMMANDS, load_command
-from quorate.agents.registry import AGENTS
 from quorate.cli.main import quorate_command
+from tests.documentation.commands import syntaxes
 
 ROOT = Path(__file__).parents[3]
 OPTION = re.compile(r"(?<![\w-])--[a-z][a-z0-9-]*")
@@ -63,32 +61,10 @@ SHOWN_BY = {
 """The commands to which an option refers if its message names none, by the first matching prefix of the file."""
 
 
-def click_commands(name: str, command: click.Command) -> Iterator[tuple[str, set[str]]]:
-    yield name, {"--help", *(option for each in command.params for option in (*each.opts, *each.secondary_opts))}
-    if isinstance(command, click.Group):
-        context = click.Context(command)
-        for word in command.list_commands(context):
-            child = command.get_command(context, word)
-            assert child
-            yield from click_commands(f"{name} {word}", child)
-
-
-def argparse_commands(name: str, parser: argparse.ArgumentParser) -> Iterator[tuple[str, set[str]]]:
-    yield name, set(parser._option_string_actions)
-    for action in parser._actions:
-        if isinstance(action, argparse._SubParsersAction):
-            for word, child in action.choices.items():
-                yield from argparse_commands(f"{name} {word}", child)
-
-
 @cache
 def commands() -> dict[str, set[str]]:
     """Return the options of every command and group, by its full name."""
-    found = dict(click_commands("quorate", quorate_command))
-    found["quorate agent run"] |= {f"--{each.name.replace('_', '-')}" for agent in AGENTS for each in agent.parameters}
-    for name in COMMANDS:
-        found.update(argparse_commands(name, load_command(name).argument_parser()))
-    return found
+    return {name: set(syntax.options) for name, syntax in syntaxes().items()}
 
 
 def texts(node: ast.AST, *, docstrings: bool) -> Iterator[tuple[int, str]]:

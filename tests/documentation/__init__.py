@@ -1,0 +1,1 @@
+"""Generate the reference pages, and check the documentation against the code."""
