@@ -23,7 +23,7 @@ is_ready() {
 
 quorate() { PYTHONPATH=.src $python -c 'from quorate.cli.main import main; main()' "$@"; }
 
-# crmsh exits if it cannot write its log, which belongs to root. The launcher starts it without the log.
+# For an ordinary user, crmsh exits even if it only edits a file, unless this launcher starts it.
 crm() {
     if [ "$(id -u)" = 0 ]; then command crm "$@"; else /usr/bin/python3 -I tests/support/cib/crm.py "$@"; fi
 }
