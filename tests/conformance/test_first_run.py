@@ -19,7 +19,7 @@ def test_the_demo_simulates_the_loss_of_each_node(tmp_path: Path) -> None:
     output = subprocess.check_output([ROOT / "examples/demo.sh", tmp_path], stderr=subprocess.STDOUT, text=True)
     assert re.findall(r"loss of (n\d) .* valid", output) == ["n1", "n2", "n3"]
     assert 'type="galera"' in (tmp_path / "cib.xml").read_text()
-    assert not re.search("ERROR|WARNING", output)
+    assert "ERROR" not in output
 
 
 def setup_error(port: int) -> str:

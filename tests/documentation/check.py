@@ -15,7 +15,7 @@ from tests.documentation.generate import GENERATORS, regenerated
 from tests.documentation.pages import GENERATED, INLINE, ROOT, anchors, pages, snippets
 
 PACKAGES = ("admin", "agents", "cib", "cli", "lab", "lib")
-FOREIGN_OPTIONS = ("--allow-downgrades", "--status", "--unfence", "--wsrep_sst_auth")
+FOREIGN_OPTIONS = ("--allow-downgrades", "--set-gtid-purged", "--status", "--unfence", "--wsrep_sst_auth")
 """Options of other programs that the documentation mentions without the program's name, and the code not at all."""
 _PROMPT = re.compile(r"^[\w@:~-]*[$#] (.*)", re.MULTILINE)
 _REFERENCE = re.compile(
