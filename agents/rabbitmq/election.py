@@ -21,6 +21,9 @@ if TYPE_CHECKING:
 
 Candidates = Mapping[str, Candidate]
 
+# Seconds for the node that has won UNPAUSE to load its tables, if another node could boot in its place.
+UNPAUSE_TURN = 45.0
+
 
 class StartAction(StrEnum):
     WAIT = "wait"
@@ -182,6 +185,27 @@ def elect_to_unpause(me: str, peers: tuple[str, ...], states: States) -> Decisio
     if first == me:
         return Decision(StartAction.UNPAUSE, f"{paused[0]} is paused and will resume when this node boots")
     return wait(f"{paused[0]} is paused and will resume when {first} boots")
+
+
+def review_unpause(me: str, peers: tuple[str, ...], states: States, elapsed: float, *, gave_way: bool) -> Decision:
+    """Decide for the winner of UNPAUSE, whose broker still has no tables *elapsed* seconds after it was spawned.
+
+    UNPAUSE keeps the other nodes waiting, and REJOIN lets them boot too. With WAIT, this node gives way: it must end
+    its broker, and then leave the election. *gave_way* says whether its previous turn ended like that.
+
+    Invariants:
+        Two nodes boot together only if a running broker can provide the tables.
+        A node gives way only to one that :func:`elect_to_unpause` then elects.
+        It never gives way twice in a row, because it may only be slow, and the other node may be the broken one.
+    """
+    others = {node: value for node, value in states.items() if node != me}
+    if running := [node for node in peers if others.get(node) == RUN]:
+        return Decision(StartAction.REJOIN, f"{running[0]} has resumed and can provide the Mnesia tables")
+    if elapsed > UNPAUSE_TURN and not gave_way and PAUSED in others.values():
+        for node in _candidates(others):
+            if elect_to_unpause(node, peers, others).action is StartAction.UNPAUSE:
+                return wait(f"{node} boots instead")
+    return Decision(StartAction.UNPAUSE, "no broker has resumed yet")
 
 
 def conflicting_peers(me: str, peers: tuple[str, ...], states: States, non_members: frozenset[str]) -> frozenset[str]:

@@ -614,6 +614,7 @@ class Start:
         resolver = boot.InDoubtResolver(self._me, coordinator.stopped_earlier, clock)
         khepri = self._data.uses_khepri()
         has_master_nodes = self._data.names_master_nodes()
+        gave_way = action is StartAction.UNPAUSE and self._begin_turn()
         while not self._deadline.passed() and self._startup.problem():
             log = self._boot_log()
             if boot.has_tables(log):
@@ -624,6 +625,8 @@ class Start:
             if action in USES_PEER_TABLES and self._record_first_collision(log):
                 return False
             states = coordinator.poll()
+            if action is StartAction.UNPAUSE:
+                action = self._review_unpause(states, clock.monotonic() - spawned_at, gave_way=gave_way)
             if coordinator.removed or (action is StartAction.REJOIN and not self._reconfirm_rejoin(states, log)):
                 return False
             if action in USES_OWN_TABLES and (request := resolver.poll(log, states)) != coordinator.published:
@@ -648,6 +651,24 @@ class Start:
                 raise OcfError(ERR_GENERIC, self._why_waiting(missing, timeout))
             clock.sleep(POLL_INTERVAL)
         return True
+
+    def _begin_turn(self) -> bool:
+        """Return whether this node gave way in its previous turn to unpause a broker, and forget that."""
+        gave_way = self._state.gave_way.exists()
+        self._state.gave_way.remove()
+        return gave_way
+
+    def _review_unpause(self, states: States, elapsed: float, *, gave_way: bool) -> StartAction:
+        """Return the action as which the boot continues. Raises OcfError to give way to another node."""
+        decision = election.review_unpause(self._me, self._peers, states, elapsed, gave_way=gave_way)
+        if decision.action is StartAction.WAIT:
+            self._state.gave_way.write()
+            reason = f"Broker has no tables after {elapsed:.0f} s, so {decision.reason}: check the RabbitMQ log"
+            raise OcfError(ERR_GENERIC, reason)
+        if decision.action is StartAction.REJOIN:
+            self._log.info(f"start: {decision}")
+            self._coordinator.publish(DATA)
+        return decision.action
 
     def _why_waiting(self, missing: tuple[str, ...], seconds: float) -> str:
         """Return the exit reason. It names ``quorate-recover`` if giving up the offline peers would end the wait."""

@@ -113,6 +113,12 @@ ABORTED_FOR = StateFile(
     lifetime="From the first start after an outage until the broker serves.",
     if_lost="One more start is aborted.",
 )
+GAVE_WAY = StateFile(
+    "{run}/{id}.gave-way",
+    purpose="This node has ended a slow boot, so that another could join a paused broker.",
+    lifetime="Until its next turn, which is not cut short, or until the broker serves.",
+    if_lost="The node gives way once more.",
+)
 REPLACING = StateFile(
     "{home}/quorate-{id}.replacing",
     purpose="The quorum queues whose member on this broker a monitor has begun to replace.",
@@ -286,6 +292,7 @@ class NodeState:
         self.candidates = marker(CANDIDATES)
         self.conflicts = marker(CONFLICTS)
         self.aborted_for = marker(ABORTED_FOR)
+        self.gave_way = marker(GAVE_WAY)
         self.replacing = marker(REPLACING)
         self.node_env = marker(NODE_ENV)
         self.background_boot = marker(BACKGROUND_BOOT)
@@ -340,6 +347,7 @@ class NodeState:
         """Discard what was recorded about the last outage. Call this only when the broker is serving."""
         # This goes first, because the sentinel lets the monitors run for as long as last_write exists.
         self.background_boot.remove()
+        self.gave_way.remove()
         for marker in (self.last_write, self.stopped_earlier, self.candidates, self.conflicts, self.aborted_for):
             marker.remove()
 

@@ -10,8 +10,14 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
-from quorate.agents.rabbitmq.election import StartAction, elect_after_outage, elect_without_absent
-from quorate.agents.rabbitmq.state import Candidate
+from quorate.agents.rabbitmq.election import (
+    StartAction,
+    elect_after_outage,
+    elect_to_unpause,
+    elect_without_absent,
+    review_unpause,
+)
+from quorate.agents.rabbitmq.state import FORM, PAUSED, Candidate
 
 PEERS = ("n1", "n2", "n3")
 ALL_NODES = frozenset(range(3))
@@ -236,3 +242,68 @@ def test_an_absent_broker_is_outdated_only_if_a_majority_saw_it_stop() -> None:
     witness = Candidate(2.0, stopped_earlier=frozenset({"n3"})).encode()
     assert elect_after_outage("n1", PEERS, {"n1": witness, "n2": witness}).action == StartAction.FORCE_BOOT
     assert elect_after_outage("n1", PEERS, {"n1": witness, "n2": Candidate(1.0).encode()}).action == StartAction.REJOIN
+
+
+# --- a paused broker
+
+START_TIMEOUT = 240
+# Seconds until a broker has its tables: a normal boot, a slow one, and one that never ends.
+BOOT_TIMES = st.sampled_from([10, 200, 10**6])
+
+
+class Unpausing(RuleBasedStateMachine):
+    """n2 is paused. Pacemaker starts n1 and n3 together, and again once both starts have failed."""
+
+    @initialize(data=st.data())
+    def begin(self, data: st.DataObject) -> None:
+        self.boot_times = {node: data.draw(BOOT_TIMES) for node in ("n1", "n3")}
+        self.saw_stop = {node: data.draw(st.frozensets(st.sampled_from(PEERS))) - {node} for node in self.boot_times}
+        self.gave_way: set[str] = set()
+        self.failed_rounds = 0
+
+    @rule(node=st.sampled_from(["n1", "n3"]), seconds=BOOT_TIMES)
+    def break_or_repair(self, node: str, seconds: int) -> None:
+        self.boot_times[node], self.failed_rounds = seconds, 0
+
+    @rule()
+    def start_both(self) -> None:
+        booted = self.run_starts()
+        if any("n2" in nodes for nodes in self.saw_stop.values()):
+            assert not booted, "a broker with outdated tables was resumed"
+            return
+        self.failed_rounds = 0 if booted else self.failed_rounds + 1
+        (first,) = self.winners(self.states())
+        if min(self.boot_times.values()) == 10 or self.boot_times[first] < START_TIMEOUT:
+            assert self.failed_rounds < 2
+
+    def states(self) -> dict[str, str]:
+        candidates = {node: Candidate(1.0, stopped_earlier=nodes).encode() for node, nodes in self.saw_stop.items()}
+        return {"n2": PAUSED, **candidates}
+
+    def winners(self, states: dict[str, str]) -> list[str]:
+        return [node for node in states if node != "n2" and elect_to_unpause(node, PEERS, states).action != "wait"]
+
+    def run_starts(self) -> bool:
+        states, now = self.states(), 0
+        while winners := self.winners(states):
+            (node,) = winners
+            states[node], gave_way = FORM, node in self.gave_way
+            self.gave_way.discard(node)
+            for elapsed in range(0, START_TIMEOUT - now, 10):
+                if elapsed >= self.boot_times[node]:
+                    return True
+                action = review_unpause(node, PEERS, states, elapsed, gave_way=gave_way).action
+                assert action != "rejoin", "all three brokers would boot together"
+                if action == "wait":
+                    break
+            else:
+                return False
+            now += elapsed
+            self.gave_way.add(node)
+            del states[node]
+            assert self.winners(states), "the boot was ended in vain"
+        return False
+
+
+TestUnpausing = Unpausing.TestCase
+TestUnpausing.settings = settings(max_examples=100, stateful_step_count=10)

@@ -28,7 +28,7 @@ from quorate.agents.rabbitmq.state import (
     NodeState,
     statuses_of,
 )
-from quorate.lib.rc import ERR_GENERIC, SUCCESS
+from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import AMQP_START, FakeCluster
 from tests.support.rabbit_node import RabbitNode, approve_start_without, publish_states
@@ -342,6 +342,34 @@ def test_other_node_waits_until_the_paused_broker_resumes(cluster: FakeCluster) 
     assert node.act("start", timeout=240) == (SUCCESS, "")
     assert 9 <= cluster.clock.now - started_at < 11
     assert FORM not in published_by(cluster, "n1")
+
+
+def with_endless_boot(cluster: FakeCluster) -> RabbitNode:
+    """Return the node that is elected to unpause n2, and never loads its tables."""
+    node = with_paused_peer(cluster, "rabbit@n1,rabbit@n2,rabbit@n3")
+    log = "/var/log/rabbitmq/rabbit@n1.log"
+    node.host.on_spawn = lambda process: node.host.files.put(log, "[info] boots\n" * (1 + len(node.host.spawned)))
+    return node
+
+
+def test_node_that_cannot_boot_gives_way_in_every_other_turn(cluster: FakeCluster) -> None:
+    node = with_endless_boot(cluster)
+    for gives_way in (True, False, True):
+        started_at = cluster.clock.now
+        rc, reason = node.act("start", timeout=240)
+        assert (rc, "n3 boots instead" in reason) == (ERR_GENERIC, gives_way)
+        assert (cluster.clock.now - started_at < 60) == gives_way
+        assert node.act("monitor")[0] == NOT_RUNNING, "its broker must not boot together with that of n3"
+        assert node.act("stop") == (SUCCESS, "")
+
+
+def test_node_that_cannot_boot_lets_the_others_join_a_resumed_broker(cluster: FakeCluster) -> None:
+    node, seen = with_endless_boot(cluster), []
+    cluster.clock.at(5, lambda: node.host.serve(("10.0.0.2", 5672), AMQP_START))
+    for seconds in (4, 7):
+        cluster.clock.at(seconds, lambda: seen.append(published_by(cluster, "n1")[-1]))
+    assert node.act("start", timeout=240)[0] == ERR_GENERIC
+    assert seen == [FORM, DATA]
 
 
 def with_failing_peer(cluster: FakeCluster) -> RabbitNode:
