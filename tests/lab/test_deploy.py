@@ -214,6 +214,18 @@ class TestCloud:
             assert f"\n  http://{url}" in machines.run("deploy", "--yes", "--allow-outage")
         assert_clean(machines)
 
+    def test_an_interrupted_move_of_the_front_end_is_taken_back(self, machines: Machines) -> None:
+        machines.deploy(guide_topology())
+        machines.describe(guide_topology().replace("keystone: 5000", "keystone: 5050"))
+        with machines.start("deploy", "--yes", "--allow-outage") as process:
+            assert process.stdout
+            has_moved = any(re.search("done +moving the endpoints", line) for line in process.stdout)
+            process.kill()
+        assert has_moved
+        machines.describe(guide_topology())
+        assert f"\n  http://{NETWORK}10:5000/v3" in machines.run("deploy", "--yes", "--allow-outage")
+        assert_clean(machines)
+
     def test_an_api_that_fails_on_every_node_is_repaired(self, machines: Machines) -> None:
         for node in THREE:
             machines.lab.exec(node, ["sed", "-i", "/^auth_url/s/:5000/:5999/", "/etc/nova/nova.conf.d/60-quorate.conf"])

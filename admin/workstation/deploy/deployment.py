@@ -395,10 +395,6 @@ class Deployment:
         # An interrupted run may have stopped the database already.
         if not plan.has_begun_outage:
             self._allow_plain_logins(plan)
-        if identity.internal_moves(plan.catalog):
-            # This is the last chance: a service that starts with the old catalog never becomes ready.
-            with self._step("moving the endpoints in Keystone"):
-                self.identity.register(applies=True, may_bypass=True)
         with self._step(f"stopping {', '.join(plan.outages)} on all nodes"):
             self._pacemaker.hold(plan.outages)
 
@@ -462,6 +458,7 @@ class Deployment:
         if plan.is_pending(markers.RUN) and failed_starts(self._pacemaker.status()):
             # The operator may have corrected the cause since the last run.
             self._pacemaker.clean_up()
+        self._move_endpoints(plan)
         self._pacemaker.release()
         markers.remove(self._cluster, self._cluster.nodes, [markers.STOP_EVERYWHERE + name for name in plan.outages])
         # The database may have been down until now.
@@ -474,6 +471,32 @@ class Deployment:
             with self._step(f"waiting for the services on {_names(plan.stopped)}"):
                 for node in plan.stopped:
                     self._pacemaker.wait_started(resources, node.name)
+
+    def _move_endpoints(self, plan: Plan) -> None:
+        """End the outage for all but Keystone's clients, and bring the catalog to the topology before they start.
+
+        A client keeps the URL that it first finds there. The plan after an interruption could not read the catalog,
+        which may then match either topology.
+        """
+        if not plan.outages or not self._planner.is_managed("keystone"):
+            return
+        live = self._pacemaker.cib()
+        keystone = configuration.primitive_of(live, "keystone")
+        if not (identity.internal_moves(plan.catalog) or (plan.has_begun_outage and keystone in plan.outages)):
+            return
+        names = (service.name for service in self._site.services.values() if service.project or service.is_http)
+        clients = {configuration.primitive_of(live, name) for name in names} - {keystone}
+        with self._step("starting Keystone before its clients"):
+            if held := clients.intersection(plan.outages):
+                self._pacemaker.hold(held)
+            else:
+                self._pacemaker.release()
+            self._pacemaker.wait_started({keystone, *(self._service_resources(plan.outages) - held)})
+        self._allow_plain_logins(plan)
+        with self._step("moving the endpoints in Keystone"):
+            if plan.is_pending(markers.PASSWORDS):
+                self._updates.accounts.create()
+            self._pacemaker.retry("Keystone to answer", partial(self.identity.register, applies=True, may_bypass=True))
 
     def _service_resources(self, present: Collection[str]) -> set[str]:
         names = (*self._site.services, "haproxy", "memcached", SENTINEL)

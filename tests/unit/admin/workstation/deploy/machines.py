@@ -86,6 +86,7 @@ class State:
     machines: dict[str, Machine]
     cib: str = ""
     accounts: dict[str, str] = field(default_factory=dict)
+    catalog: dict[str, str] = field(default_factory=dict)
     now: float = field(default=0.0, compare=False)
 
 
