@@ -165,7 +165,7 @@ class DnsAlias(Agent):
         Action("meta-data", 5),
     )
     # Without critical=false, Pacemaker could move a service in order to keep its alias running.
-    # No failure may ban an instance: if its node then lost quorum, Pacemaker 2.1.5 could not stop the service there.
+    # No failure may ban an instance, because its node would then stay unpublished although the service works.
     meta = (("critical", "false"), ("migration-threshold", "0"), ("notify", "true"))
 
     @property

@@ -178,6 +178,11 @@ class InvariantChecker:
             if (stall.task, stall.resource) not in known:
                 message = str(stall) if phase.quorate else f"without quorum, {stall}"
                 yield Violation(PROGRESS, stall.resource or stall.node, stall.node, message, index)
+        for stall in (stall for transition in phase.resumed for stall in transition.stalls):
+            if (stall.task, stall.resource) not in known:
+                known.add((stall.task, stall.resource))
+                message = f"without quorum and after an interrupted transition, {stall}"
+                yield Violation(PROGRESS, stall.resource or stall.node, stall.node, message, index)
 
     def _spare_nodes(self, service: str, phases: tuple[Phase, ...]) -> int:
         """Count the online nodes that may run *service*, and on which nothing that it requires has failed."""

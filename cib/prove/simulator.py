@@ -5,18 +5,22 @@ from __future__ import annotations
 import hashlib
 import threading
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
 
 from lxml import etree
 
 from quorate.cib.prove.cases import ERROR, Event, FailedStart, Failure, NodeLoss, Split
+from quorate.cib.prove.dependencies import members
 from quorate.cib.prove.instances import with_remote_nodes
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.query.cluster import CibView
+from quorate.cib.query.constraints import kind_of
 from quorate.cib.query.nvpairs import value
+from quorate.cib.query.placement import resource_edges
 from quorate.cib.query.resources import base_id
+from quorate.cib.scheduler.abort import undo
 from quorate.cib.scheduler.graph import TransitionGraph
 from quorate.cib.scheduler.result import ActiveInstance, Simulation
 from quorate.cib.scheduler.runner import (
@@ -64,6 +68,7 @@ class Phase:
         partition: The nodes on this side of a network partition; empty for other events.
         evicted: The node that the failed operation's ``on-fail`` has had fenced or put in standby.
         may_retry_forever: The start keeps failing on the same node, so the cluster is not required to settle.
+        resumed: Without quorum, the transitions that follow if the first one is interrupted between two stops.
     """
 
     label: str
@@ -76,6 +81,7 @@ class Phase:
     partition: frozenset[str] = frozenset()
     evicted: frozenset[str] = frozenset()
     may_retry_forever: bool = False
+    resumed: tuple[Simulation, ...] = ()
 
     @property
     def final(self) -> Simulation:
@@ -207,7 +213,7 @@ class FaultSimulator:
         transitions = self._scheduler.settle(
             state.after, [*(node_fail(node) for node in sorted(nodes)), quorum(quorate)]
         )
-        phase = Phase(label, state.last, transitions, lost=nodes, quorate=quorate)
+        phase = self._with_interruptions(state, Phase(label, state.last, transitions, lost=nodes, quorate=quorate))
         return (phase,), State(phase.final, phase.final.after, lost, state.failed)
 
     def _lose_remote(self, state: State, node: str, label: str) -> tuple[tuple[Phase, ...], State]:
@@ -295,7 +301,28 @@ class FaultSimulator:
         partition = event.side if others == frozenset(event.other) else event.other
         label = f"{event}: {' '.join(partition)}"
         phase = Phase(label, state.last, transitions, lost=others, quorate=quorate, partition=frozenset(partition))
-        return (phase,), State(phase.final, phase.final.after, others, state.failed)
+        return (self._with_interruptions(state, phase),), State(phase.final, phase.final.after, others, state.failed)
+
+    def _with_interruptions(self, state: State, phase: Phase) -> Phase:
+        """Return *phase* with ``resumed``. Any monitor result or node attribute can interrupt a transition.
+
+        The next one can stall although the first would not, because a clone is then active only on unclean nodes.
+        That needs a mandatory order, so only the stops of the resources in such orders are tried.
+        """
+        if phase.quorate or phase.final.stalls:
+            return phase
+        first = phase.transitions[0]
+        orders = (order for order in self._cib.orders if kind_of(order.element) == "Mandatory")
+        ends = {name for edge in resource_edges(self._cib, orders) for name in (edge.first, edge.then)}
+        ordered = {primitive for name in ends for primitive in members(self._cib, name)}
+        times = TransitionGraph(first.graph).finish_times()
+        stops = {action: time for action, time in times.items() if action[1] in ("stop", "demote")}
+        resumed: list[Simulation] = []
+        # After the last of these stops, no mandatory order is left to wait for.
+        for moment in sorted({time for action, time in stops.items() if action[0] in ordered})[:-1]:
+            interrupted = undo(first, parse(state.after), {action for action, time in stops.items() if time > moment})
+            resumed.append(self._scheduler.settle(interrupted.after)[-1])
+        return replace(phase, resumed=tuple(resumed))
 
 
 def _text(root: etree._Element) -> str:

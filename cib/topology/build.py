@@ -106,6 +106,8 @@ def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Or
             # orders are asymmetrical, because their inverses would form a loop when an instance restarts.
             yield Order(identifier, kind, top_ids[name], top, "start", "start", symmetrical=False)
             yield Order(f"{identifier}-stop", kind, top_ids[name], top, "start", "stop", symmetrical=False)
+        elif resource.alias_of:
+            yield from _alias_orders(resource, name, top_ids[name])
         elif resource.starts_at_once:
             # A start order would wait for an instance that is due to start on any node, and that waits for fencing.
             identifier = f"{resource.name}-stops-before-{name}"
@@ -117,6 +119,19 @@ def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Or
         yield Order(f"{name}-then-{resource.name}", "Optional", top_ids[name], top, "start", "start", symmetrical=False)
     for name in resource.before:
         yield Order(f"{resource.name}-then-{name}", kind, top, top_ids[name])
+
+
+def _alias_orders(alias: Resource, server: str, clone: str) -> Iterator[Order]:
+    """Order *alias* after the *clone* of *server*, without making the order of their stops mandatory.
+
+    On a node without quorum, such an order blocks the server's stop once the alias has stopped there: it then waits for
+    the alias on the lost nodes, which cannot be fenced (Pacemaker 2.1.5).
+    """
+    top = alias.top_id
+    yield Order(f"{server}-then-{alias.name}", "Mandatory", clone, top, "start", "start", symmetrical=False)
+    yield Order(f"{alias.name}-stops-before-{server}", "Optional", top, clone, "stop", "stop", symmetrical=False)
+    # With its inverse, this order makes a restart of the server restart the alias. No stop waits for either of them.
+    yield Order(f"{alias.name}-restarts-with-{server}", "Mandatory", clone, top, "stop", "start")
 
 
 def _resource_defaults(topology: Topology) -> Pairs:

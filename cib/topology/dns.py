@@ -1,6 +1,6 @@
 """Read ``frontend.dns``: round-robin names, each maintained by a clone of ``ocf:quorate:dns-alias``.
 
-An alias is colocated with the clone that accepts its clients, and has a mandatory order after it. A failure of that
+An alias is colocated with the clone that accepts its clients, and is ordered to restart with it. A failure of that
 clone's instance therefore withdraws the record before the restart. Nothing depends on an alias.
 """
 

@@ -169,7 +169,7 @@ def test_node_loss(lab: Lab) -> None:
 
 @pytest.mark.timeout(500)
 def test_quorum_loss(lab: Lab) -> None:
-    """Once its alias has stopped, a service waits for the fencing. See "Quorum is lost" in troubleshooting.md."""
+    """A service stops without waiting for the fencing, even if its alias has stopped in an earlier transition."""
 
     def runs(program: str) -> bool:
         return not lab.exec("n1", ["pidof", program], check=False).rc
@@ -187,11 +187,10 @@ def test_quorum_loss(lab: Lab) -> None:
         assert lab.exec("n1", ["mariadb", "-e", "CREATE DATABASE without_quorum"], check=False, timeout=60).rc
         assert lab.running() == ("n1",), "a node was fenced without quorum"
         print(report := lab.exec("n1", ["quorate-status"], check=False, timeout=60).out)
-        assert "keystone" in (placement(lab) or {}), "Pacemaker has been fixed: update the known limits"
+        wait_until("the back ends stop", lambda: not runs("mariadbd") and not runs("beam.smp"), 150)
         for node in ("n2", "n3"):
             assert f"stonith_admin --confirm {node}" in report
             lab.exec("n1", ["stonith_admin", "--confirm", node])
-        wait_until("the back ends stop", lambda: not runs("mariadbd") and not runs("beam.smp"), 150)
         await_placement(lab, result.active)
     finally:
         lab.exec("n1", ["crm_resource", "--clear", *alias])

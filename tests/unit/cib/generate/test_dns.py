@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import jsonschema
@@ -12,7 +13,7 @@ from quorate.admin.workstation.nodeconfig.dns import NAMED_CONF
 from quorate.admin.workstation.nodeconfig.output import render_to
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.scheduler.result import Simulation
-from quorate.cib.scheduler.runner import node_fail, node_up, op_failed, settle, simulate, steady_state
+from quorate.cib.scheduler.runner import node_fail, node_up, op_failed, quorum, settle, simulate, steady_state
 from quorate.cib.scheduler.verify import verify
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
@@ -90,6 +91,38 @@ def test_record_exists_only_while_the_server_runs(frontend: str, server: str) ->
         for transition in settle(running.after, [failure]):
             assert not transition.fenced
             assert {name for node in "abc" for name, _ in steps(transition, node)} <= {"dns-id"}
+
+
+def banned(cib: str, resource: str) -> str:
+    ban = f'<rsc_location id="ban" rsc="{resource}-clone" node="a" score="-INFINITY"/>'
+    return cib.replace("</constraints>", f"{ban}</constraints>")
+
+
+@pytest.mark.parametrize(
+    ("frontend", "server"),
+    slow_except([(LOCAL, "keystone"), (PROXIED, "haproxy"), (DIRECT, "keystone")], (LOCAL, "keystone")),
+)
+def test_alias_stops_first_but_never_blocks_the_server(frontend: str, server: str) -> None:
+    running = steady_state(render_cib(build(parse_topology(text(frontend))))).after
+    pair = '<instance_attributes id="new"><nvpair id="new-value" name="new" value="1"/></instance_attributes>'
+    reconfigured = re.sub(f'<primitive id="{server}"[^>]*>', rf"\g<0>{pair}", running)
+    for planned in (banned(running, server), reconfigured):
+        order = steps(simulate(planned), "a")
+        assert order.index(("dns-id", "stop")) < order.index((server, "stop"))
+
+    without_alias = simulate(banned(running, "dns-id")).after
+    isolated = settle(without_alias, [node_fail("b"), node_fail("c"), quorum(False)])[-1]
+    assert [instance.resource for instance in isolated.active if instance.node == "a"] == []
+
+
+def test_prove_finds_the_stall_that_a_plain_mandatory_order_causes(tmp_path: Path) -> None:
+    cib = render_cib(build(parse_topology(text(LOCAL))))
+    order = '<rsc_order id="plain" first="keystone-clone" then="dns-id-clone"/>'
+    plain = re.sub('<rsc_order id="dns-id-stops-before-keystone"[^>]*>', order, cib)
+    for version, stalls in ((cib, False), (plain, True)):
+        (tmp_path / "cib.xml").write_text(version)
+        code, output = run_cib("prove", "--only", "split b c | a", tmp_path / "cib.xml")
+        assert (code, "after an interrupted transition" in output) == (int(stalls), stalls), output
 
 
 @pytest.mark.slow

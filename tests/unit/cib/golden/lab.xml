@@ -279,11 +279,17 @@
       <rsc_order id="nova-api-then-dashboard" kind="Optional" first="nova-api-clone" then="dashboard-clone"/>
       <rsc_order id="haproxy-then-keystone" kind="Optional" first="haproxy-clone" then="keystone-clone"/>
       <rsc_order id="haproxy-then-nova-api" kind="Optional" first="haproxy-clone" then="nova-api-clone"/>
-      <rsc_order id="nova-api-then-dns-compute" kind="Mandatory" first="nova-api-clone" then="dns-compute-clone"/>
+      <rsc_order id="nova-api-then-dns-compute" kind="Mandatory" first="nova-api-clone" then="dns-compute-clone" first-action="start" then-action="start" symmetrical="false"/>
+      <rsc_order id="dns-compute-stops-before-nova-api" kind="Optional" first="dns-compute-clone" then="nova-api-clone" first-action="stop" then-action="stop" symmetrical="false"/>
+      <rsc_order id="dns-compute-restarts-with-nova-api" kind="Mandatory" first="nova-api-clone" then="dns-compute-clone" first-action="stop" then-action="start"/>
       <rsc_colocation id="dns-compute-with-nova-api" score="INFINITY" rsc="dns-compute-clone" with-rsc="nova-api-clone"/>
-      <rsc_order id="dashboard-then-dns-dashboard" kind="Mandatory" first="dashboard-clone" then="dns-dashboard-clone"/>
+      <rsc_order id="dashboard-then-dns-dashboard" kind="Mandatory" first="dashboard-clone" then="dns-dashboard-clone" first-action="start" then-action="start" symmetrical="false"/>
+      <rsc_order id="dns-dashboard-stops-before-dashboard" kind="Optional" first="dns-dashboard-clone" then="dashboard-clone" first-action="stop" then-action="stop" symmetrical="false"/>
+      <rsc_order id="dns-dashboard-restarts-with-dashboard" kind="Mandatory" first="dashboard-clone" then="dns-dashboard-clone" first-action="stop" then-action="start"/>
       <rsc_colocation id="dns-dashboard-with-dashboard" score="INFINITY" rsc="dns-dashboard-clone" with-rsc="dashboard-clone"/>
-      <rsc_order id="keystone-then-dns-identity" kind="Mandatory" first="keystone-clone" then="dns-identity-clone"/>
+      <rsc_order id="keystone-then-dns-identity" kind="Mandatory" first="keystone-clone" then="dns-identity-clone" first-action="start" then-action="start" symmetrical="false"/>
+      <rsc_order id="dns-identity-stops-before-keystone" kind="Optional" first="dns-identity-clone" then="keystone-clone" first-action="stop" then-action="stop" symmetrical="false"/>
+      <rsc_order id="dns-identity-restarts-with-keystone" kind="Mandatory" first="keystone-clone" then="dns-identity-clone" first-action="stop" then-action="start"/>
       <rsc_colocation id="dns-identity-with-keystone" score="INFINITY" rsc="dns-identity-clone" with-rsc="keystone-clone"/>
     </constraints>
     <rsc_defaults>
