@@ -625,8 +625,7 @@ class Start:
             if action in USES_PEER_TABLES and self._record_first_collision(log):
                 return False
             states = coordinator.poll()
-            if action is StartAction.UNPAUSE:
-                action = self._review_unpause(states, clock.monotonic() - spawned_at, gave_way=gave_way)
+            action = self._review_unpause(action, states, clock.monotonic() - spawned_at, gave_way=gave_way)
             if coordinator.removed or (action is StartAction.REJOIN and not self._reconfirm_rejoin(states, log)):
                 return False
             if action in USES_OWN_TABLES and (request := resolver.poll(log, states)) != coordinator.published:
@@ -658,8 +657,10 @@ class Start:
         self._state.gave_way.remove()
         return gave_way
 
-    def _review_unpause(self, states: States, elapsed: float, *, gave_way: bool) -> StartAction:
+    def _review_unpause(self, action: StartAction, states: States, elapsed: float, *, gave_way: bool) -> StartAction:
         """Return the action as which the boot continues. Raises OcfError to give way to another node."""
+        if action is not StartAction.UNPAUSE:
+            return action
         decision = election.review_unpause(self._me, self._peers, states, elapsed, gave_way=gave_way)
         if decision.action is StartAction.WAIT:
             self._state.gave_way.write()
