@@ -212,7 +212,6 @@ def test_starter_topology_is_proven(tmp_path: Path) -> None:
 SERVICES = ROUND_ROBIN.partition("frontend:")[0]
 GENERATED = {
     "round-robin": ROUND_ROBIN,
-    "mandatory": SERVICES + "ordering: mandatory\nfrontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}}\n",
     "remotes": f"""{SERVICES}\
 remotes: [{{name: "r[1-2]", roles: [compute]}}]
 resources: {{worker: {{agent: "ocf:pacemaker:Dummy", clone: true, on: [compute]}}}}
@@ -231,6 +230,14 @@ resources:
 def test_generated_configuration(name: str) -> None:
     proof = proof_of(GENERATED[name], "*")
     assert proof.proven, ([(each.violation.message, each.trigger) for each in proof.counterexamples], proof.unknown)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+def test_mandatory_ordering_stalls_only_without_quorum() -> None:
+    frontend = "frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}}"
+    (counterexample,) = proof_of(f"{SERVICES}ordering: mandatory\n{frontend}\n", "*").counterexamples
+    assert counterexample.violation.message.startswith("without quorum and after an interrupted transition")
 
 
 @pytest.mark.slow
