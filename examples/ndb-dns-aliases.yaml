@@ -43,7 +43,7 @@ services:
   nova-scheduler: {}
   nova-novncproxy: {}
   placement: {}
-  # Needs an image store that all controllers share (docs/guides/control-plane.md).
+  # Needs an image store that all controllers share (docs/reference/services.md).
   glance-api: {}
   neutron-api: {}
   neutron-rpc-server: {}

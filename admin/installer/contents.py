@@ -52,7 +52,7 @@ def system_files() -> Files:
     programs |= {f"usr/sbin/{name}": source["admin/node-command"] for name in COMMANDS}
     data = {
         LOGROTATE: source["admin/installer/logrotate.conf"],
-        # The SQLAlchemy plugin that `?plugin=quorate_ndb` selects (docs/guides/ndb-schemas.md).
+        # The SQLAlchemy plugin that `?plugin=quorate_ndb` selects (docs/guides/ndb.md).
         f"{site}/quorate_ndb.py": source["admin/workstation/ndb_schema/plugin.py"],
         f"{site}/quorate_ndb-1.dist-info/METADATA": _PLUGIN_METADATA,
         f"{site}/quorate_ndb-1.dist-info/entry_points.txt": _PLUGIN_ENTRY_POINTS,

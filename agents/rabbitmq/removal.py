@@ -133,7 +133,7 @@ def _shrink(broker: Broker, peer: str) -> list[dict[str, object]]:
     except ControlError as error:
         # RabbitMQ 3.10 prints this failure into the middle of its JSON, and logs the queue's name.
         if match := re.search(r"queue '(.*?)' in vhost .*no_more_servers_to_try", error.reason):
-            problem = f"Cannot join while quorum queue {match[1]} has no leader: see the RabbitMQ recovery guide"
+            problem = f"Cannot join while quorum queue {match[1]} has no leader: see the recovery guide"
             raise OcfError(ERR_GENERIC, problem) from None
         raise
 

@@ -158,7 +158,7 @@ def _restart_despite_reloadable(
         yield Risk(
             "restart-probed",
             f"{resource} was probed after it started, so Pacemaker 2.1.7 or later will restart it although the "
-            "parameter is reloadable; see docs/guides/change-cib.md for a workaround",
+            "parameter is reloadable; see docs/guides/cib.md for a workaround",
         )
 
 

@@ -15,7 +15,6 @@ from contextlib import suppress
 from subprocess import TimeoutExpired
 
 import pytest
-import yaml
 
 from quorate.lab import paths
 from tests.support.browser import check_horizon
@@ -119,8 +118,6 @@ class TestCloud:
         assert_clean(machines)
 
     def test_every_panel_of_horizon_loads(self, machines: Machines, client: ApiClient) -> None:
-        (readme,) = re.findall(r"^```yaml\n(nodes:.*?)^```", (paths.PROJECT / "README.md").read_text(), re.M | re.S)
-        assert yaml.safe_load(readme)["services"] == yaml.safe_load(guide_topology())["services"]
         keystone = client.connect().identity
         password = (machines.site / "secrets/admin-password").read_text().strip()
         project, user = keystone.create_project(name="web"), keystone.create_user(name="web", password=password)

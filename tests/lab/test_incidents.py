@@ -1,6 +1,6 @@
 """Incidents that operators report: configuration mistakes, damaged files, overload and power loss.
 
-docs/results/incidents.md has the outcomes. Run with ``-s`` to see what ``quorate status`` shows.
+Run with ``-s`` to see what ``quorate status`` shows.
 """
 
 from __future__ import annotations

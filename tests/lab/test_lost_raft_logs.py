@@ -39,7 +39,7 @@ def stale_leader(lab: Lab) -> Iterator[str]:
         assert (row["state"], len(row["online"])) == ("running", 3), "RabbitMQ should list the queue as healthy"
         yield row["leader"].partition("@")[2]
     finally:
-        # The remedy from docs/guides/rabbitmq-recovery.md: delete the queue, so that its clients redeclare it.
+        # The remedy from docs/guides/recovery.md: delete the queue, so that its clients redeclare it.
         lab.exec("n1", ["rabbitmqctl", "-q", "delete_queue", QUEUE], timeout=30)
 
 

@@ -98,7 +98,7 @@ def longest_gap(ops: list[Op]) -> float:
 
 @pytest.mark.timeout(1800)
 def test_migration_and_back_under_load(heartbeat_lab: Lab, tmp_path: Path) -> None:
-    """Run with ``-s`` to see the figures for docs/results/migration.md."""
+    """Run with ``-s`` to see the longest gap of each client."""
     migration = Migration(PacemakerShell(heartbeat_lab.layout.container("n1"), tmp_path))
     # The audits would report the intended changes to the CIB.
     scenario = Scenario(

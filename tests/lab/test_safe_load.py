@@ -1,4 +1,4 @@
-"""The load command of change-cib.md on a real Pacemaker: one running node, and two offline nodes in its CIB."""
+"""The load command of cib.md on a real Pacemaker: one running node, and two offline nodes in its CIB."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.support.cib.full_topology import RULE_BASED_DEFAULTS
 from tests.support.lab.pacemaker_shell import PacemakerShell, start_pacemaker
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-GUIDE = Path(__file__).parents[2] / "docs/guides/change-cib.md"
+GUIDE = Path(__file__).parents[2] / "docs/guides/cib.md"
 (LOAD,) = (line for line in GUIDE.read_text().splitlines() if line.startswith("quorate") and "configure load" in line)
 SETTLE = "crm_resource --wait --timeout=60s"
 

@@ -1,4 +1,4 @@
-"""The list of checks. To add one, declare a ``Check``, list it here, and describe it in docs/guides/doctor.md."""
+"""The list of checks. To add one, declare a ``Check``, and list it here and in docs/guides/troubleshooting.md."""
 
 from __future__ import annotations
 

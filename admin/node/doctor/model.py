@@ -109,7 +109,7 @@ class Report:
         return "unhealthy" if ERROR in severities else "unknown" if UNKNOWN in severities else "healthy"
 
     def as_json(self) -> str:
-        """Return the document that docs/guides/doctor.md describes. Facts are never included."""
+        """Return the document that docs/guides/troubleshooting.md describes. Facts are never included."""
         nodes = {node: {"checked": bool(source), "resources_from": source} for node, source in self.sources.items()}
         findings = [asdict(finding) for finding in self.findings]
         document = {"verdict": self.verdict, "compared": self.compared, "nodes": nodes, "findings": findings}

@@ -1,4 +1,4 @@
-"""Exercise each savepoint in Nova (see docs/guides/ndb-schemas.md). Run on a lab node as the nova user.
+"""Exercise each savepoint in Nova (see docs/guides/ndb.md). Run on a lab node as the nova user.
 
 Prints one word for each code path that works.
 """

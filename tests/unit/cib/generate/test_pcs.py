@@ -115,7 +115,7 @@ def test_update_as_xml_is_the_whole_cib(tmp_path: Path) -> None:
 @needs_pcs
 @pytest.mark.slow
 def test_guide_updates_a_cluster(tmp_path: Path) -> None:
-    live, script = cluster_in_use(tmp_path), commands("change-cib.md", "Use pcs instead of crmsh")
+    live, script = cluster_in_use(tmp_path), commands("cib.md", "Use pcs instead of crmsh")
     assert "CIB updated" in run(tmp_path, script)
     assert_updated(live.read_text())
     assert "nothing to push" in run(tmp_path, script)

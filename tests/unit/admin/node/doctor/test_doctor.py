@@ -250,5 +250,5 @@ def test_bad_input(arguments: list[object], code: int, capsys: pytest.CaptureFix
 
 
 def test_the_guide_describes_every_check() -> None:
-    guide = (paths.PROJECT / "docs/guides/doctor.md").read_text()
+    guide = (paths.PROJECT / "docs/guides/troubleshooting.md").read_text()
     assert [check.name for check in CHECKS if f"| `{check.name}` |" not in guide] == []
