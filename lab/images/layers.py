@@ -17,7 +17,7 @@ from typing import Any
 import docker
 import docker.errors
 
-from quorate.admin.installer import deb
+from quorate.admin.installer import contents, deb
 from quorate.admin.installer.tree import Files, digest, read_tree
 from quorate.admin.workstation.progress import Progress
 from quorate.lab import paths
@@ -30,7 +30,7 @@ IMAGE_LABEL = "quorate.image"
 """Label of every Quorate image; its value is the layer's name."""
 
 RELEASE_LABEL = "quorate.release"
-LAYERS = ("base", "stack", "data", "control", "dashboard", "system", "config", "node")
+LAYERS = ("base", "services", "system", "config", "node")
 """Layer names in build order. Each is built from ``dockerfiles/<layer>/Dockerfile`` on top of the previous one."""
 
 PROFILE_LAYERS = {"default": (), "cloud": ("cloud",), "full": ("cloud", "overlay")}
@@ -41,13 +41,11 @@ _MINIMAL_LAYERS = ("base", "system")
 _HYPERVISOR_LAYERS = (*_MINIMAL_LAYERS, "hypervisor")
 _COMPUTE_LAYERS = (*_STOCK_LAYERS, "compute", "node")
 _KHEPRI_RELEASE = 13
+_PACKAGES_SCRIPT = "admin/workstation/deploy/scripts/packages.sh"
 
 TITLES = {
     "base": "package sources",
-    "stack": "cluster stack",
-    "data": "rabbitmq and mariadb",
-    "control": "keystone and nova-api",
-    "dashboard": "dashboard",
+    "services": "Pacemaker, the back ends and OpenStack",
     "system": "systemd",
     "cloud": "nova, placement, glance and neutron",
     "overlay": "cinder, heat and ceilometer",
@@ -59,7 +57,7 @@ TITLES = {
     "node": "agents",
 }
 
-_MINUTES = {"base": 1, "stack": 1, "data": 1, "control": 2, "dashboard": 2, "system": 1, "cloud": 2, "overlay": 2}
+_MINUTES = {"base": 1, "services": 3, "cloud": 2, "overlay": 2}
 """Roughly how long the slow layers take to build on two cores."""
 
 _PRUNE_AGE = timedelta(hours=12)
@@ -253,6 +251,8 @@ def _inputs(name: str, sources: apt.Sources) -> Files:
     files = read_tree(paths.IMAGE / name)
     if name == "base":
         files |= _base_files(sources)
+    if name == "services":
+        files["packages.sh"] = ((contents.SOURCE / _PACKAGES_SCRIPT).read_bytes(), 0o755)
     if name == "node":
         files |= deb.sources()
     return files

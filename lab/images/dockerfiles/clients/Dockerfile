@@ -1,6 +1,6 @@
 # A user's workstation for the acceptance tests of the cloud profile. This layer is not part of any node image.
 ARG BASE
 FROM ${BASE}
-RUN apt-get -q update && apt-get -q -y install python3-openstackclient python3-heatclient \
+RUN /usr/lib/quorate-lab/packages '' install '' python3-openstackclient python3-heatclient \
       tempest chromium chromium-driver python3-selenium \
  && apt-get clean && rm -rf /var/lib/apt/lists/*

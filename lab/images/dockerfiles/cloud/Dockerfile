@@ -2,7 +2,7 @@
 # neither create databases nor register endpoints. Pacemaker starts the units. Only the hypervisor runs Open vSwitch.
 ARG BASE
 FROM ${BASE}
-RUN apt-get -q update && apt-get -q -y install nova-conductor nova-scheduler nova-consoleproxy placement-api glance-api \
+RUN /usr/lib/quorate-lab/packages '' install '' nova-conductor nova-scheduler nova-consoleproxy placement-api glance-api \
       neutron-api neutron-rpc-server openvswitch-switch python3-openvswitch \
  && rm -f /etc/systemd/system/*.wants/nova-* /etc/systemd/system/*.wants/placement-* \
       /etc/systemd/system/*.wants/glance-* /etc/systemd/system/*.wants/neutron-* \

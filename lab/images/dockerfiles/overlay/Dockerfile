@@ -1,7 +1,7 @@
 # Profile `full`: Cinder, Heat and Ceilometer. LVM's units are masked, because they would scan the host's devices.
 ARG BASE
 FROM ${BASE}
-RUN apt-get -q update && apt-get -q -y install cinder-api cinder-scheduler cinder-volume heat-api heat-engine \
+RUN /usr/lib/quorate-lab/packages '' install '' cinder-api cinder-scheduler cinder-volume heat-api heat-engine \
       ceilometer-agent-central ceilometer-agent-notification \
  && rm -f /etc/systemd/system/*.wants/cinder-* /etc/systemd/system/*.wants/heat-* \
       /etc/systemd/system/*.wants/ceilometer-* \

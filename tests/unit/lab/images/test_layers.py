@@ -109,3 +109,9 @@ def test_pruning_keeps_the_layers_of_other_profiles_but_not_outdated_ones(copied
     kept = layers.current_tags(12, SOURCES)
     assert [name for name, tag in built.items() if tag not in kept] == ["node"]
     assert all(any(tag.startswith(f"quorate/{name}-") for tag in kept) for name in ("clients", "compute"))
+
+
+def test_the_script_of_deploy_is_an_input_of_the_package_layers(copied: Path) -> None:
+    before = tags()
+    (copied / "admin/workstation/deploy/scripts/packages.sh").write_text("# changed")
+    assert changed(before) == ["services", "system", "config", "node"]
