@@ -45,12 +45,12 @@ demo: ## Without Docker: generate a CIB, load it with crmsh, verify it and simul
 	@examples/demo.sh
 
 .PHONY: lab
-lab: engine $(VENV)/.installed ## Start the three-node lab, run the smoke scenarios and write an HTML report
+lab: engine $(VENV)/.runtime ## Start the three-node lab, run the smoke scenarios and write an HTML report
 	$(UP)
 	$(QUORATE) chaos run $(if $(filter default,$(PROFILE)),smoke,cloud) --name $(LAB) --release $(RELEASE) --report $(REPORT)
 
 .PHONY: lab-down
-lab-down: $(VENV)/.installed ## Remove the lab: containers, network, state (images stay)
+lab-down: $(VENV)/.runtime ## Remove the lab: containers, network, state (images stay)
 	$(QUORATE) lab down --name $(LAB)
 
 .PHONY: test
@@ -107,7 +107,7 @@ test-record: $(VENV)/.installed ## Add the JUnit files of test-all and soak to t
 	$(BIN)/python -m tests.documentation.generate
 
 .PHONY: chaos
-chaos: engine $(VENV)/.installed ## Run fault scenarios under client load and write a report (SCENARIOS, REPORT)
+chaos: engine $(VENV)/.runtime ## Run fault scenarios under client load and write a report (SCENARIOS, REPORT)
 	$(QUORATE) chaos run $(SCENARIOS) --name $(LAB) --release $(RELEASE) $(if $(SUBNET),--subnet $(SUBNET)) --report $(REPORT)
 
 .PHONY: chaos-compare
@@ -142,16 +142,19 @@ packages: ## Install the missing Debian packages for `make test`, with sudo unle
 constraints: $(VENV)/.installed ## Pin the installed versions of the development environment in constraints.txt
 	$(BIN)/python -m pip freeze --exclude-editable >constraints.txt
 
+# .runtime stands for what the quorate command needs, and .installed for that and the development tools.
+$(VENV)/.installed: EXTRAS := [dev]
+$(VENV)/.runtime: EXTRAS :=
 # Debian's python3 cannot create a venv with pip until python3-venv is installed.
-$(VENV)/.installed: pyproject.toml constraints.txt
-	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || lab/setup.sh packages
-	@echo "setup: Python environment in $(VENV) (about a minute; the output is in $(VENV)/pip.log)"
+$(VENV)/.runtime $(VENV)/.installed: pyproject.toml constraints.txt
+	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || lab/setup.sh only python3-venv
+	@echo "setup: Python environment in $(VENV) (up to a minute; the output is in $(VENV)/pip.log)"
 # The lock serialises concurrent runs of make in this checkout.
 	@set -e; exec 9<pyproject.toml; flock 9; if [ $@ -nt pyproject.toml ] && [ $@ -nt constraints.txt ]; then exit; fi; \
 	  $(BIN)/python -m pip --version >/dev/null 2>&1 || $(PYTHON) -m venv --clear $(VENV); \
-	  $(BIN)/python -m pip install --disable-pip-version-check --constraint constraints.txt --editable '.[dev]' \
+	  $(BIN)/python -m pip install --disable-pip-version-check --constraint constraints.txt --editable '.$(EXTRAS)' \
 	    >$(VENV)/pip.log 2>&1 || { tail -n 15 $(VENV)/pip.log >&2; exit 1; }; \
-	  touch $@
+	  touch $(VENV)/.runtime $@
 
 .PHONY: install
 install: ## Install or upgrade the agents and node commands without a package (DESTDIR)

@@ -11,7 +11,7 @@ export PATH=$PATH:/usr/sbin
 # The CIB tools need few libraries, and Debian's packages install much faster than the development environment.
 packages=(crmsh pacemaker-cli-utils)
 python=.venv/bin/python
-if [ ! -e .venv/.installed ]; then
+if [ ! -e .venv/.runtime ] && [ ! -e .venv/.installed ]; then
     packages+=(python3-{click,jinja2,lxml,rich,yaml})
     python=/usr/bin/python3
 fi
