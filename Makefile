@@ -33,7 +33,9 @@ UNLESS_ROOT = $(if $(filter 0,$(shell id -u)),, and not root)
 export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
 export QUORATE_RELEASE = $(RELEASE)
+ifneq ($(MAKECMDGOALS),lab-images lab-packages)
 .NOTPARALLEL:
+endif
 INSTALLER = PYTHONPATH=.src $(PYTHON) -BSm quorate.admin.installer
 
 .PHONY: help
@@ -45,7 +47,7 @@ demo: ## Without Docker: generate a CIB, load it with crmsh, verify it and simul
 	@examples/demo.sh
 
 .PHONY: lab
-lab: engine $(VENV)/.runtime ## Start the three-node lab, run the smoke scenarios and write an HTML report
+lab: lab-setup ## Start the three-node lab, run the smoke scenarios and write an HTML report
 	$(UP)
 	$(QUORATE) chaos run $(if $(filter default,$(PROFILE)),smoke,cloud) --name $(LAB) --release $(RELEASE) --report $(REPORT)
 
@@ -133,6 +135,17 @@ prove: packages $(VENV)/.installed ## Simulate failures on every lab topology (P
 .PHONY: engine
 engine: ## Install the missing packages and start Docker if it is not running
 	@lab/setup.sh engine
+
+# Docker is installed beside the Python environment, and then the images are built beside the host's other packages.
+.PHONY: lab-setup lab-engine lab-images lab-packages
+lab-setup:
+	@$(MAKE) --no-print-directory --jobs=2 lab-images lab-packages && echo "setup: finished after $$SECONDS s"
+lab-engine:
+	@lab/setup.sh engine debootstrap ca-certificates && echo "setup: Docker is usable after $$SECONDS s"
+lab-images: lab-engine $(VENV)/.runtime
+	@$(BIN)/python -m quorate.cli.lab.images $(RELEASE)
+lab-packages: lab-engine
+	@lab/setup.sh packages
 
 .PHONY: packages
 packages: ## Install the missing Debian packages for `make test`, with sudo unless you are root

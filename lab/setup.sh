@@ -2,7 +2,8 @@
 # Prepare this host for the Quorate lab.
 #
 #   lab/setup.sh packages    install missing packages with apt, including any given as further arguments
-#   lab/setup.sh engine      also start the Docker engine if it is not running, and check that it can run a container
+#   lab/setup.sh engine      also start the Docker engine if it is not running, and check that it can run a container;
+#                            further arguments replace the list of packages
 #   lab/setup.sh only        install only the packages given as further arguments
 #
 # The script is idempotent and leaves existing installations unchanged.
@@ -25,6 +26,7 @@ readonly CONTAINER_TIMEOUT=40    # seconds
 readonly APT_LOCK_TIMEOUT=600    # seconds; a freshly booted host may be running unattended upgrades
 
 if [ "$(id -u)" = 0 ]; then LOG=/var/log/quorate-dockerd.log; else LOG=; fi
+lists_updated=
 
 log() { printf 'setup: %s\n' "$*"; }
 die() {
@@ -44,6 +46,8 @@ installed() {
 # apt can wait for the dpkg lock but not for the lock on its package lists, so retry here.
 update_lists() {
     local errors waited=0
+    [ -z "$lists_updated" ] || return 0
+    lists_updated=yes
     until errors=$(LC_ALL=C apt-get -q update 2>&1 >>$APT_LOG); do
         if [[ $errors != *"Could not get lock"* ]] || [ $waited -ge $APT_LOCK_TIMEOUT ]; then
             printf '%s\n' "$errors" >&2
@@ -255,10 +259,10 @@ engine)
     acquire_lock
     start_engine
     check_containers
-    install_missing "${PACKAGES[@]}"
+    if [ $# -gt 1 ]; then install_missing "${@:2}"; else install_missing "${PACKAGES[@]}"; fi
     ;;
 *)
-    echo "usage: ${0##*/} packages [PACKAGE...] | only PACKAGE... | engine" >&2
+    echo "usage: ${0##*/} packages [PACKAGE...] | only PACKAGE... | engine [PACKAGE...]" >&2
     exit 2
     ;;
 esac

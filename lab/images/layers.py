@@ -151,11 +151,17 @@ def ensure_hypervisor(client: docker.DockerClient, release: int = apt.DEFAULT_RE
     return _ensure_chain(client, _chain(_HYPERVISOR_LAYERS, release, sources), release, sources, Progress())
 
 
-def ensure_stock(client: docker.DockerClient, release: int = apt.DEFAULT_RELEASE, *, minimal: bool = False) -> str:
+def ensure_stock(
+    client: docker.DockerClient,
+    release: int = apt.DEFAULT_RELEASE,
+    progress: Progress | None = None,
+    *,
+    minimal: bool = False,
+) -> str:
     """Like :func:`ensure`, for a server without Quorate. Unless *minimal*, it has the services' packages."""
     sources = apt.machine_sources(release)
     names = _MINIMAL_LAYERS if minimal else _STOCK_LAYERS
-    return _ensure_chain(client, _chain(names, release, sources), release, sources, Progress())
+    return _ensure_chain(client, _chain(names, release, sources), release, sources, progress or Progress())
 
 
 def ensure_base(client: docker.DockerClient, release: int) -> str:
