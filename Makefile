@@ -48,8 +48,12 @@ demo: ## Without Docker: generate a CIB, load it with crmsh, verify it and simul
 
 .PHONY: lab
 lab: lab-setup ## Start the three-node lab, run the smoke scenarios and write an HTML report
+ifeq ($(PROFILE),default)
+	$(QUORATE) chaos run smoke --name $(LAB) --release $(RELEASE) --db $(DB) $(if $(SUBNET),--subnet $(SUBNET)) --report $(REPORT)
+else
 	$(UP)
-	$(QUORATE) chaos run $(if $(filter default,$(PROFILE)),smoke,cloud) --name $(LAB) --release $(RELEASE) --report $(REPORT)
+	$(QUORATE) chaos run cloud --name $(LAB) --release $(RELEASE) --report $(REPORT)
+endif
 
 .PHONY: lab-down
 lab-down: $(VENV)/.runtime ## Remove the lab: containers, network, state (images stay)
