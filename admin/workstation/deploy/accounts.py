@@ -77,8 +77,11 @@ class Accounts:
     def create(self) -> None:
         """Create the missing databases and accounts. Of the existing accounts, only those of the checks are reset."""
         # A server that has started may still be joining, or be waiting for its promotion.
-        self._pacemaker.wait("the database to accept the accounts", self._create_in_database)
-        self._pacemaker.wait("the broker to accept the account", self._create_in_broker)
+        attempts = {
+            "the database to accept the accounts": self._create_in_database,
+            "the broker to accept the account": self._create_in_broker,
+        }
+        call_each(lambda what: self._pacemaker.wait(what, attempts[what]), attempts)
 
     def _create_in_broker(self) -> list[str]:
         if hosts := self._hosts("rabbitmq"):
