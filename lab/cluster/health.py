@@ -5,6 +5,7 @@ from __future__ import annotations
 from quorate.lab.cluster import database, ndb
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.services import SERVICES
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed
 
 RECOVERY_TIMEOUT = 180.0
@@ -32,7 +33,8 @@ def health_problems(cluster: ClusterUnderTest) -> tuple[str, ...]:
         return ndb.health_problems(cluster)
     if unreachable or cluster.clone_of("galera") not in clones:
         return unreachable
-    return tuple(f"galera on {node} {problem}" for node in cluster.nodes if (problem := _galera_problem(cluster, node)))
+    by_node = call_each(lambda node: _galera_problem(cluster, node), cluster.nodes)
+    return tuple(f"galera on {node} {problem}" for node, problem in by_node.items() if problem)
 
 
 def _galera_problem(cluster: ClusterUnderTest, node: str) -> str:

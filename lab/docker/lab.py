@@ -10,8 +10,10 @@ from typing import TYPE_CHECKING
 
 import docker
 
+from quorate.admin.workstation.cluster_health import health_problems
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster.clients import RpcHost
+from quorate.lab.cluster.power import RUNNING
 from quorate.lab.cluster.secrets import CA_FILE, load_or_generate
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import containers, rpc_hosts, state
@@ -19,7 +21,7 @@ from quorate.lab.docker.machines import DockerMachines
 from quorate.lab.docker.remote import DockerRemote
 from quorate.lab.layout import layout_of, read_topology, state_dir
 from quorate.lab.profiles import profile_of
-from quorate.lib.errors import Problem
+from quorate.lib.errors import Failed, Problem
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
@@ -78,8 +80,16 @@ class Lab(ClusterUnderTest):
 
     def _running(self) -> Iterator[str]:
         """Yield the nodes that are powered on and not paused. Asking Docker is faster than running a command."""
-        by_node = self._docker.containers()
-        return (node for node in self.nodes if node in by_node and by_node[node].status == "running")
+        return (node for node in self.nodes if self._docker.state(node).status == RUNNING)
+
+    def health_problems(self) -> tuple[str, ...]:
+        """Read the CIB only if the status shows no problem, because polling takes CPU time from a recovery."""
+        try:
+            status = self.health()
+            listed = {instance.clone: 0 for instance in status.instances if instance.clone}
+            return health_problems(status, self.nodes, listed) or health_problems(status, self.nodes, self.clones())
+        except Failed as failure:
+            return (str(failure),)
 
     def log_tail(self, node: str, lines: int = 4) -> list[str]:
         """Return the last Pacemaker warnings and errors of *node*, or its console output if it is powered off."""
