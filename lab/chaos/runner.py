@@ -112,8 +112,24 @@ class _Run:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
         with ExitStack() as hosts:
             with self.progress.step("preparing tables, queues and users"):
-                self.recorders = [self._prepare(workload, hosts) for workload in loads]
+                self.recorders = self._prepare_all(loads, hosts)
             self._load_and_verify()
+
+    def _prepare_all(self, loads: Sequence[Workload], hosts: ExitStack) -> list[Recorder]:
+        """Start the clients' machines while the other workloads are prepared, and keep the order of *loads*."""
+        if not self.cluster.disposable:
+            # On a real cluster, the first workload that needs an account creates it.
+            return [self._prepare(workload, hosts) for workload in loads]
+        # One thread, because concurrent logins or changes of a schema would make a node look unready.
+        pool = ThreadPoolExecutor(1)
+        try:
+            local = {
+                load.name: pool.submit(self._prepare, load, hosts) for load in loads if not isinstance(load, Hosted)
+            }
+            hosted = {load.name: self._prepare(load, hosts) for load in loads if isinstance(load, Hosted)}
+            return [hosted.get(load.name) or local[load.name].result() for load in loads]
+        finally:
+            pool.shutdown(cancel_futures=True)
 
     def _prepare(self, workload: Workload, hosts: ExitStack) -> Recorder:
         workload.prepare(self.cluster)

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import threading
+from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass
 from types import SimpleNamespace
+from typing import Any
 from unittest.mock import Mock
 
 import pytest
@@ -56,3 +59,15 @@ def test_a_lasting_problem_ends_the_wait(monkeypatch: pytest.MonkeyPatch, action
     with pytest.raises(Failed, match=r"did not recover within \d+ s: stopped"):
         wait_for_recovery(host, monkeypatch)
     assert limit < host.now < limit + 10
+
+
+def test_hosts_start_while_the_other_workloads_are_prepared() -> None:
+    both = threading.Barrier(2, timeout=20)
+
+    def workload(name: str, **methods: Any) -> Any:
+        return SimpleNamespace(name=name, service=name, ops=Mock(), prepare=lambda _: both.wait(), **methods)
+
+    loads = [workload("rpc", hosts=lambda _: nullcontext(())), workload("sql")]
+    run = runner._Run(Mock(endpoints=lambda _: ()), Mock(), 1, Mock(), Mock(), Mock())
+    with ExitStack() as hosts:
+        assert [recorder.workload for recorder in run._prepare_all(loads, hosts)] == loads
