@@ -190,6 +190,7 @@ def run_(
     runs = [with_limits(scenario, **limits) for scenario in selected if scenario.name not in skipped]
     minutes = suite.estimate(runs, len(lab.nodes)) / 60
     console.print(f"Running {len(runs)} scenario(s), about {minutes:.0f} min; output in {folder}/")
+    progress = ConsoleProgress(console, step_log=folder / "steps.log")
     return _run(lab, _lab_restorer(lab, release, progress), runs, skipped, folder, seed, console, progress)
 
 
@@ -279,6 +280,7 @@ def _lab_restorer(lab: Lab, release: int, progress: ConsoleProgress) -> suite.Re
     from quorate.lab.docker.restore import LabRestorer
 
     def rebuild_lab() -> None:
+        progress.note("The lab is not healthy, and is being created again. The reason will be in steps.log.")
         text = state.topology_file(lab.name).read_text(encoding="utf-8")
         with_systemd = lab.has_systemd
         bringup.down(lab.name, lab.client)

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from quorate.lib.untrusted import printable
@@ -32,9 +33,13 @@ class Progress:
 
 
 class ConsoleProgress(Progress):
-    """Prints a line for each finished step, and shows a spinner with the elapsed time on a terminal."""
+    """Prints a line for each finished step, and shows a spinner with the elapsed time on a terminal.
 
-    def __init__(self, console: Console) -> None:
+    With *step_log*, those lines are appended to that file, and only the failed steps are printed.
+    """
+
+    def __init__(self, console: Console, step_log: Path | None = None) -> None:
+        self._step_log = step_log
         self._console = console
         self._update: Callable[[str], None] = _ignore_detail
 
@@ -44,7 +49,7 @@ class ConsoleProgress(Progress):
         from rich.progress import SpinnerColumn, TextColumn, TimeElapsedColumn
 
         started = time.monotonic()
-        outcome = "[red]failed[/red]"
+        outcome = "failed"
         columns = (SpinnerColumn(), TextColumn("{task.description}"), TimeElapsedColumn())
         live = self._console.is_terminal
         bar = Bar(*columns, console=self._console, transient=True, disable=not live)
@@ -55,13 +60,21 @@ class ConsoleProgress(Progress):
             bar.start()
         try:
             yield
-            outcome = "[green]done[/green]  "
+            outcome = "done"
         finally:
             if live:
                 bar.stop()
             self._update = outer
-            seconds = time.monotonic() - started
-            self._console.print(f"  {outcome}  {_escape(title)}  [dim]{seconds:.1f} s[/dim]", soft_wrap=True)
+            self._report(outcome, title, time.monotonic() - started)
+
+    def _report(self, outcome: str, title: str, seconds: float) -> None:
+        if self._step_log:
+            # A full disk must not replace the result of the step.
+            with suppress(OSError), self._step_log.open("a", encoding="utf-8") as log:
+                log.write(f"{time.strftime('%H:%M:%S')}  {outcome:6}  {printable(title)}  {seconds:.1f} s\n")
+        if outcome == "failed" or not self._step_log:
+            label = "[red]failed[/red]" if outcome == "failed" else "[green]done[/green]  "
+            self._console.print(f"  {label}  {_escape(title)}  [dim]{seconds:.1f} s[/dim]", soft_wrap=True)
 
     def detail(self, text: str) -> None:
         self._update(text)
