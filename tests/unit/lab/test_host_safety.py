@@ -89,5 +89,5 @@ def test_setup_lists_the_missing_programs_on_a_host_without_apt(tmp_path: Path) 
     result = subprocess.run(argv, env={"PATH": str(tmp_path)}, capture_output=True, text=True, check=False)
     assert result.returncode == 3
     message, _ = result.stderr.splitlines()
-    assert "xmllint curl ssh:" in message
+    assert "xmllint curl ssh" in message
     assert "python3" not in message
