@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import json
 import shutil
-import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,11 +19,11 @@ from quorate.admin.workstation.ndb_schema.convert import convert
 from quorate.admin.workstation.ndb_schema.live import alters
 from quorate.admin.workstation.ndb_schema.loading import loadable
 from quorate.admin.workstation.ndb_schema.schema import Schema
-from quorate.admin.workstation.ndb_schema.server import TIMEOUT, temporary_server
+from quorate.admin.workstation.ndb_schema.server import MAX_SIZE, TIMEOUT, max_text_bytes, temporary_server, too_large
 from quorate.admin.workstation.ndb_schema.sizes import BYTES_PER_CHARACTER
 from quorate.admin.workstation.nodeconfig import durable
 from quorate.cib.formats.files import refuse_overwriting, write_atomically
-from quorate.cib.formats.input_formats import decompress, is_compressed, read_bytes
+from quorate.cib.formats.input_formats import decompress, is_compressed
 from quorate.lib.errors import Failed, Inconclusive, Problem
 
 _EXIT_CODES = {"valid": 0, "invalid": Failed.exit_code, "unknown": Inconclusive.exit_code}
@@ -50,6 +49,14 @@ TIME_LIMIT = click.option(
     metavar="SECONDS",
     help="Time limit for loading the file.",
 )
+SIZE_LIMIT = click.option(
+    "--max-size",
+    type=click.IntRange(1, 2**20),
+    default=MAX_SIZE,
+    show_default=True,
+    metavar="MIB",
+    help="Limit for the temporary server's memory and files together. The file may have an eighth of this.",
+)
 
 
 @click.group()
@@ -62,9 +69,12 @@ def ndb() -> None:
 @CHARSET
 @SERVER
 @TIME_LIMIT
+@SIZE_LIMIT
 @click.option("--json", "as_json", is_flag=True, help="Print the findings as JSON on standard output.")
 @click.option("--differences", is_flag=True, help="Also list how NDB differs from InnoDB at run time.")
-def check_command(file: str, charset: str, server: str | None, timeout: int, as_json: bool, differences: bool) -> int:
+def check_command(
+    file: str, charset: str, server: str | None, timeout: int, max_size: int, as_json: bool, differences: bool
+) -> int:
     """Check the tables in FILE.sql for compatibility with NDB.
 
     The file is loaded into a temporary, unprivileged server without networking. Every table is then checked as if it
@@ -79,7 +89,7 @@ def check_command(file: str, charset: str, server: str | None, timeout: int, as_
     \b
     Exit codes: 0 compatible; 1 errors found; 2 bad input; 3 no server; 4 a statement was not checked.
     """
-    with _loaded(file, charset, server, timeout) as (schema, _):
+    with _loaded(file, charset, server, timeout, max_size) as (schema, _):
         findings = check(schema)
     if as_json:
         click.echo(json.dumps(report.as_json(file, schema, findings, differences=differences), indent=2))
@@ -93,6 +103,7 @@ def check_command(file: str, charset: str, server: str | None, timeout: int, as_
 @CHARSET
 @SERVER
 @TIME_LIMIT
+@SIZE_LIMIT
 @click.option("-o", "--output", metavar="FILE", help="Write atomically to FILE instead of standard output.")
 @click.option("--diff", "output_format", flag_value="diff", help="Print a unified diff and the reason for each change.")
 @click.option("--alter", "output_format", flag_value="alter", help="Print ALTER statements for a live database.")
@@ -107,6 +118,7 @@ def convert_command(
     charset: str,
     server: str | None,
     timeout: int,
+    max_size: int,
     output: str | None,
     output_format: str | None,
     small: bool,
@@ -129,7 +141,7 @@ def convert_command(
     Exit codes: 0 converted; 1 no safe conversion; 2 bad input; 3 no server; 4 a statement was not checked.
     """
     refuse_overwriting(output, file)
-    with _loaded(file, charset, server, timeout) as (schema, connection):
+    with _loaded(file, charset, server, timeout, max_size) as (schema, connection):
         conversion = convert(schema, connection, small=small)
         if conversion.refusals:
             for line in report.refusals(file, conversion.refusals):
@@ -210,11 +222,11 @@ def durable_command(accounts: tuple[str, ...]) -> None:
 
 
 @contextmanager
-def _loaded(file: str, charset: str, program: str | None, timeout: int) -> Iterator[tuple[Schema, Connection]]:
-    data = sys.stdin.buffer.read() if file == "-" else read_bytes(file)
-    if is_compressed(data):
-        data = decompress(data, file)
-    with temporary_server(program, charset, timeout) as server:
+def _loaded(
+    file: str, charset: str, program: str | None, timeout: int, max_size: int
+) -> Iterator[tuple[Schema, Connection]]:
+    data = _read(file, max_size)
+    with temporary_server(program, charset, timeout, max_size) as server:
         schema = server.load(data.removeprefix(codecs.BOM_UTF8), charset)
         if not schema.tables and report.verdict(schema.findings) != "invalid":
             if schema.findings:
@@ -222,6 +234,22 @@ def _loaded(file: str, charset: str, program: str | None, timeout: int) -> Itera
                 raise Problem(f"{file}:{finding.line}: no table could be read: {report.printable(finding.reason)}")
             raise Problem(f"{file}: the file defines no tables")
         yield schema, server.connection
+
+
+def _read(file: str, max_size: int) -> bytes:
+    limit, pieces = max_text_bytes(max_size), bytearray()
+    try:
+        with click.open_file(file, "rb") as stream:
+            while len(pieces) <= limit and (piece := stream.read(2**20)):
+                pieces += piece
+    except OSError as error:
+        raise Problem(f"{file}: cannot be read: {error.strerror}") from None
+    data = bytes(pieces)
+    if len(data) <= limit and is_compressed(data):
+        data = decompress(data, file)
+    if len(data) > limit:
+        raise too_large(max_size)
+    return data
 
 
 def _print(text: str) -> None:

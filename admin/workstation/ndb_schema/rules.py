@@ -88,6 +88,7 @@ STORED_OBJECT = _warning("stored-object", "", _MANUAL, "a view, trigger, routine
 INDEX_PREFIX = _warning("index-prefix", "", _MEASURED, "a prefix index, which NDB extends to the full column")
 OTHER_ENGINE = _warning("other-engine", "", _MANUAL, "a table that keeps its engine and is not replicated")
 FK_OUTSIDE = _warning("fk-outside", "", _MANUAL, "a foreign key to a table that is not defined in the file")
+OMITTED_CLAUSE = _warning("omitted-clause", "", _MANUAL, "a clause that `convert` leaves out, such as TABLESPACE")
 
 RULES = (
     *(ROW_SIZE, COLUMNS, FIXED_WIDTH, BIT_WIDTH, JSON_COLUMNS, BLOB_DEFAULT, NAME_LENGTH),
@@ -96,7 +97,7 @@ RULES = (
     *(AUTO_INCREMENT_KEY, AUTO_INCREMENT_PRIMARY),
     *(FK_UPDATE_CASCADE, FK_CASCADE_BLOB, FK_NOT_UNIQUE, FK_WIDTH, FK_ENGINE, FK_SET_DEFAULT, FK_INDEX_DROPPED),
     *(TEMPORARY, PARTITIONS, SAVEPOINT, MARIADB_SYNTAX, DATA_TOO_LONG, NOT_CHECKED),
-    *(INDEX_PREFIX, OTHER_ENGINE, FK_OUTSIDE, NARROWED, STORED_OBJECT),
+    *(INDEX_PREFIX, OTHER_ENGINE, FK_OUTSIDE, NARROWED, STORED_OBJECT, OMITTED_CLAUSE),
 )
 
 
@@ -110,6 +111,6 @@ class Finding:
     """The affected column, key or foreign key. Empty if the finding concerns the whole table."""
     reason: str
     line: int = 0
-    """The line of a statement that the server rejected. 0 for all other findings."""
+    """The line of a statement that the server rejected, or where an omitted clause first occurs. Otherwise 0."""
     fix: str = ""
     """What a conversion does about it, if that is a plain replacement that does not depend on the table."""

@@ -11,6 +11,7 @@ import pwd
 import re
 import secrets
 import shutil
+import signal
 import subprocess
 import tempfile
 import time
@@ -18,10 +19,12 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from importlib.resources import files
+from itertools import islice
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 from quorate.admin.workstation.ndb_schema import rules
+from quorate.admin.workstation.ndb_schema.clauses import with_hidden_clauses
 from quorate.admin.workstation.ndb_schema.connection import Connection, quoted
 from quorate.admin.workstation.ndb_schema.engines import is_ndb
 from quorate.admin.workstation.ndb_schema.inspection import inspect
@@ -31,6 +34,11 @@ from quorate.lib.errors import Failed, Inconclusive, Unavailable
 
 TIMEOUT = 600
 """The default limit in seconds for loading a file, and for each query."""
+MAX_SIZE = 4096
+"""The default limit in MiB for the server's memory and files together. It is checked twice a second."""
+_TEXT_SHARE = 8
+"""This process holds several copies of a file or of an answer, so each may have only an eighth of that limit."""
+_MAX_REJECTIONS = 10_000
 _START_TIMEOUT = 120
 _DATABASE = "quorate_input"
 _SYSTEM_DATABASES = ("information_schema", "mysql", "performance_schema", "sys", "ndbinfo")
@@ -82,6 +90,7 @@ class Server:
     client: str
     process: dict[str, Any]
     timeout: float
+    max_size: int
 
     @property
     def connection(self) -> Connection:
@@ -89,12 +98,14 @@ class Server:
         return Connection(self.execute, _DATABASE)
 
     def execute(self, statements: str) -> str:
-        """Return the client's batch output. Raises Failed, or Inconclusive after the timeout."""
-        done = self._run_client(statements.encode(errors="surrogateescape"), capture_output=True)
-        if done.returncode:
-            message = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
-            raise Failed(f"the temporary database server answered: {message}")
-        return done.stdout.decode(errors="surrogateescape")
+        """Return the client's batch output. Raises Failed, or Inconclusive if a limit is exceeded."""
+        with tempfile.TemporaryFile() as output:
+            done = self._run_client(statements.encode(errors="surrogateescape"), stdout=output, stderr=subprocess.PIPE)
+            if done.returncode:
+                message = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+                raise Failed(f"the temporary database server answered: {message}")
+            output.seek(0)
+            return output.read().decode(errors="surrogateescape")
 
     def load(self, sql: bytes, charset: str = "utf8mb4") -> Schema:
         """Replace the server's databases with the result of *sql*. Each rejected statement becomes a finding.
@@ -108,12 +119,12 @@ class Server:
             options = ("--force", "--show-warnings", "--unbuffered", _DATABASE)
             done = self._run_client(sql, *options, stdout=output, stderr=output)
             output.seek(0)
-            findings = list(dict.fromkeys(_rejections(output)))
+            findings = list(dict.fromkeys(islice(_rejections(output), _MAX_REJECTIONS)))
         if done.returncode and not findings:
             raise Failed(f"{self.client} ended with status {done.returncode} while loading the file")
         databases, after = self._state()
         findings += [_COUNTED[name] for name in after if after[name] != before[name]]
-        schema = inspect(self.connection, databases)
+        schema = with_hidden_clauses(inspect(self.connection, databases), sql, self.connection)
         return replace(schema, findings=(*findings, *schema.findings))
 
     def _state(self) -> tuple[list[str], dict[str, str]]:
@@ -125,13 +136,27 @@ class Server:
 
     def _run_client(self, sql: bytes, *options: str, **streams: Any) -> subprocess.CompletedProcess[bytes]:
         no_tls = "--skip-ssl" if _flavour(self.client) == "mariadb" else "--ssl-mode=DISABLED"
-        argv = [self.client, *_CLIENT_OPTIONS, no_tls, f"--socket={self.directory}/socket", *options]
+        argv = ["prlimit", "--core=0", f"--fsize={max_text_bytes(self.max_size)}", "--"]
+        argv += [self.client, *_CLIENT_OPTIONS, no_tls, f"--socket={self.directory}/socket", *options]
         try:
-            return subprocess.run(argv, input=sql, timeout=self.timeout, check=False, **self.process, **streams)
+            done = subprocess.run(argv, input=sql, timeout=self.timeout, check=False, **self.process, **streams)
         except subprocess.TimeoutExpired:
             raise Inconclusive(f"the statements did not finish in {self.timeout:g} s; raise --timeout") from None
         except OSError as error:
-            raise Unavailable(f"cannot run {self.client}: {error.strerror}") from None
+            raise Unavailable(f"cannot run {argv[0]}: {error.strerror}") from None
+        if done.returncode == -signal.SIGXFSZ:
+            raise too_large(self.max_size)
+        return done
+
+
+def max_text_bytes(max_size: int) -> int:
+    """Return the size of the largest file or answer that is read under a limit of *max_size* MiB."""
+    return max_size * 2**20 // _TEXT_SHARE
+
+
+def too_large(max_size: int) -> Inconclusive:
+    """Return the error for a file that exceeds the limit of *max_size* MiB."""
+    return Inconclusive(f"the file needs more than --max-size ({max_size} MiB); raise it, or use a dump without rows")
 
 
 def _rejections(output: Iterable[str]) -> Iterator[Finding]:
@@ -151,11 +176,12 @@ def _rejections(output: Iterable[str]) -> Iterator[Finding]:
 
 @contextmanager
 def temporary_server(
-    program: str | None = None, charset: str = "utf8mb4", timeout: float = TIMEOUT
+    program: str | None = None, charset: str = "utf8mb4", timeout: float = TIMEOUT, max_size: int = MAX_SIZE
 ) -> Iterator[Server]:
     """Run *program*, or else the installed mariadbd or mysqld. Raises Unavailable if it does not start.
 
     The server and its files are removed when the block or this process ends. *timeout* is in seconds.
+    If the server exceeds *max_size* MiB, it is killed, and the block's error becomes Inconclusive.
     """
     path = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/usr/libexec:/opt/mysql-cluster/bin"
     program = _find([program] if program else ["mariadbd", "mysqld"], path)
@@ -164,9 +190,9 @@ def temporary_server(
     client = _find([flavour, "mariadb"], path)
     with tempfile.TemporaryDirectory(prefix="quorate-ndb-") as name, tempfile.TemporaryFile() as log:
         directory = Path(name)
-        server = Server(directory, client, _prepare(directory, path), timeout)
+        server = Server(directory, client, _prepare(directory, path), timeout, max_size)
         argv = [
-            *("sh", f"{name}/temporary_server.sh", name, flavour, program),
+            *("sh", f"{name}/temporary_server.sh", name, str(max_size * 1024), flavour, program),
             *(f"--datadir={name}/data", f"--socket={name}/socket", f"--tmpdir={name}"),
             *(f"--secure-file-priv={name}/empty", f"--plugin-dir={name}/empty", f"--character-set-server={charset}"),
             *_SERVER_OPTIONS,
@@ -175,12 +201,21 @@ def temporary_server(
         with subprocess.Popen(
             argv, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True, **server.process
         ) as supervisor:
-            if not _wait_for_start(replace(server, timeout=_START_TIMEOUT), supervisor):
-                log.seek(0)
-                lines = log.read().decode(errors="replace").strip().splitlines() or ["no output"]
-                cause = next((line for line in lines if "[ERROR]" in line), lines[-1])
-                raise Unavailable(f"{program} did not start as an unprivileged user in {directory.parent}: {cause}")
-            yield server
+            try:
+                if not _wait_for_start(replace(server, timeout=_START_TIMEOUT), supervisor):
+                    lines = _last_lines(log) or ["no output"]
+                    cause = next((line for line in lines if "[ERROR]" in line), lines[-1])
+                    raise Unavailable(f"{program} did not start as an unprivileged user in {directory.parent}: {cause}")
+                yield server
+            except (Failed, Unavailable):
+                if "too large" in _last_lines(log):
+                    raise too_large(max_size) from None
+                raise
+
+
+def _last_lines(log: IO[bytes], size: int = 65536) -> list[str]:
+    start = max(0, os.fstat(log.fileno()).st_size - size)
+    return os.pread(log.fileno(), size, start).decode(errors="replace").strip().splitlines()
 
 
 def _flavour(program: str) -> str:

@@ -173,3 +173,7 @@ def test_durable_rejects_invalid_accounts(account: str) -> None:
     assert isinstance(result.exception, Problem)
     assert f"invalid account {account!r}" in str(result.exception)
     assert result.stdout == ""
+
+
+def test_endless_file_is_not_read_to_its_end() -> None:
+    assert "--max-size" in str(ndb("check", "/dev/zero", "--max-size", 8).exception)

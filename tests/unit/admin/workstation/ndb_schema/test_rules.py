@@ -194,6 +194,7 @@ def test_every_rule_has_a_test_case_and_a_unique_id() -> None:
         "fk-engine",
         "json-columns",
         "fk-set-default",
+        "omitted-clause",
     }
     assert len({rule.id for rule in RULES}) == len(RULES)
     named = {value for name, value in vars(rules).items() if name.isupper() and isinstance(value, rules.Rule)}

@@ -10,6 +10,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -121,6 +122,25 @@ def test_endless_statement_ends_with_the_server() -> None:
         own.load(b"SET max_statement_time = 0;\nDELIMITER //\nWHILE 1 DO DO SLEEP(1); END WHILE//")
     assert processes(own.directory) == []
     assert not own.directory.exists()
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "".join(f"SET @v{number} = REPEAT('x', 1e7);" for number in range(30)),
+        "CREATE TABLE t (a longblob) ENGINE=MyISAM SELECT REPEAT('x', 1e6) a FROM seq_1_to_300;",
+    ],
+    ids=["memory", "disk"],
+)
+def test_server_that_grows_too_large_is_removed(sql: str) -> None:
+    with pytest.raises(Inconclusive, match="--max-size"), temporary_server(max_size=300) as own:
+        own.load(f"{sql} DO SLEEP(60)".encode())
+    assert not own.directory.exists()
+
+
+def test_output_of_a_file_is_limited() -> None:
+    with pytest.raises(Inconclusive, match="--max-size"):
+        replace(server(), max_size=1).load(b"SELECT REPEAT('x', 1e6)")
 
 
 def test_server_and_its_files_do_not_outlive_a_killed_command(public: Path) -> None:
