@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 
 import click
@@ -31,7 +32,7 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
     """
     from quorate.admin.workstation.deploy.identification import is_for_other_nodes
     from quorate.admin.workstation.deploy.site_directory import SiteDirectory
-    from quorate.admin.workstation.nodeconfig.output import render_to
+    from quorate.admin.workstation.nodeconfig.output import PLAY, render_to
     from quorate.admin.workstation.nodeconfig.render import HYPERVISORS
     from quorate.cib.topology.reader import read_topology
     from quorate.lib.errors import Problem
@@ -49,7 +50,11 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
         click.echo(f"Generated in {Path(output, 'secrets')} (keep a backup): {', '.join(generated)}")
     count = sum(map(len, rendered.files.values()))
     nodes = len(rendered.files.keys() - {HYPERVISORS})
-    click.echo(f"Wrote {count} files for {nodes} node(s). Install them on each node with:")
+    click.echo(f"Wrote {count} files for {nodes} node(s). To install them and set up the cluster, run:")
+    options = [word for overlay in overlays for word in ("--overlay", overlay)]
+    click.echo(f"  {shlex.join(['quorate', 'deploy', topology, *options, '--site', output])}")
+    click.echo("Only if you do not use `quorate deploy`, install them on each node with:")
     click.echo(f"  ssh root@NODE sh -s < {Path(output, 'nodes/NODE/install.sh')}")
     if HYPERVISORS in rendered.files:
+        click.echo(f"When the cluster runs, use the play {Path(output, 'nodes', PLAY)} for the hypervisors, or:")
         click.echo(f"  ssh root@HYPERVISOR sh -s -- --any-host < {Path(output, 'nodes', HYPERVISORS, 'install.sh')}")
