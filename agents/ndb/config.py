@@ -134,6 +134,12 @@ def render(peers: Mapping[str, str], settings: Settings) -> str:
     for name, minimum in _MINIMUM_MS.items():
         if getattr(settings, name) < minimum:
             raise ValueError(f"{name} must be at least {minimum} ms, not {getattr(settings, name)}")
+    for name in ("data_memory", "transaction_memory"):
+        size = getattr(settings, name)
+        # NDB reads only the first letter of the unit (InitConfigFileParser::convertStringToUint64).
+        unit = size.lstrip("0123456789").strip()[:1]
+        if not size[:1].isdecimal() or unit.upper() not in ("", "K", "M", "G"):
+            raise ValueError(f"{name} must be a whole number with K, M or G, such as 512M, not '{size}'")
     tls = [(name, "true") for name in _TLS_SETTINGS.get(settings.tls, ())]
     defaults = [
         ("NoOfReplicas", str(replica_count(len(peers), settings.replicas))),

@@ -19,11 +19,13 @@ from quorate.lib.probes.haproxy import CHECK_USER
 
 UPGRADE_TIMEOUT = 120.0
 """Seconds for a database server to finish starting. The upgrade of its system tables takes about ten."""
+CLIENT_OPTIONS = ("--batch", "--binary-mode", "--local-infile=0")
+"""Root runs the client. With these, neither a server nor the SQL that it supplies can run a command or read a file."""
 
 
 def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str, client: str = "mariadb") -> str:
     """Run *statements* as root through the socket on *node*, and return the rows. Raises Failed."""
-    argv = [client, "--batch", "--skip-column-names", *options]
+    argv = [client, *CLIENT_OPTIONS, "--skip-column-names", *options]
     result = cluster.exec(node, argv, stdin=statements, timeout=300, check=False)
     if result.rc:
         # The lines above the last one quote the statement, which may contain a password.

@@ -73,5 +73,6 @@ def load(cluster: Cluster, node: str, tables: Mapping[str, str]) -> None:
     for database, sql in tables.items():
         statements = f"CREATE TABLE {_LOADING} (id INT PRIMARY KEY) ENGINE=NDB;\n{sql}\nDROP TABLE {_LOADING};\n"
         cluster.put(node, [File(_STATEMENTS, statements.encode(), mode=0o600)])
-        script = f'exec <{_STATEMENTS}; rm {_STATEMENTS}; exec mariadb --batch "$1"'
-        machines.run_to_completion(cluster, node, ["sh", "-c", script, "sh", database], f"loading {database} into NDB")
+        script = f'exec <{_STATEMENTS}; rm {_STATEMENTS}; exec mariadb "$@"'
+        command = ["sh", "-c", script, "sh", *accounts.CLIENT_OPTIONS, database]
+        machines.run_to_completion(cluster, node, command, f"loading {database} into NDB")

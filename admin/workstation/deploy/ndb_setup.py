@@ -5,12 +5,14 @@ Invariant: installed programs are never replaced, and only an empty directory is
 
 from __future__ import annotations
 
+import os.path
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Annotated, Literal
 
 import msgspec
+from lxml import etree
 
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import machines, shell
@@ -18,6 +20,7 @@ from quorate.admin.workstation.deploy.ndb_archive import HOW_TO_GET, Archive
 from quorate.admin.workstation.deploy.plan import NodePlan
 from quorate.admin.workstation.nodeconfig.site import Deployed, Site
 from quorate.agents.ndb.base import BIN_DIR
+from quorate.agents.ndb.config import DATA_DIR
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Problem
 
@@ -51,12 +54,17 @@ class MachineFacts(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class NdbSetup:
-    """MySQL Cluster on the nodes of *cluster*. If *site* does not have it, no node is contacted."""
+    """MySQL Cluster on the nodes of *cluster*. If *site* does not have it, no node is contacted.
+
+    Attributes:
+        warnings: What :meth:`plan` has found that does not prevent the change.
+    """
 
     def __init__(self, cluster: Cluster, site: Site) -> None:
         self._cluster = cluster
         self._site = site
         self._archive: Archive | None = None
+        self.warnings: tuple[str, ...] = ()
 
     def _services(self, node: str) -> list[Deployed]:
         names = [service.name for service in self._site.topology.services if service.name in _SERVICES]
@@ -70,9 +78,8 @@ class NdbSetup:
         hosts = [node.name for node in nodes if self._services(node.name)]
         if not hosts:
             return tuple(nodes)
-        path = self._site.config.ndb_archive
-        self._archive = Archive(path) if path else None
         facts = call_each(self._survey, hosts)
+        self._archive = self._open_archive(facts)
         planned = tuple(
             self._plan_node(node, facts[node.name], node.name in sql_nodes) if node.name in facts else node
             for node in nodes
@@ -83,6 +90,23 @@ class NdbSetup:
             for name in receivers:
                 _require_fit(name, facts[name], self._archive)
         return planned
+
+    def _open_archive(self, facts: Mapping[str, MachineFacts]) -> Archive | None:
+        """A missing file that no node needs must not block a repair, for example from another workstation."""
+        path = self._site.config.ndb_archive
+        if not path:
+            return None
+        installed = [node for node, machine in facts.items() if machine.has_prefix]
+        if not installed or os.path.exists(path):
+            return Archive(path)
+        missing = f"config.ndb-archive: {path} does not exist"
+        if lacking := [node for node in facts if node not in installed]:
+            raise _refusal(
+                f"{missing}, and is needed for {', '.join(lacking)}",
+                f"Restore that file, or copy {PREFIX} there from {installed[0]} with its links and modes",
+            )
+        self.warnings = (f"{missing}. The nodes keep their MySQL Cluster, but a new node would need that file",)
+        return None
 
     def _survey(self, node: str) -> MachineFacts:
         services = self._services(node)
@@ -97,7 +121,7 @@ class NdbSetup:
         if archive and facts.archive not in ("", archive.digest):
             raise _refusal(
                 f"config.ndb-archive: {node.name} has MySQL Cluster from another archive than {archive.path}",
-                f"Name the archive that was installed, or {_UPGRADE}",
+                f"Name the archive whose SHA-256 is in {PREFIX}/archive.sha256 there, or {_UPGRADE}",
             )
         installs = archive.version if archive and not facts.has_prefix else ""
         if installs and node.is_running and was_sql_node:
@@ -149,6 +173,24 @@ class NdbSetup:
                 options = filter(_INITIAL_OPTIONS.match, service.parameters["options"].split())
                 command = ["runuser", "-u", user, "--", *shell.command("ndb_initialize", datadir, binary, *options)]
                 machines.run_to_completion(self._cluster, node.name, command, f"initialising {datadir}")
+
+
+def require_same_data(live: etree._Element, target: etree._Element, running: Collection[str]) -> None:
+    """Raise Problem if the CIB *target* changes the directory of data nodes that are among the *running* primitives.
+
+    The agent's record that there has been data is beside the old directory, so it would create an empty cluster.
+    """
+    path = "configuration/resources//primitive[@type='ndb-data'][@id=$id]"
+    value = "string(instance_attributes/nvpair[@name='datadir']/@value)"
+    for resource in running:
+        primitives = [*live.xpath(path, id=resource), *target.xpath(path, id=resource)]
+        directories = [os.path.normpath(primitive.xpath(value) or DATA_DIR) for primitive in primitives]
+        if len(set(directories)) > 1:
+            old, new = directories
+            raise _refusal(
+                f"services.ndb-data.parameters.datadir: the data in {old} would not follow to {new}",
+                f"To use another volume, stop Pacemaker on one node at a time, copy the files, and mount it at {old}",
+            )
 
 
 def _refusal(cause: str, advice: str) -> Problem:

@@ -24,7 +24,7 @@ from quorate.admin.workstation.deploy import (
 )
 from quorate.admin.workstation.deploy.change import Change
 from quorate.admin.workstation.deploy.configuration_files import ConfigurationFiles
-from quorate.admin.workstation.deploy.ndb_setup import NdbSetup
+from quorate.admin.workstation.deploy.ndb_setup import NdbSetup, require_same_data
 from quorate.admin.workstation.deploy.pacemaker import Pacemaker
 from quorate.admin.workstation.deploy.plan import (
     MOVE,
@@ -106,7 +106,7 @@ class Planner:
             plan = Plan(
                 self.ndb.plan(call_each(self._plan_node, self._cluster.topology.nodes).values(), sql_nodes),
                 adopts=bool(change.members) and not change.is_recorded,
-                warnings=(*rendered.warnings, *preflight.advice(self._site)),
+                warnings=(*rendered.warnings, *self.ndb.warnings, *preflight.advice(self._site)),
             )
             plan = self._plan_running_cluster(plan) if plan.running else self._plan_start(plan)
             # A removal that has finished may be repeated. The site remembers the id of every node that it has had.
@@ -211,6 +211,7 @@ class Planner:
             require_quorum(self._site, known)
         self._require_unused_addresses(live)
         target = self.target(live)
+        require_same_data(live, target, {instance.resource for instance in status.instances if instance.node})
         # The check would lack a password that only the CIB has.
         untestable = configuration.changed_devices(target, self.wanted)
         before, after = configuration.without_hold(live), configuration.without_hold(target)

@@ -28,11 +28,13 @@ PATH=$programs/usr/sbin:$programs/usr/bin:$PATH
 install -d -o "$user" -m 700 "$datadir"
 runuser -u "$user" -- "$programs/usr/bin/mariadb-install-db" --no-defaults --basedir="$programs/usr" \
     --datadir="$datadir" --auth-root-authentication-method=socket --skip-test-db --force >/dev/null
-setsid timeout 2h mariadbd --no-defaults --user="$user" --datadir="$datadir" --basedir="$programs/usr" \
+# Started as root, the server would create a file in the account's directory before it gives up its privileges.
+setsid timeout 2h setpriv --reuid="$user" --regid="$(id -g "$user")" --clear-groups \
+    mariadbd --no-defaults --user="$user" --datadir="$datadir" --basedir="$programs/usr" \
     --socket="$datadir/socket" --pid-file="$datadir/pid" --bind-address=127.0.0.1 --port="$3" \
     --innodb-flush-log-at-trx-commit=0 --innodb-file-per-table=0 --debug-no-sync </dev/null >log 2>&1 &
 for _ in $(seq 300); do
-    if mariadb --no-defaults --socket="$datadir/socket" --execute='SELECT 1' >/dev/null 2>&1; then exit 0; fi
+    if mariadb --no-defaults --local-infile=0 --socket="$datadir/socket" --execute='SELECT 1' >/dev/null 2>&1; then exit 0; fi
     sleep 0.2
 done
 tail -n 5 log >&2

@@ -24,7 +24,7 @@ from lxml.builder import E
 
 import quorate
 from quorate.admin.node.status.observation import Backend, Check, Observation
-from quorate.admin.workstation.deploy import survey
+from quorate.admin.workstation.deploy import ndb_setup, survey
 from quorate.cib.plan.reloading import builtin_reloadable_parameters
 from quorate.cib.scheduler.runner import steady_state
 from quorate.lib.cluster.remote import Unreachable
@@ -62,6 +62,7 @@ class Machine:
     markers: set[str] = field(default_factory=set)
     record: str = ""
     data: str = ""
+    has_sql_database: bool = False
     is_busy: bool = False
     lock: str = ""
     corosync: bytes = b""
@@ -396,6 +397,16 @@ class Machines:
                 return f"{path} has another password"
         return ""
 
+    def _ndb_survey(self, node: str, arguments: list[str], stdin: str) -> str:
+        """The programs are installed already. test_ndb_setup.py covers the archive."""
+        is_prepared = self[node].has_sql_database
+        service = ndb_setup.ServiceFacts(True, "8.4.6", is_prepared, "database" if is_prepared else "empty")
+        facts = ndb_setup.MachineFacts("amd64", True, 2**30, "", "mariadb", [], [service] * (len(arguments) // 3))
+        return msgspec.json.encode(facts).decode()
+
+    def _runuser(self, node: str, arguments: list[str], stdin: str) -> None:
+        self[node].has_sql_database |= "ndb_initialize" in arguments
+
     def _lock(self, node: str, arguments: list[str], stdin: str) -> str:
         return self[node].lock or arguments[0]
 
@@ -450,5 +461,5 @@ class Machines:
         return Result(1, "", "")
 
     _adapt = _python3 = _empty_list
-    _address_owner = _await_replicas = _env = _runuser = _touch = _true
+    _address_owner = _await_replicas = _env = _ndb_prepare = _touch = _true
     _database_is_starting = _test = _false

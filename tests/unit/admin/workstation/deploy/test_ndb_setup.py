@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy import shell
+from quorate.admin.workstation.deploy import machines, ndb, shell
 from quorate.admin.workstation.deploy.ndb_archive import REQUIRED, Archive
 from quorate.admin.workstation.deploy.ndb_setup import NdbSetup
 from quorate.admin.workstation.deploy.plan import NodePlan
@@ -19,6 +19,7 @@ from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
 from quorate.lib.system.host import Result
+from tests.support.schemas import schema, server
 
 TOP = "mysql-cluster-8.4.6-linux-glibc2.28-x86_64"
 TOPOLOGY = """
@@ -141,6 +142,29 @@ def test_only_a_replaced_node_gets_the_archive_and_only_the_same_one(nodes: Node
     pack(nodes.folder, member(f"{TOP}/bin/new"))
     with pytest.raises(Problem, match="n1 has MySQL Cluster from another archive"):
         nodes.plan()
+
+
+def test_lost_archive_is_needed_only_for_a_node_without_the_programs(nodes: Nodes) -> None:
+    nodes.install("n1", "n2")
+    with pytest.raises(Problem, match=r"is needed for n3.* copy /opt/mysql-cluster there from n1"):
+        nodes.plan()
+    nodes.install("n3")
+    assert not any(node.installs_ndb for node in nodes.plan())
+
+
+def test_sql_from_the_temporary_server_cannot_run_a_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def run_here(cluster: Cluster, node: str, argv: Sequence[str], title: str) -> None:
+        login = ["--user=root", "--skip-ssl", f"--socket={server().directory}/socket"]
+        subprocess.run([*argv, *login], capture_output=True, check=False)
+
+    schema("CREATE DATABASE target")
+    monkeypatch.setattr(ndb, "_STATEMENTS", str(tmp_path / "sql"))
+    monkeypatch.setattr(Cluster, "put", lambda self, node, files: (tmp_path / "sql").write_bytes(files[0].content))
+    monkeypatch.setattr(machines, "run_to_completion", run_here)
+    sql = f"CREATE TABLE reached (a int);\n\\! touch {tmp_path}/new\n"
+    ndb.load(Cluster(parse_topology(TOPOLOGY), Nodes(tmp_path)), "n1", {"target": sql})
+    assert "reached" in server().execute("SHOW TABLES FROM target")
+    assert not (tmp_path / "new").exists()
 
 
 def test_unsuitable_installed_programs(nodes: Nodes) -> None:

@@ -71,7 +71,7 @@ def test_sql_nodes_restart_in_turn(workstation: Workstation, sql: str) -> None:
 
 
 def test_a_data_node_restarts_with_its_management_node(workstation: Workstation) -> None:
-    deploy(workstation, topology("log: /var/log/a", mgmd="data_memory: 1G"))
+    deploy(workstation, topology("log: /var/log/a", mgmd="data_memory: 1GB"))
     assert stopped(workstation, "ndb-mgmd") == stopped(workstation, "ndb-data") == ORDER
     assert not stopped(workstation, "ndb-sql")
 
@@ -114,3 +114,19 @@ def test_an_interrupted_change_is_reverted_resumed_or_replaced(
 
 def test_a_port_on_which_the_proxies_must_agree_needs_consent(workstation: Workstation) -> None:
     assert "outage of ndb-sql" in workstation.run("deploy --yes", topology("port: 3310"), code=2)
+
+
+def test_a_lost_archive_does_not_block_a_change(workstation: Workstation) -> None:
+    output = workstation.run("deploy --yes", topology("log: /var/log/b") + "\nconfig: {ndb-archive: lost.tar.gz}\n")
+    assert "lost.tar.gz does not exist" in output
+    assert stopped(workstation, "ndb-sql") == ORDER
+
+
+def test_data_nodes_are_not_started_in_a_new_directory(workstation: Workstation) -> None:
+    moved = topology(mgmd="data_datadir: /srv/ndb", data="datadir: /srv/ndb")
+    assert "would not follow to /srv/ndb" in workstation.refusal("deploy", moved)
+
+
+@pytest.mark.parametrize("size", ["lots", "1.5G"])
+def test_a_size_that_ndb_cannot_read_is_refused(workstation: Workstation, size: str) -> None:
+    assert "data_memory must be" in workstation.refusal("deploy", topology(mgmd=f"data_memory: {size}"))
