@@ -40,4 +40,4 @@ config:
     nova:
       quota: {instances: 100, cores: 100}
     neutron:
-      DEFAULT: {rpc_state_report_workers: 0, service_plugins: router}
+      DEFAULT: {rpc_state_report_workers: 0}
