@@ -12,6 +12,7 @@ import shutil
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from pathlib import Path
 from subprocess import TimeoutExpired
 
 import pytest
@@ -38,11 +39,15 @@ def settings(galera: str = "") -> str:
     return f"config: {{rabbitmq-env: {SMALL}, galera: {{{galera}}}}}\n"
 
 
-def guide_topology(galera: str = "") -> str:
+def plain_guide_topology() -> str:
     """Return the topology of the deployment guide, with the addresses and the fencing of the containers."""
     (text,) = re.findall(r"^```yaml\n(.*?)^```", (paths.PROJECT / "docs/guides/deploy.md").read_text(), re.M | re.S)
-    text = re.sub(r"^fencing:\n(  .*\n)+", FENCING, text.replace("192.0.2.", NETWORK), flags=re.MULTILINE)
-    return SHARED_HOST + text + settings(galera).replace("config: {", f"config: {{{CHEAP_LOGINS}, ")
+    return re.sub(r"^fencing:\n(  .*\n)+", FENCING, text.replace("192.0.2.", NETWORK), flags=re.MULTILINE)
+
+
+def guide_topology(galera: str = "") -> str:
+    """Return that topology with settings that leave CPU time for the tests' clients."""
+    return SHARED_HOST + plain_guide_topology() + settings(galera).replace("config: {", f"config: {{{CHEAP_LOGINS}, ")
 
 
 def pids(machines: Machines, unit: str, nodes: Sequence[str] = THREE) -> dict[str, str]:
@@ -71,6 +76,22 @@ def assert_clean(machines: Machines) -> None:
     failures = machines.lab.health().failures
     assert not failures, failures
     assert "The cluster matches the topology." in machines.run("deploy", "--dry-run")
+
+
+def assert_horizon_works(machines: Machines) -> None:
+    keystone = ApiClient(machines.site / "clouds.yaml").connect().identity
+    password = (machines.site / "secrets/admin-password").read_text().strip()
+    project, user = keystone.create_project(name="web"), keystone.create_user(name="web", password=password)
+    keystone.assign_project_role_to_user(project, user, keystone.find_role("member"))
+    assert "admin/flavors" in horizon_panels(machines)
+    assert "project/key_pairs" in horizon_panels(machines, "web")
+
+
+def test_the_guides_topology_needs_no_tuning_on_minimal_machines(tmp_path: Path) -> None:
+    with stock_machines(THREE, RELEASE, tmp_path, minimal=True) as machines:
+        machines.deploy(plain_guide_topology())
+        assert_horizon_works(machines)
+        assert_clean(machines)
 
 
 class TestCloud:
@@ -117,13 +138,8 @@ class TestCloud:
         assert f"Horizon is at http://{NETWORK}10:80/horizon/" in output
         assert_clean(machines)
 
-    def test_every_panel_of_horizon_loads(self, machines: Machines, client: ApiClient) -> None:
-        keystone = client.connect().identity
-        password = (machines.site / "secrets/admin-password").read_text().strip()
-        project, user = keystone.create_project(name="web"), keystone.create_user(name="web", password=password)
-        keystone.assign_project_role_to_user(project, user, keystone.find_role("member"))
-        assert "admin/flavors" in horizon_panels(machines)
-        assert "project/key_pairs" in horizon_panels(machines, "web")
+    def test_every_panel_of_horizon_loads(self, machines: Machines) -> None:
+        assert_horizon_works(machines)
 
     def test_a_second_run_changes_nothing_and_runs_cannot_overlap(self, machines: Machines) -> None:
         def state() -> object:
