@@ -462,11 +462,15 @@ class Galera(Clustered):
                 # The configuration is wrong, and no client has been directed here yet.
                 self.startup.abort()
                 raise OcfError(ERR_GENERIC, error.detail) from None
-            if len(self.peers()) > 1 and self.datadir().last_cluster() != NO_UUID:
-                from quorate.agents.galera.divergence import REPLICATION_OFF
-
-                self.guard().record(REPLICATION_OFF)
+            self._record_replication_off()
             raise
+
+    def _record_replication_off(self) -> None:
+        """Mark the data as diverged and raise Diverged, unless the server has never had a peer."""
+        from quorate.agents.galera.divergence import REPLICATION_OFF
+
+        if len(self.peers()) > 1 and self.datadir().last_cluster() != NO_UUID:
+            self.guard().record(REPLICATION_OFF)
 
     def _is_minority(self, component: Component) -> bool:
         return 0 < 2 * component.size <= len(self.peers())
@@ -506,12 +510,17 @@ class Galera(Clustered):
         return ""
 
     def check_readiness(self, deadline: Deadline) -> None:
-        self._ready_component(deadline)
+        self.require_not_diverged()
+        try:
+            self._ready_component(deadline)
+        except Diverged:
+            # The sentinel skips health checks while this one passes, so replication may be on again before the next.
+            self._record_replication_off()
+            raise
 
     def _ready_component(self, deadline: Deadline) -> Component:
         from quorate.agents.galera.readiness import ReadinessCheck
 
-        self.require_not_diverged()
         self._readiness = self._readiness or ReadinessCheck(self, self.client(), self._waits())
         return self._readiness.run(deadline)
 
@@ -534,6 +543,7 @@ class Galera(Clustered):
     def inspect(self) -> str:
         from quorate.agents.galera.monitor import describe_joiner
 
+        self.require_not_diverged()
         try:
             component = self._ready_component(self.check_deadline())
             return f"{component.state_name}, Primary of {component.size}"

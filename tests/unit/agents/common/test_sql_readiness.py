@@ -11,7 +11,7 @@ from quorate.agents.sentinel.readiness_checks import assess
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION, HUNG_DISK, Unverified
-from quorate.lib.rc import DEGRADED, SUCCESS
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.disk import DiskProblem
 from tests.support.calling import context, run_action
 from tests.support.fake_host import FakeCluster
@@ -143,7 +143,15 @@ def test_galera_server_with_replication_off_is_not_written_to(galera: Database) 
     """The write would make it diverge."""
     del galera.status["wsrep_local_state_comment"]
     verdict = assess(galera.agent)
-    assert (verdict.state, "Replication is off" in verdict.reason, galera.server.writes()) == (NOT_READY, True, [])
+    assert (verdict.state, "wsrep_on=OFF" in verdict.reason, galera.server.writes()) == (NOT_READY, True, [])
+
+
+def test_galera_stays_diverged_if_only_the_readiness_check_saw_replication_off(galera: Database) -> None:
+    del galera.status["wsrep_local_state_comment"]
+    assess(galera.agent)
+    galera.status["wsrep_local_state_comment"] = "Synced"
+    rc, reason = galera.monitor(0)
+    assert (rc, "wsrep_on=OFF" in reason) == (ERR_GENERIC, True)
 
 
 def test_galera_blames_its_disk_only_after_a_timeout(galera: Database, disk_problems: list[DiskProblem]) -> None:
