@@ -106,7 +106,7 @@ extra:
       <primitive id="keystone" class="ocf" provider="heartbeat" type="anything">
         <instance_attributes id="keystone-instance_attributes">
           <nvpair id="keystone-instance_attributes-binfile" name="binfile" value="/usr/bin/uwsgi_python3"/>
-          <nvpair id="keystone-instance_attributes-cmdline_options" name="cmdline_options" value="--http-socket 0.0.0.0:5000 --ini /etc/keystone/keystone-uwsgi.ini"/>
+          <nvpair id="keystone-instance_attributes-cmdline_options" name="cmdline_options" value="--http-socket 0.0.0.0:5000 --ini /etc/keystone/keystone-uwsgi.ini --processes 2 --threads 1"/>
           <nvpair id="keystone-instance_attributes-user" name="user" value="keystone"/>
           <nvpair id="keystone-instance_attributes-pidfile" name="pidfile" value="/run/keystone/keystone.pid"/>
           <nvpair id="keystone-instance_attributes-logfile" name="logfile" value="/var/log/keystone/uwsgi.log"/>
@@ -127,7 +127,7 @@ extra:
       <primitive id="nova-api" class="ocf" provider="heartbeat" type="anything">
         <instance_attributes id="nova-api-instance_attributes">
           <nvpair id="nova-api-instance_attributes-binfile" name="binfile" value="/usr/bin/uwsgi_python3"/>
-          <nvpair id="nova-api-instance_attributes-cmdline_options" name="cmdline_options" value="--http-socket 0.0.0.0:8774 --ini /etc/nova/nova-api-uwsgi.ini --need-app"/>
+          <nvpair id="nova-api-instance_attributes-cmdline_options" name="cmdline_options" value="--http-socket 0.0.0.0:8774 --ini /etc/nova/nova-api-uwsgi.ini --processes 2 --threads 1 --need-app"/>
           <nvpair id="nova-api-instance_attributes-user" name="user" value="nova"/>
           <nvpair id="nova-api-instance_attributes-pidfile" name="pidfile" value="/run/nova/nova-api.pid"/>
           <nvpair id="nova-api-instance_attributes-logfile" name="logfile" value="/var/log/nova/uwsgi.log"/>

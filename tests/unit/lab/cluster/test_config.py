@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 from pathlib import Path
 
 import pytest
@@ -106,6 +107,13 @@ def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
     # Only they reach the brokers through HAProxy, which checks the APIs more often without a sentinel.
     direct = {NOVA, "/etc/rabbitmq/conf.d/60-quorate.conf"}
     assert different == {"/etc/haproxy/haproxy.cfg"} | (direct if path == paths.HEARTBEAT_TOPOLOGY else set())
+
+
+@pytest.mark.parametrize("name", ["keystone", "nova-api"])
+def test_compared_topologies_have_the_same_workers(name: str) -> None:
+    """The agent ``anything`` does not read /etc/default, and Debian's ini files have 8 and 16 processes."""
+    (options,) = re.findall(r"--processes \d+ --threads \d+", FILES[f"/etc/default/{name}"].content.decode())
+    assert f"/{name}-uwsgi.ini {options}" in paths.HEARTBEAT_TOPOLOGY.read_text()
 
 
 def test_archive_uses_the_uids_and_gids_of_the_image() -> None:
