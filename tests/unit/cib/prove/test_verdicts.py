@@ -31,10 +31,10 @@ op monitor interval=10s role=Promoted op monitor interval=30s role=Unpromoted
 bundle galera-bundle docker image=galera replicas=3 promoted-max=1 network control-port=3123 primitive galera
 colocation c inf: vip galera-bundle:Promoted
 """
-HAPROXY_BUNDLE = f"""{VIP}\
+HAPROXY_BUNDLE = f"""{VIP.rstrip()} meta requires=quorum
 bundle haproxy-bundle docker image=haproxy replicas=3
 colocation c inf: vip haproxy-bundle
-order o Optional: vip haproxy-bundle
+order o Optional: vip haproxy-bundle symmetrical=false
 """
 
 
@@ -140,6 +140,8 @@ FAULTY = {
     "unordered-bundle": (PROMOTABLE_BUNDLE, "loss of ?", "ordered"),
     "pinned-bundle": (BUNDLE + "location l app-bundle rule -inf: #uname ne a\n", "loss of a", "active"),
     "pinned-containers": (HAPROXY_BUNDLE + "location l haproxy-bundle rule -inf: #uname ne a\n", "loss of a", "active"),
+    "address-requires-fencing": (HAPROXY_BUNDLE.replace(" meta requires=quorum", ""), "loss of ?", "traffic"),
+    "address-stops-last": (HAPROXY_BUNDLE.replace(" symmetrical=false", ""), "loss of ?", "traffic"),
     "pinned-to-remote": (VIP + REMOTE + "location l vip rule -inf: #uname ne r1\n", "loss of r1", "active"),
 }
 
