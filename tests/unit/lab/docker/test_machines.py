@@ -62,13 +62,21 @@ def test_power_off_is_idempotent_but_reports_a_refusal(lab: Lab, client: MagicMo
 
 
 def test_lost_engine_is_not_mistaken_for_an_unhealthy_cluster(lab: Lab, client: MagicMock) -> None:
-    client.containers.list.side_effect = requests.exceptions.ConnectionError()
+    client.containers.get.side_effect = requests.exceptions.ConnectionError()
     with pytest.raises(Unavailable):
         lab.health_problems()
 
 
 def test_running_nodes_are_found_without_running_a_command(lab: Lab, client: MagicMock) -> None:
-    client.containers.list.return_value = [container("n3", "running"), container("n2", "paused")]
+    statuses = {"n2": "paused", "n3": "running"}
+    existing = {lab.layout.container(node): container(node, status) for node, status in statuses.items()}
+
+    def get(name: str) -> MagicMock:
+        if name not in existing:
+            raise docker.errors.NotFound(name)
+        return existing[name]
+
+    client.containers.get.side_effect = get
     assert (lab.running(), lab.any_node()) == (("n3",), "n3")
     client.api.exec_create.assert_not_called()
 
