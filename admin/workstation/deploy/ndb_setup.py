@@ -175,14 +175,14 @@ class NdbSetup:
                 machines.run_to_completion(self._cluster, node.name, command, f"initialising {datadir}")
 
 
-def require_same_data(live: etree._Element, target: etree._Element, running: Collection[str]) -> None:
-    """Raise Problem if the CIB *target* changes the directory of data nodes that are among the *running* primitives.
+def require_same_data(live: etree._Element, target: etree._Element, used: Collection[str]) -> None:
+    """Raise Problem if the CIB *target* changes the directory of data nodes that are among the *used* primitives.
 
     The agent's record that there has been data is beside the old directory, so it would create an empty cluster.
     """
     path = "configuration/resources//primitive[@type='ndb-data'][@id=$id]"
     value = "string(instance_attributes/nvpair[@name='datadir']/@value)"
-    for resource in running:
+    for resource in used:
         primitives = [*live.xpath(path, id=resource), *target.xpath(path, id=resource)]
         directories = [os.path.normpath(primitive.xpath(value) or DATA_DIR) for primitive in primitives]
         if len(set(directories)) > 1:

@@ -196,6 +196,8 @@ class Planner:
             raise Problem("the cluster is down, so Nova's cells cannot follow transport_url. Start it, and try again")
         check_change(None, self.wanted, self._allowed)
         if self._change.members:
+            if self._deployed is not None:
+                require_same_data(self._deployed, self.wanted, configuration.primitives(self._deployed))
             return plan
         self._require_unused_addresses(None)
         devices = configuration.changed_devices(None, self.wanted)

@@ -122,7 +122,11 @@ def test_a_lost_archive_does_not_block_a_change(workstation: Workstation) -> Non
     assert stopped(workstation, "ndb-sql") == ORDER
 
 
-def test_data_nodes_are_not_started_in_a_new_directory(workstation: Workstation) -> None:
+@pytest.mark.parametrize("is_up", [True, False])
+def test_data_nodes_are_not_started_in_a_new_directory(workstation: Workstation, is_up: bool) -> None:
+    for node in ORDER:
+        workstation.machines[node].pacemaker = is_up
+    workstation.machines.schedule()
     moved = topology(mgmd="data_datadir: /srv/ndb", data="datadir: /srv/ndb")
     assert "would not follow to /srv/ndb" in workstation.refusal("deploy", moved)
 
