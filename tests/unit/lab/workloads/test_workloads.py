@@ -21,7 +21,7 @@ from quorate.lab.chaos.scenario import ALL_WORKLOADS, SERVER_WORKLOADS
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import FAIL, INFO, OK, HistoryLog, Op, read_history
 from quorate.lab.services import SERVICES
-from quorate.lab.workloads import amqp, dashboard, identity, keystone, nova_api, sql
+from quorate.lab.workloads import amqp, dashboard, identity, keystone, nova_api, ping, sql
 from quorate.lab.workloads.base import Call, Interruptible, LoadProfile, Refused, Workload
 from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
@@ -193,6 +193,10 @@ def server(start: bytes, drip: bool) -> Iterator[int]:
             thread.join()
 
 
+def protocol(load: Workload) -> str:
+    return {"rabbitmq": "amqp", "galera": "mysql", "ndb-sql": "mysql"}.get(load.service, "http")
+
+
 def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
     """Return a workload that connects to *port*, without preparing it on a lab."""
     for module in (amqp, dashboard, identity, keystone, nova_api, sql):
@@ -200,6 +204,12 @@ def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
     load = workloads.make(name)
     if isinstance(load, Keystone | SqlRegister):
         load._nodes = ("here",)
+    if isinstance(load, ping.Ping):
+        load._open = {
+            "amqp": lambda: ping.QueueSession(("user", "password"), "queue"),
+            "mysql": lambda: ping.DatabaseSession("database", "password"),
+            "http": lambda: ping.HttpSession(port, "/", {}),
+        }[protocol(load)]
     return load
 
 
@@ -208,9 +218,7 @@ def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
 def test_operations_end_at_their_deadline_and_leak_no_threads(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, drip: bool
 ) -> None:
-    load = workloads.make(name)
-    kind = {"rabbitmq": "amqp", "galera": "mysql"}.get(load.service, "http")
-    with server(PARTIAL_RESPONSES[kind], drip) as port:
+    with server(PARTIAL_RESPONSES[protocol(workloads.make(name))], drip) as port:
         load = prepared(name, port, monkeypatch)
         with HistoryLog(tmp_path / "history.jsonl", {}) as log:
             recorder = Recorder(
