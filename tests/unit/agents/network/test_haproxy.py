@@ -106,6 +106,15 @@ class Proxy:
     def deadline(self) -> Deadline:
         return Deadline(self.host.clock, 30)
 
+    def reload(self) -> None:
+        """Send SIGUSR2 once the master catches it. It ignores the signal for a moment after its worker has started."""
+        deadline, status = self.deadline(), Path(f"/proc/{self.master}/status")
+        mask = 1 << (signal.SIGUSR2 - 1)
+        while not int(status.read_text().partition("SigCgt:")[2].split()[0], 16) & mask:
+            assert not deadline.passed()
+            time.sleep(0.01)
+        os.kill(self.master, signal.SIGUSR2)
+
     def ask(self, command: str) -> str:
         return haproxy.ask(self.host, f"{self.directory}/admin", command, self.deadline())
 
@@ -241,7 +250,7 @@ def test_writer_stays_after_a_return_and_a_reload(proxy: Proxy, monkeypatch: pyt
     assert proxy.answer() == "n2"
     # Only the old process has this weight.
     proxy.ask("set server other/n1 weight 0")
-    os.kill(proxy.master, signal.SIGUSR2)
+    proxy.reload()
     deadline = proxy.deadline()
     while not _answers(proxy) or not proxy.view("other")["n1"][1]:
         assert not deadline.passed()
