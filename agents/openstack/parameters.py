@@ -17,14 +17,14 @@ def health_check(port: int, path: str) -> tuple[Parameter, ...]:
             "bind",
             shortdesc="Address",
             longdesc="The IPv4 or IPv6 address of the service. Unless set, the agent finds the address on which the "
-            "service listens. uWSGI is told to listen here; other servers must be configured to.",
+            "service listens. The agent passes this value to uWSGI. Configure other servers to match it.",
         ),
         port_parameter(
             "port",
             port,
             "Port",
             "The TCP port of the service. Unless set, the server's configuration takes precedence over the default. "
-            "uWSGI is told to listen here; other servers must be configured to.",
+            "The agent passes this value to uWSGI. Configure other servers to match it.",
         ),
         Parameter(
             "readiness_interval",
@@ -110,8 +110,8 @@ def api(name: str, project: str, binary: str, common: tuple[Parameter, ...]) -> 
             "binary",
             default=binary,
             shortdesc="Server program",
-            longdesc="uWSGI with its Python 3 plugin, Apache, or the service's standalone binary. They are told apart "
-            "by the file name. For Debian's Apache, it is enough to set unit=apache2.",
+            longdesc="uWSGI with its Python 3 plugin, Apache, or the service's standalone binary. The agent knows each "
+            "by its file name. For Debian's Apache, it is enough to set unit=apache2.",
         ),
         Parameter(
             "ini",

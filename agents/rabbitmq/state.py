@@ -165,7 +165,7 @@ UNFINISHED = StateFile(
 )
 CLOSED = StateFile(
     "{run}/{id}.closed",
-    purpose="Why the broker last said that it accepts no clients: `draining`, `stopped` or another word.",
+    purpose="The last reason that the broker gave for refusing clients: `draining`, `stopped` or another word.",
     lifetime="Until it accepts clients again, or the stop.",
     if_lost="The next monitor asks the broker again.",
 )

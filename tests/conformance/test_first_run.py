@@ -31,7 +31,7 @@ def setup_error(port: int) -> str:
     return result.stderr
 
 
-def test_an_absent_engine_and_a_hung_one_are_told_apart() -> None:
+def test_an_absent_engine_and_a_hung_one_get_different_messages() -> None:
     with socket.socket() as listener:
         listener.bind(("127.0.0.1", 0))
         assert "no Docker engine answers" in setup_error(listener.getsockname()[1])

@@ -32,7 +32,7 @@ def yaml_mistakes(text: str) -> Iterator[str]:
         return
     if isinstance(document, list) and all("hosts" in play for play in document):
         return
-    is_whole = isinstance(document, dict) and {"nodes", "services"} <= document.keys() and "base" not in document
+    is_complete = isinstance(document, dict) and {"nodes", "services"} <= document.keys() and "base" not in document
     problems = []
     with tempfile.TemporaryDirectory() as directory:
         block, context = Path(directory, "block"), Path(directory, "context")
@@ -42,7 +42,7 @@ def yaml_mistakes(text: str) -> Iterator[str]:
             try:
                 build(
                     read_topology(block)
-                    if is_whole
+                    if is_complete
                     else read_topology(ROOT / "examples/minimal.yaml", [context, block])
                 )
             except Problem as problem:

@@ -124,7 +124,7 @@ def colocation_reversed(context: Context) -> Iterator[Violation]:
     "clone-notify-missing",
     WARNING,
     "an agent that relies on notifications is cloned without notify=true",
-    why="The agent is not told when its peers start, stop or are promoted. It then refuses to start, or does not "
+    why="The agent is not notified when its peers start, stop or are promoted. It then refuses to start, or does not "
     "reconfigure replication after a failover.",
     fix="set the meta attribute notify=true on the clone, or on the primitive of a bundle",
 )
