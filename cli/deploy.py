@@ -51,7 +51,11 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
         ),
         click.option("--dry-run", is_flag=True, help="Show the plan, and change nothing."),
         click.option("--yes", is_flag=True, help="Do not ask before making the changes."),
-        click.option("--allow-outage", is_flag=True, help="Accept a step that stops all instances of a service."),
+        click.option(
+            "--allow-outage",
+            is_flag=True,
+            help="Accept a step that stops all instances of a service, or removes a URL of the front end.",
+        ),
         click.option(
             "--timeout",
             metavar="SECONDS",
@@ -98,7 +102,7 @@ def _carried_out(command: Deployment | Rotation | Restart, change: Change, optio
         plan = command.plan()
         _show(change.cluster, plan)
         if options.dry_run:
-            if plan.outages and not options.allow_outage:
+            if (plan.outages or plan.moves_from) and not options.allow_outage:
                 echo("To make these changes, you must add --allow-outage.")
             raise click.exceptions.Exit(0)
         plan.require_permission(options.allow_outage)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from quorate.agents.compute.setting import HostSetting
 from quorate.agents.registry import SERVICE_AGENTS
@@ -146,6 +147,14 @@ class Dns:
         return next((name for name, target in self.aliases if target == service), "")
 
 
+class Listener(NamedTuple):
+    """A ``bind`` line in HAProxy's section for *service*, with its *socket* (``ADDRESS:PORT``) and its *options*."""
+
+    service: str
+    socket: str
+    options: str
+
+
 @dataclass(frozen=True)
 class Frontend:
     """The part of ``frontend`` that configuration files depend on. Its resources are in :attr:`Topology.resources`.
@@ -153,6 +162,9 @@ class Frontend:
     *proxy* is HAProxy's placement, or None without a proxy. *addresses* holds (name, IP address) pairs, and *ports*
     (service, port) pairs. *names* are DNS names, and *certificate* is a path on the nodes. *serves* are the services
     that accept connections on the addresses themselves, without a proxy.
+
+    While ``quorate deploy`` moves the front end, the files also serve the *old_listeners*, and the addresses and names
+    in *old_hosts*. A topology file cannot state these.
     """
 
     proxy: Placement | None = None
@@ -162,6 +174,8 @@ class Frontend:
     certificate: str = ""
     dns: Dns | None = None
     serves: tuple[str, ...] = ()
+    old_listeners: tuple[Listener, ...] = ()
+    old_hosts: tuple[str, ...] = ()
 
     def proxy_port(self, service: str, own_port: int) -> int:
         """Return the port on which HAProxy offers *service*, which itself listens on *own_port*."""

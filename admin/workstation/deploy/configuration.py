@@ -11,6 +11,8 @@ from quorate.cib.plan.update import level_key, update
 
 HOLD = "quorate-deploy-hold"
 """The id of the location constraint that keeps instances stopped during a change. Its rule ends by itself."""
+HANDOVER = "quorate-deploy-handover"
+"""The prefix for the ids of the constraints that pass a floating address from one resource to another."""
 
 _REFERENCES = ("rsc", "with-rsc", "first", "then")
 _OBJECTS = "configuration/*[self::resources or self::constraints or self::tags or self::alerts]/*"
@@ -91,6 +93,24 @@ def without_hold(cib: etree._Element) -> etree._Element:
     result = copy.deepcopy(cib)
     for constraint in result.findall(f"configuration/constraints/*[@id='{HOLD}']"):
         _remove(constraint)
+    return result
+
+
+def without_handover(cib: etree._Element) -> etree._Element:
+    """Return a copy of *cib* without the constraints :data:`HANDOVER`, and the resources that they have stopped."""
+    path = f"configuration/constraints/*[starts-with(@id, '{HANDOVER}')]"
+    result = without(cib, cib.xpath(f"{path}/@rsc"))
+    for constraint in result.xpath(path):
+        _remove(constraint)
+    return result
+
+
+def with_objects(cib: etree._Element, other: etree._Element) -> etree._Element:
+    """Return a copy of *cib* that also has the resources and constraints whose ids only the CIB *other* has."""
+    result, present = copy.deepcopy(cib), _objects(cib)
+    for (section, identifier), element in _objects(other).items():
+        if section in ("resources", "constraints") and (section, identifier) not in present:
+            result.findall(f"configuration/{section}")[0].append(copy.deepcopy(element))
     return result
 
 

@@ -14,6 +14,7 @@ from quorate.admin.workstation.nodeconfig import output
 from quorate.admin.workstation.nodeconfig.installer import install_script
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.render import Rendered, render
+from quorate.cib.topology.model import Topology
 from quorate.lib.errors import Failed
 
 
@@ -38,10 +39,13 @@ class ConfigurationFiles:
         self._backup = f"/var/backups/quorate-config.{time.strftime('%Y%m%dT%H%M%S')}.{secrets.token_hex(3)}"
         self.rendered = Rendered({}, ())
 
-    def render(self, values: Mapping[str, bytes]) -> Rendered:
-        """Render with the secrets *values*, generate the missing ones, and write nothing. Raises Problem."""
+    def render(self, values: Mapping[str, bytes], topology: Topology | None = None) -> Rendered:
+        """Render with the secrets *values*, generate the missing ones, and write nothing. Raises Problem.
+
+        *topology* is for an intermediate stage of the change.
+        """
         site_secrets = self._change.use_secrets(values)
-        self.rendered = render(self._change.cluster.topology, site_secrets)
+        self.rendered = render(topology or self._change.cluster.topology, site_secrets)
         if "keystone" in self._change.site.services:
             site_secrets.password(identity.ADMIN_PASSWORD)
         return self.rendered

@@ -13,6 +13,7 @@ from quorate.admin.node.status.model import Report
 from quorate.admin.node.status.observation import Evidence
 from quorate.admin.workstation.deploy import (
     configuration,
+    front_end,
     identity,
     image_store,
     machines,
@@ -25,9 +26,10 @@ from quorate.admin.workstation.deploy import (
 )
 from quorate.admin.workstation.deploy.change import Change
 from quorate.admin.workstation.deploy.configuration_files import ConfigurationFiles
+from quorate.admin.workstation.deploy.move import Move
 from quorate.admin.workstation.deploy.node_updates import NodeUpdates
 from quorate.admin.workstation.deploy.pacemaker import failed_starts
-from quorate.admin.workstation.deploy.plan import MOVE, TLS, NodePlan, Plan
+from quorate.admin.workstation.deploy.plan import ENDPOINTS, TLS, NodePlan, Plan
 from quorate.admin.workstation.deploy.planner import Planner
 from quorate.admin.workstation.deploy.survey import is_repository
 from quorate.admin.workstation.deploy.trial import Trial
@@ -64,6 +66,8 @@ class Deployment:
         self._rollout = self._updates.rollout
         # For each node, the primitives that have not got their new parameters yet.
         self._old_parameters: dict[str, frozenset[str]] = {}
+        # Set while the CIB must have both the old and the new front end.
+        self._move: Move | None = None
 
     @property
     def identity(self) -> identity.Identity:
@@ -88,7 +92,8 @@ class Deployment:
         self._change.record_revision(installs_agents=True)
         call_each(lambda node: markers.add(self._cluster, [node.name], self._markers(plan, node)), plan.nodes)
         self._files.save()
-        self._files.save_clouds()
+        if not plan.moves_from:
+            self._files.save_clouds()
         self._rollout.undrain(self._cluster.nodes)
         self._install_packages(plan, agents)
         self._set_up_ndb(plan)
@@ -100,13 +105,18 @@ class Deployment:
         if bare:
             self._start_nodes(plan)
             return
+        if plan.moves_from:
+            self._move = Move(self._change, self._planner, self._files, plan)
         with self._trial_of_outage(plan):
             if plan.running:
                 self._change_running_cluster(plan)
             self._start_nodes(plan)
             self._load(self._absent())
             self._start_services(plan)
-            self._updates.roll_out(plan, self._trial_of_parameters)
+            self._updates.roll_out(self._move.remainder() if self._move else plan, self._trial_of_parameters)
+        if self._move:
+            self._move.finish()
+            self._move = None
         self._start_new_services(plan)
         self._updates.remove_old_accounts(plan)
         self._pacemaker.clear_failures()
@@ -127,6 +137,7 @@ class Deployment:
             markers.RUN: True,
             markers.PREPARE: node.is_new,
             markers.PLAIN_LOGINS: self._ends_tls(plan),
+            markers.MOVE: bool(plan.moves_from),
             markers.RELOAD_COROSYNC: plan.reloads_corosync,
             markers.RESTART + SENTINEL: node.needs_agents and node.is_running,
         }
@@ -252,12 +263,19 @@ class Deployment:
         if has_outage:
             self._begin_outage(plan)
             call_each(self._files.install, plan.running)
+        if self._move:
+            self._move.begin()
         if plan.cib:
             with self._step("changing the CIB"):
                 if has_outage:
                     self._load(self._absent())
                 else:
                     self._try_cib(plan)
+        self._change_corosync(plan)
+        if self._move:
+            self._move.publish()
+
+    def _change_corosync(self, plan: Plan) -> None:
         if plan.restarts_corosync:
             with self._step("restarting Corosync and Pacemaker"):
                 stack.stop(self._cluster, plan.nodes)
@@ -350,7 +368,7 @@ class Deployment:
         That is not enough once the members, the accounts, the queues or Keystone's catalog have changed. And after an
         interruption, what this run replaces is no longer what has worked.
         """
-        changes_state = {MOVE, TLS, queues.CAUSE}.intersection(plan.outages.values()) or plan.catalog
+        changes_state = {ENDPOINTS, TLS, queues.CAUSE}.intersection(plan.outages.values()) or plan.catalog
         old_nodes = (node for facts in self._change.members.values() for node in facts.corosync.nodes.values())
         present = {address for facts in self._change.facts.values() for address in facts.addresses}
         has_lost_address = any(node.addresses[0] not in present for node in old_nodes)
@@ -444,12 +462,13 @@ class Deployment:
         return set(configuration.primitives(self._planner.wanted).values()) - {*live, *devices}
 
     def _target(self, live: etree._Element, postponed: Collection[str] = ()) -> etree._Element:
-        return parameters.keeping(self._planner.target(live, postponed), live, self._old_parameters)
+        return parameters.keeping((self._move or self._planner).target(live, postponed), live, self._old_parameters)
 
     def _load(self, postponed: Collection[str]) -> None:
         self._pacemaker.load(partial(self._target, postponed=postponed))
         # If this run fails, the next one must still remove what the operator takes out of the topology.
-        self._planner.save_cib()
+        if not self._move:
+            self._planner.save_cib()
 
     # -- services -----------------------------------------------------------------------------------------------------
 
@@ -482,10 +501,9 @@ class Deployment:
             return
         live = self._pacemaker.cib()
         keystone = configuration.primitive_of(live, "keystone")
-        if not (identity.internal_moves(plan.catalog) or (plan.has_begun_outage and keystone in plan.outages)):
+        if not (identity.moves(plan.catalog, "internal") or (plan.has_begun_outage and keystone in plan.outages)):
             return
-        names = (service.name for service in self._site.services.values() if service.project or service.is_http)
-        clients = {configuration.primitive_of(live, name) for name in names} - {keystone}
+        clients = {configuration.primitive_of(live, name) for name in front_end.catalog_clients(self._site)}
         with self._step("starting Keystone before its clients"):
             if held := clients.intersection(plan.outages):
                 self._pacemaker.hold(held)

@@ -141,14 +141,14 @@ class Identity:
         return [printable(line) for line in shell.decode(node.name, result.out, list[str])]
 
 
-def internal_moves(changes: Sequence[str]) -> list[tuple[SplitResult, SplitResult]]:
-    """Return the old and the new URL of each internal endpoint that the result of :meth:`Identity.register` moves."""
-    pattern = identity_program.MOVE.format("internal", r"(\S+)", r"(\S+)")
-    moves = filter(None, (re.fullmatch(pattern, change) for change in changes))
+def moves(changes: Sequence[str], interface: str) -> list[tuple[SplitResult, SplitResult]]:
+    """Return the old and the new URL of each endpoint of *interface* that :meth:`Identity.register` *changes*."""
+    pattern = identity_program.MOVE.format(interface, r"(\S+)", r"(\S+)")
+    matches = filter(None, (re.fullmatch(pattern, change) for change in changes))
     try:
-        return [(urlsplit(move[1]), urlsplit(move[2])) for move in moves]
+        return [(urlsplit(move[1]), urlsplit(move[2])) for move in matches]
     except ValueError as error:
-        raise Problem(f"Keystone's catalog has an invalid internal endpoint ({error}); correct it first") from None
+        raise Problem(f"Keystone's catalog has an invalid {interface} endpoint ({error}); correct it first") from None
 
 
 def clouds_yaml(site: Site, secrets: Secrets, directory: Path) -> bytes:

@@ -19,6 +19,8 @@ OLD_ACCOUNTS = "old-accounts"
 """The accounts from before a rotation still exist."""
 PLAIN_LOGINS = "plain-logins"
 """The database's accounts may still require TLS, although ``tls: all`` is off."""
+MOVE = "move"
+"""The front end has begun to move, so a service may use a URL that is no longer in the catalog."""
 RELOAD_COROSYNC = "reload-corosync"
 RESTART_COROSYNC = "restart-corosync"
 RESTART = "restart."
@@ -26,7 +28,7 @@ RESTART = "restart."
 STOP_EVERYWHERE = "stop-everywhere."
 """The prefix for the id of a primitive whose outage has begun."""
 
-_STEPS = (RUN, PREPARE, PASSWORDS, OLD_ACCOUNTS, PLAIN_LOGINS, RELOAD_COROSYNC, RESTART_COROSYNC)
+_STEPS = (RUN, PREPARE, PASSWORDS, OLD_ACCOUNTS, PLAIN_LOGINS, MOVE, RELOAD_COROSYNC, RESTART_COROSYNC)
 
 
 def is_valid(name: str) -> bool:

@@ -72,11 +72,16 @@ class NodeUpdates:
         If that file were undone after the services have restarted, they would lose their only way to a broker.
         """
         paths = tuple(file.path for file in self._files.changing(node) if file.read_by == ("haproxy",))
-        proxy = NodePlan(node.name, files=paths, restarts=frozenset({"haproxy"}))
-        with self._step(f"adding the brokers to HAProxy on {node.name}"), self._trial_of_reloads(proxy, plan):
-            self._files.install(proxy)
-            self.rollout.reload_proxy(node.name)
+        with self._step(f"adding the brokers to HAProxy on {node.name}"):
+            self.update_proxy(node.name, paths, plan)
         return replace(node, files=tuple(path for path in node.files if path not in paths))
+
+    def update_proxy(self, node: str, paths: tuple[str, ...], plan: Plan) -> None:
+        """Install only the files at *paths* on *node*, and reload its HAProxy. Undo that if it does harm."""
+        proxy = NodePlan(node, files=paths, restarts=frozenset({"haproxy"}))
+        with self._trial_of_reloads(proxy, plan):
+            self._files.install(proxy)
+            self.rollout.reload_proxy(node)
 
     def _update(self, node: NodePlan, plan: Plan, parameters: ParameterChange) -> None:
         if node.switches_to_proxy and "haproxy" in node.restarts and not plan.outages:

@@ -9,10 +9,11 @@ import ipaddress
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from quorate.admin.workstation.deploy import markers, projects
 from quorate.admin.workstation.deploy.fence_packages import fence_packages
+from quorate.admin.workstation.deploy.front_end import OldFrontEnd
 from quorate.admin.workstation.deploy.survey import CorosyncConf, Facts, fingerprint, is_repository
 from quorate.admin.workstation.nodeconfig import database
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
@@ -21,7 +22,7 @@ from quorate.cib.topology.model import SENTINEL, Node, Topology
 from quorate.lib.errors import Problem
 from quorate.lib.untrusted import printable
 
-MOVE = "an endpoint in Keystone's catalog moves"
+ENDPOINTS = "HAProxy cannot serve both the old and the new endpoints in Keystone's catalog"
 TLS = "`tls: all` is switched on or off"
 """Causes of an outage."""
 
@@ -81,6 +82,8 @@ class Plan:
         new_devices: The fence devices that are new or have other settings.
         cib: The changes of the CIB, as text.
         catalog: The changes in Keystone, as text.
+        knows_catalog: Keystone has answered, so *catalog* is complete.
+        moves_from: If the front end moves, what must keep serving until no service uses it.
         rotation: What is rotated, as text.
         restarts: The restarts or reboots that the operator has asked for, as text.
         adopts: The members do not record this site directory's revision yet.
@@ -96,6 +99,8 @@ class Plan:
     new_devices: tuple[str, ...] = ()
     cib: tuple[str, ...] = ()
     catalog: tuple[str, ...] = ()
+    knows_catalog: bool = False
+    moves_from: OldFrontEnd | None = None
     rotation: tuple[str, ...] = ()
     restarts: tuple[str, ...] = ()
     adopts: bool = False
@@ -110,6 +115,11 @@ class Plan:
             raise Problem(
                 f"this change needs an outage of {name}, because {cause}. Nothing was changed. "
                 "To accept that, add --allow-outage"
+            )
+        if self.moves_from and not allow_outage:
+            raise Problem(
+                "this change moves the front end, which cuts off hypervisors and other clients that keep the old URLs. "
+                "Nothing was changed. To accept that, add --allow-outage"
             )
 
     @property
@@ -170,6 +180,9 @@ class Plan:
         if self.switches_to_proxy:
             yield "Lead the services to RabbitMQ through HAProxy. Nova's cell0 and cell1 will follow its configuration."
         yield from (f"Remove {name} from the cluster. Its data stays on its disks." for name in self.leaving)
+        if self.moves_from:
+            yield "Serve the new front end beside the old one."
+            yield from self._catalog_steps()
         for cause, names in _grouped({name: (cause,) for name, cause in self.outages.items()}):
             yield f"OUTAGE: stop {names} on all nodes at once, because {cause[0]}."
         if names := ", ".join(node.name for node in self.nodes if node.is_new):
@@ -203,9 +216,25 @@ class Plan:
             yield f"Reload HAProxy on {names}."
         if self.new_services:
             yield f"Set up and start {', '.join(self.new_services)}, with their databases, accounts and endpoints."
-        yield from (f"In Keystone, {printable(change)}." for change in self.catalog)
+        if old := self.moves_from:
+            places = ", ".join([*old.hosts, *(listener.socket for listener in old.listeners)]) or "the old front end"
+            yield f"OUTAGE for hypervisors and other clients that keep the old URLs: stop serving {printable(places)}."
+        else:
+            yield from self._catalog_steps()
         if self.is_pending(markers.OLD_ACCOUNTS):
             yield "Remove the accounts with the old passwords, unless a client still uses them."
+
+    def _catalog_steps(self) -> list[str]:
+        return [f"In Keystone, {printable(change)}." for change in self.catalog]
+
+
+def with_restarts(plan: Plan, site: Site, services: frozenset[str]) -> Plan:
+    """Return a *plan* that also restarts *services* wherever they run."""
+    nodes = (
+        replace(node, restarts=node.restarts | services.intersection(projects.services_on(site, node.name)))
+        for node in plan.nodes
+    )
+    return replace(plan, nodes=tuple(nodes))
 
 
 def _grouped(values: Mapping[str, tuple[str, ...]]) -> list[tuple[tuple[str, ...], str]]:

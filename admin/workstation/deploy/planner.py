@@ -13,6 +13,7 @@ from quorate.admin.node.rabbitmq.ctl import Ctl
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import (
     configuration,
+    front_end,
     identity,
     keys,
     machines,
@@ -27,7 +28,7 @@ from quorate.admin.workstation.deploy.configuration_files import ConfigurationFi
 from quorate.admin.workstation.deploy.ndb_setup import NdbSetup, require_same_data
 from quorate.admin.workstation.deploy.pacemaker import Pacemaker
 from quorate.admin.workstation.deploy.plan import (
-    MOVE,
+    ENDPOINTS,
     TLS,
     NodePlan,
     Plan,
@@ -36,11 +37,12 @@ from quorate.admin.workstation.deploy.plan import (
     plan_node,
     require_quorum,
     require_subnets,
+    with_restarts,
 )
-from quorate.admin.workstation.deploy.rollout import restart_outages
+from quorate.admin.workstation.deploy.rollout import ONE_NODE, restart_outages
 from quorate.admin.workstation.deploy.site_directory import DEPLOYED_CIB
 from quorate.admin.workstation.deploy.survey import CorosyncConf, Questions, fingerprint
-from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, database, rabbitmq, sizing
+from quorate.admin.workstation.nodeconfig import amqp_proxy, corosync, database, haproxy, rabbitmq, sizing
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT, KEY_REPOSITORIES
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, require_deployable
@@ -53,7 +55,7 @@ from quorate.cib.plan import diff, history_workarounds, push
 from quorate.cib.plan.plan import outages
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.build import build
-from quorate.cib.topology.model import Node
+from quorate.cib.topology.model import Listener, Node
 from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.parallel import call_each
@@ -101,7 +103,8 @@ class Planner:
             secrets = self._with_keys_in_use(self._with_node_ids(stored))
             sizes = {node: facts.size for node, facts in change.facts.items()}
             secrets = sizing.with_machine_sizes(Secrets(secrets, str(change.directory.secrets_path)), sizes)
-            rendered = self._files.render(queues.with_broker_version(self._site, secrets, change.facts))
+            secrets = queues.with_broker_version(self._site, secrets, change.facts)
+            rendered = self._files.render(secrets)
             sql_nodes = [name for name, facts in change.members.items() if database.ACCOUNTS in facts.files]
             plan = Plan(
                 self.ndb.plan(call_each(self._plan_node, self._cluster.topology.nodes).values(), sql_nodes),
@@ -109,6 +112,8 @@ class Planner:
                 warnings=(*rendered.warnings, *self.ndb.warnings, *preflight.advice(self._site)),
             )
             plan = self._plan_running_cluster(plan) if plan.running else self._plan_start(plan)
+            if plan.moves_from:
+                self._files.render(secrets, plan.moves_from.added_to(self._cluster.topology))
             # A removal that has finished may be repeated. The site remembers the id of every node that it has had.
             for name in change.intent.removes:
                 if name not in plan.leaving and f"{NODE_IDS}/{name}" not in secrets:
@@ -194,6 +199,8 @@ class Planner:
                 raise Problem("nodes: the cluster is down, so its members cannot change. Start it, and try again")
         if plan.switches_to_proxy and not plan.has_begun_outage:
             raise Problem("the cluster is down, so Nova's cells cannot follow transport_url. Start it, and try again")
+        if plan.is_pending(markers.MOVE):
+            raise Problem("the cluster is down, so the move of its front end cannot finish. Start it, and try again")
         check_change(None, self.wanted, self._allowed)
         if self._change.members:
             if self._deployed is not None:
@@ -226,11 +233,17 @@ class Planner:
             cib=tuple(map(_describe, diff.differences(normalize(before), normalize(after)))),
         )
         plan = self._with_new_parameters(self._with_corosync(plan), live, target, status)
-        causes = self._queue_outages(plan.running, live, status) | self._outages(pacemaker, plan, live, target)
-        plan = self._with_catalog(replace(plan, outages=causes), pacemaker.cluster, live, status)
+        queue_causes = self._queue_outages(plan.running, live, status)
+        plan = replace(plan, outages=queue_causes | self._outages(pacemaker, plan, live, target))
+        plan = self._with_front_end(plan, pacemaker.cluster, live, target, status)
+        if plan.moves_from:
+            plan = replace(plan, outages=queue_causes | self._outages(pacemaker, plan, live, target))
+            front_end.require_same_records(live, target, self._cluster.nodes)
+            self._require_only_move(plan, live, status)
         plan = _with_parameters_in_outage(plan)
         warnings = list(plan.warnings)
-        if {TLS, MOVE}.intersection(plan.outages.values()) and HYPERVISORS in self._files.rendered.files:
+        changes_urls = plan.moves_from or {TLS, ENDPOINTS}.intersection(plan.outages.values())
+        if changes_urls and HYPERVISORS in self._files.rendered.files:
             path = f"{self._change.directory.path}/nodes/{HYPERVISORS}"
             warnings.append(f"after this change, hypervisors and other clients need the new settings, as in {path}")
         if plan.switches_to_proxy:
@@ -290,43 +303,91 @@ class Planner:
             )
         return replace(plan, reloads_corosync=bool(changed) or plan.is_pending(markers.RELOAD_COROSYNC))
 
-    def _with_catalog(self, plan: Plan, ours: Cluster, live: etree._Element, status: ClusterStatus) -> Plan:
-        """Return *plan* with the changes in Keystone, and with the outage that a move of the front end needs."""
+    def _with_front_end(
+        self, plan: Plan, ours: Cluster, live: etree._Element, target: etree._Element, status: ClusterStatus
+    ) -> Plan:
+        """Return *plan* with the changes in Keystone, and with the move or the outage that they need."""
         keystone = configuration.primitive_of(live, "keystone")
         if not keystone or "keystone" not in self._site.services:
             return plan
-        changes = None
+        present, wanted = self._listeners(plan)
+        is_resumed = plan.is_pending(markers.MOVE)
+        stops_anyway = plan.outages.keys() >= {keystone, configuration.primitive_of(live, "haproxy")}
+        if not stops_anyway:
+            # This comes first, because the login could otherwise go to another service.
+            front_end.require_free_ports(present, wanted)
         if any(instance.resource == keystone and instance.healthy for instance in status.instances):
-            # A Keystone that does not work must not prevent the change that repairs it.
-            with suppress(Failed):
-                changes = identity.Identity(ours, self._site, self._change.secrets).register(
-                    applies=False, may_bypass=True
-                )
-        plan = replace(plan, catalog=tuple(changes or ()))
-        if not any(node.is_running and "haproxy" in node.restarts for node in plan.nodes):
-            return plan
-        if changes is None:
-            # If Keystone stops anyway, such as after an interrupted move, there is no outage to miss.
-            return plan if keystone in plan.outages else replace(plan, warnings=(*plan.warnings, _UNKNOWN_CATALOG))
-        dropped = configuration.addresses(live) - configuration.addresses(self.target(live))
-        if any(
-            (old.scheme, old.netloc.rpartition(":")[2]) != (new.scheme, str(new.port)) or old.hostname in dropped
-            for old, new in identity.internal_moves(changes)
-        ):
-            return replace(plan, outages={**self._users_of_catalog(live), **plan.outages})
+            plan = self._with_catalog(plan, ours)
+        old = front_end.old_front_end(present, wanted, live, target)
+        internal = identity.moves(plan.catalog, "internal")
+        if any(before.scheme != after.scheme for before, after in internal):
+            if is_resumed:
+                raise _not_during_move("the endpoints change between HTTP and HTTPS")
+        elif is_resumed:
+            return self._with_move(plan, old)
+        elif present and plan.knows_catalog and not stops_anyway:
+            urls = [before for before, _ in (*internal, *identity.moves(plan.catalog, "public"))]
+            if any(map(old.serves, urls)) or front_end.replaces_address(self._site, live, target):
+                return self._with_move(plan, old)
+        return self._with_endpoint_outage(plan, live, old)
+
+    def _listeners(self, plan: Plan) -> tuple[list[Listener], list[Listener]]:
+        """Return the listeners that the running nodes have in haproxy.cfg, and those that they are to get."""
+        present: list[Listener] = []
+        wanted: list[Listener] = []
+        for node in plan.running:
+            for file in self._files.of(node.name):
+                if file.path == haproxy.CONFIGURATION:
+                    present += self._change.facts[node.name].listeners
+                    wanted += haproxy.read_listeners(file.content.decode())
+        return present, wanted
+
+    def _with_catalog(self, plan: Plan, ours: Cluster) -> Plan:
+        keystone = identity.Identity(ours, self._site, self._change.secrets)
+        # A Keystone that does not work must not prevent the change that repairs it.
+        with suppress(Failed):
+            return replace(plan, catalog=tuple(keystone.register(applies=False, may_bypass=True)), knows_catalog=True)
         return plan
 
-    def _users_of_catalog(self, live: etree._Element) -> dict[str, str]:
-        """Return the outages for a move of the front end.
+    def _with_move(self, plan: Plan, old: front_end.OldFrontEnd) -> Plan:
+        if plan.catalog:
+            plan = with_restarts(plan, self._site, front_end.catalog_clients(self._site))
+        pauses = (
+            f"{name} is down while it restarts, because {ONE_NODE}"
+            for name, service in self._site.services.items()
+            if len(service.hosts) == 1 and any(name in node.restarts for node in plan.running)
+        )
+        return replace(plan, moves_from=old, warnings=(*plan.warnings, *pauses))
 
-        The services find each other in Keystone's catalog, which has one URL for all nodes. While only some proxies
-        have moved, that URL is wrong for the others, so a restart of one node at a time could never finish.
+    def _require_only_move(self, plan: Plan, live: etree._Element, status: ClusterStatus) -> None:
+        """A move begins with the new haproxy.cfg, which must fit the running services and reach every proxy."""
+        for name, cause in plan.outages.items():
+            raise _not_during_move(f"{name} must stop on all nodes, because {cause}")
+        proxy = configuration.primitive_of(live, "haproxy")
+        hosts = {instance.node for instance in status.instances if instance.resource == proxy}
+        if lost := hosts.intersection(self._cluster.nodes) - self._site.proxy_hosts.keys():
+            raise _not_during_move(f"HAProxy leaves {min(lost)}")
+
+    def _with_endpoint_outage(self, plan: Plan, live: etree._Element, old: front_end.OldFrontEnd) -> Plan:
+        """Return *plan* with an outage if an internal URL ends at the moment at which HAProxy gets its new file.
+
+        That is so if its protocol changes, or if the old file was written by hand. While only some proxies have
+        changed, the one URL in the catalog would be wrong for the others.
         """
-        names = [
-            "haproxy",
-            *(service.name for service in self._site.services.values() if service.project or service.is_http),
-        ]
-        return dict.fromkeys(filter(None, (configuration.primitive_of(live, name) for name in names)), MOVE)
+        if not any(node.is_running and "haproxy" in node.restarts for node in plan.nodes):
+            return plan
+        # If Keystone stops anyway, there is no outage to miss.
+        if not plan.knows_catalog and configuration.primitive_of(live, "keystone") not in plan.outages:
+            return replace(plan, warnings=(*plan.warnings, _UNKNOWN_CATALOG))
+        if not any(
+            (before.scheme, before.netloc.rpartition(":")[2]) != (after.scheme, str(after.port))
+            or before.hostname in old.hosts
+            for before, after in identity.moves(plan.catalog, "internal")
+        ):
+            return plan
+        names = ("haproxy", "keystone", *sorted(front_end.catalog_clients(self._site)))
+        stopping = filter(None, (configuration.primitive_of(live, name) for name in names))
+        return replace(plan, outages={**dict.fromkeys(stopping, ENDPOINTS), **plan.outages})
 
     def _queue_outages(
         self, running: Sequence[NodePlan], live: etree._Element, status: ClusterStatus
@@ -372,7 +433,10 @@ class Planner:
             if marker.startswith(markers.STOP_EVERYWHERE):
                 causes[marker.removeprefix(markers.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"
         restarts = {name for node in plan.running for name in node.restarts | node.new_parameters}
-        causes |= restart_outages(pacemaker, self._site, restarts)
+        for name, cause in restart_outages(pacemaker, self._site, restarts).items():
+            # Old and new URLs work side by side, so even a service without a peer needs only its restart.
+            if not (plan.moves_from and cause == ONE_NODE):
+                causes[name] = cause
         for name, cause in incompatible_services(self._site, plan.running, self._change.facts).items():
             causes[configuration.primitive_of(live, name)] = cause
         return {name: cause for name, cause in causes.items() if name in present}
@@ -382,9 +446,27 @@ class Planner:
         wanted = (name for name in self._site.services if configuration.primitive_of(self.wanted, name))
         return tuple(name for name in wanted if live is None or not configuration.primitive_of(live, name))
 
-    def target(self, live: etree._Element, postponed: Collection[str] = ()) -> etree._Element:
-        """Return the CIB *live* with what the topology states, except for the top-level resources in *postponed*."""
-        return configuration.target(live, self.wanted, self._deployed, self._cluster.topology.implied, postponed)
+    def target(
+        self,
+        live: etree._Element,
+        postponed: Collection[str] = (),
+        *,
+        wanted: etree._Element | None = None,
+        kept: Collection[str] = (),
+    ) -> etree._Element:
+        """Return the CIB *live* with what the topology states, except for the top-level resources in *postponed*.
+
+        An intermediate stage can have another *wanted* CIB, and top-level resources that are *kept* for now.
+        """
+        deployed = None if self._deployed is None else configuration.without(self._deployed, kept)
+        wanted = self.wanted if wanted is None else wanted
+        live = configuration.without_handover(live)
+        return configuration.target(live, wanted, deployed, self._cluster.topology.implied, postponed)
+
+    def extend_saved_cib(self, stage: etree._Element) -> None:
+        """Record the objects of an intermediate CIB too, so that any later run removes those that it does not want."""
+        self._deployed = stage if self._deployed is None else configuration.with_objects(self._deployed, stage)
+        self.restore_saved_cib()
 
     def save_cib(self) -> None:
         """Record in the site directory that the CIB has been deployed."""
@@ -398,6 +480,13 @@ class Planner:
     def is_managed(self, service: str) -> bool:
         """Return whether the topology's CIB has *service*, with any agent."""
         return service in self._site.services and bool(configuration.primitive_of(self.wanted, service))
+
+
+def _not_during_move(other_change: str) -> Problem:
+    return Problem(
+        f"frontend: it cannot move in a run in which {other_change}. Nothing was changed. "
+        "First deploy only the new addresses and ports of the front end, and then the other changes"
+    )
 
 
 def _with_parameters_in_outage(plan: Plan) -> Plan:

@@ -22,6 +22,8 @@ PEER_TIMEOUT = 120.0
 """Seconds for the other nodes to become ready, before one is taken out."""
 DRAIN_TIMEOUT = 30.0
 """Seconds for the requests in progress to end. An upload or a console can last much longer."""
+ONE_NODE = "it runs on only one node"
+"""A cause of an outage."""
 
 _BOOT_MARKER = "/run/quorate-deploy.boot"
 
@@ -29,7 +31,7 @@ _BOOT_MARKER = "/run/quorate-deploy.boot"
 def restart_outages(pacemaker: Pacemaker, site: Site, services: Collection[str]) -> dict[str, str]:
     """Return why those of *services* stop serving that cannot restart one node at a time, by their primitive's id."""
     causes = {
-        name: "it runs on only one node"
+        name: ONE_NODE
         for name, service in site.services.items()
         if name in services and name != SENTINEL and len(service.hosts) == 1
     }

@@ -16,8 +16,10 @@ import msgspec
 from quorate.admin.installer import contents
 from quorate.admin.workstation.deploy import markers, shell
 from quorate.admin.workstation.deploy.record import NodeRecord
+from quorate.admin.workstation.nodeconfig.haproxy import read_listeners
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.sizing import ASSUMED_SIZE, MachineSize
+from quorate.cib.topology.model import Listener
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Failed
 from quorate.lib.untrusted import printable
@@ -104,6 +106,7 @@ class Facts:
         agents, agents_version: The :func:`agents_digest` and the version of the installed agents, or "".
         data: Printable text, only for messages, that shows that a database, a broker or a cluster has been in use.
         has_proxy: Whether HAProxy's configuration has a listener.
+        listeners: Those of them that Quorate has rendered for a service.
         size: Its processors and memory, within the limits of its cgroup.
         installed: Those of the wanted packages and programs that are present.
         options: The :func:`simple_options` of each wanted file that root owns, by path.
@@ -128,6 +131,7 @@ class Facts:
     agents_version: str = ""
     data: str = ""
     has_proxy: bool = False
+    listeners: tuple[Listener, ...] = ()
     installed: frozenset[str] = frozenset()
     options: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     files: Mapping[str, str] = field(default_factory=dict)
@@ -155,6 +159,7 @@ class Reply(msgspec.Struct, forbid_unknown_fields=True):
     agents_version: bytes
     data: bytes
     has_proxy: bool
+    listeners: bytes
     answers: list[bytes]
 
 
@@ -216,6 +221,7 @@ def _facts(reply: Reply, answers: Mapping[str, bytes]) -> Facts:
         agents_version=_matching(_text(reply.agents_version), _VERSION, "the version of the agents"),
         data=printable(_text(reply.data).partition("\n")[0][:200]),
         has_proxy=reply.has_proxy,
+        listeners=tuple(read_listeners(_text(reply.listeners))),
         installed=frozenset(answered("package=") | answered("program=")),
         options={path: simple_options(content) for path, content in answered("options=").items()},
         files={path: printable(_text(answer)[:200]) for path, answer in answered("file=").items()},

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterator
 
 from quorate.admin.workstation.nodeconfig import amqp_proxy, sizing, tls
@@ -13,9 +14,13 @@ from quorate.admin.workstation.nodeconfig.site import LOOPBACK, PROXY_CERTIFICAT
 from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.agents.network.haproxy import WRITER_STATE
 from quorate.agents.network.writer import BACKEND_ID
+from quorate.cib.topology.model import Listener
 from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import excludes
 
+CONFIGURATION = "/etc/haproxy/haproxy.cfg"
+
+_BIND = re.compile(r" +bind ([\[\]\da-f.:]+:\d+) (maxconn \d+(?: transparent)?(?: ssl crt /[\w./+@-]+)?)", re.ASCII)
 _UPLOADS = ("glance-api", "dashboard")
 """The services that receive images, which can take any time."""
 _MAXCONN_STEP = 8000
@@ -85,9 +90,23 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         uploads=_UPLOADS,
         http_services=http,
     )
-    yield ConfigFile("/etc/haproxy/haproxy.cfg", content, checker="haproxy")
+    for old in site.frontend.old_listeners:
+        heading = f"\nlisten {old.service}\n"
+        content = content.replace(heading.encode(), f"{heading}    bind {old.socket} {old.options}\n".encode())
+    yield ConfigFile(CONFIGURATION, content, checker="haproxy")
     if site.certificate == PROXY_CERTIFICATE:
         yield ConfigFile(PROXY_CERTIFICATE, b"".join(tls.identity(site, host, secrets)), mode=0o600)
+
+
+def read_listeners(text: str) -> Iterator[Listener]:
+    """Yield the services' listeners in the untrusted *text* of a haproxy.cfg, if they are in the rendered form."""
+    service = ""
+    for line in text.splitlines():
+        if line.startswith(("listen", "frontend")):
+            heading = re.fullmatch(r"listen ([a-z-]+)", line)
+            service = heading[1] if heading else ""
+        elif service and (bind := _BIND.fullmatch(line)):
+            yield Listener(service, bind[1], bind[2])
 
 
 def _maxconn(site: Site, host: Host, secrets: Secrets, listeners: dict[str, int]) -> int:

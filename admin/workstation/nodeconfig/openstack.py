@@ -380,7 +380,7 @@ def _authtoken(site: Site, project: str, locate: Locate, secrets: Secrets) -> di
 
 
 def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secrets) -> Iterator[ConfigFile]:
-    addresses = (LOOPBACK, "::1", host.address, *dict(site.frontend.addresses).values())
+    addresses = (LOOPBACK, "::1", host.address, *dict(site.frontend.addresses).values(), *site.frontend.old_hosts)
     names = ("localhost", host.name, dashboard.parameters.get("host_header"), *site.frontend.names)
     url, ca_file = _keystone(site, partial(site.endpoint, client=host))
     content = render_template(

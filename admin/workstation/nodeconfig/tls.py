@@ -142,6 +142,7 @@ def identity(site: Site, host: Host, secrets: Secrets) -> Identity:
         names += [LOOPBACK, site.internal_address or ""]
     if not frontend.certificate:
         names += [*dict(frontend.addresses).values(), *frontend.names, *(frontend.dns.names if frontend.dns else ())]
+        names += frontend.old_hosts
     # See can_verify_brokers().
     broker = site.on(host, "rabbitmq")
     peers = [LOOPBACK, *(peer.address for peer in broker.hosts.values())] if broker else []

@@ -94,6 +94,7 @@ installed_version rabbitmq-server | field broker_version
 sed -n 's/^__version__ = "\(.*\)"$/\1/p' $agents/__init__.py | field agents_version
 data | field data
 grep -E '^\s*(listen|frontend)\s' /etc/haproxy/haproxy.cfg | flag has_proxy
+roots_content /etc/haproxy/haproxy.cfg | grep -aE '^\s*(listen|frontend|bind)\s' | field listeners
 printf '"answers": ['
 separator=
 for question; do

@@ -130,13 +130,18 @@ def _pairs(primitive: etree._Element, node: str) -> list[tuple[str, str]]:
 
 
 @cache
-def scheduled_stops(old: str, new: str) -> set[tuple[str, str]]:
-    """Return the (primitive, node) pairs that the real scheduler stops when the CIB *new* replaces *old*."""
+def transition(old: str, new: str) -> list[tuple[str, str, str]]:
+    """Return the real scheduler's (primitive, action, node) in order, when the CIB *new* replaces *old*."""
     root = etree.fromstring(_with_history(old))
     root.replace(root.find("configuration"), etree.fromstring(new).find("configuration"))
     text = etree.tostring(root, encoding="unicode")
     output = _tool("bash", "-c", 'crm_simulate --simulate --xml-pipe <<<"$0"', text)
-    return set(re.findall(r"Resource action: +([\w-]+)\S*\s+stop on (\w+)", output))
+    return re.findall(r"Resource action: +([\w.-]+)\S*\s+(\w+) on (\w+)", output)
+
+
+def scheduled_stops(old: str, new: str) -> set[tuple[str, str]]:
+    """Return the (primitive, node) pairs that the :func:`transition` stops."""
+    return {(primitive, node) for primitive, action, node in transition(old, new) if action == "stop"}
 
 
 @cache
@@ -149,6 +154,18 @@ def _parameters(cib: str, node: str = "") -> dict[str, str]:
     """Return the values of each cloned primitive's parameters on *node*, as one text."""
     primitives = _parsed(cib).iterfind(".//clone/primitive")
     return {primitive.get("id"): " ".join(dict(_pairs(primitive, node)).values()) for primitive in primitives}
+
+
+@cache
+def active_addresses(cib: str) -> dict[str, str]:
+    """Return the address of each IPaddr2 resource that no constraint bans from all nodes."""
+    everywhere = "rule[@score='-INFINITY']/expression[@attribute='#uname'][@operation='defined']"
+    banned = _parsed(cib).xpath(f"configuration/constraints/*[{everywhere}]/@rsc")
+    return {
+        primitive.get("id"): dict(_pairs(primitive, ""))["ip"]
+        for primitive in _parsed(cib).iterfind(".//primitive[@type='IPaddr2']")
+        if primitive.get("id") not in banned
+    }
 
 
 class Machines:
@@ -266,6 +283,8 @@ class Machines:
                 history.append(E.node(E.resource_history(counts), name=member))
         for name in _parsed(self.state.cib).xpath("configuration/resources/primitive[@type='IPaddr2']/@id"):
             holder = [E.node(name=member) for member in online if "haproxy" in self[member].processes][:1]
+            if name not in active_addresses(self.state.cib):
+                holder = []
             resources.append(E.resource(*holder, id=name, role="Started" if holder else "Stopped"))
         summary = E.summary(E.current_dc(present="true", name=node, with_quorum=quorum))
         return etree.tostring(E.result(summary, nodes, resources, failures, history), encoding="unicode")
@@ -349,6 +368,7 @@ class Machines:
             agents_version=machine.version.encode(),
             data=machine.data.encode(),
             has_proxy=bool(machine.read("/etc/haproxy/")),
+            listeners=machine.read("/etc/haproxy/haproxy.cfg"),
             answers=[self._answer(machine, *question.split("=")) for question in arguments],
         )
         return msgspec.json.encode(reply).decode()

@@ -1,53 +1,89 @@
-"""A move of the front end is cut off after each step, and is then finished or taken back."""
+"""The cloud serves after each step of a move of the front end, from where any topology can be deployed."""
 
 from __future__ import annotations
 
 import json
+import re
+from itertools import pairwise
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
+from lxml import etree
 
 from quorate.admin.workstation.deploy.identity_program import MOVE
+from quorate.admin.workstation.nodeconfig.certificates import Identity
 from quorate.lib.system.host import Result
-from tests.unit.admin.workstation.deploy.machines import Machines
-from tests.unit.admin.workstation.deploy.test_interruptions import Kind, interruptions, require_finished
+from tests.unit.admin.workstation.deploy.machines import Machines, active_addresses, transition
+from tests.unit.admin.workstation.deploy.test_interruptions import (
+    Kind,
+    interruptions,
+    require_finished,
+    require_service,
+)
 from tests.unit.admin.workstation.deploy.workstation import SERVICES, Snapshot, Workstation, described
 
 WITH_CLIENT = SERVICES.replace("keystone: {}", "keystone: {}, placement: {}")
-OLD = described(services=WITH_CLIENT)
-NEW = described(
-    services=WITH_CLIENT, frontend="{kind: virtual-ip, addresses: {public: 192.0.2.20/24}, ports: {keystone: 5050}}"
-)
+DEPLOY = "deploy --yes --allow-outage"
+DNS = "dns: {server: 192.0.2.53, zone: example.org, aliases: {identity: keystone}}"
+ROUND_ROBIN = "kind: round-robin, prefix: 24, addresses: {n1: 192.0.2.21, n2: 192.0.2.10, n3: 192.0.2.23}"
+
+
+def at(number: int, ports: str = "") -> str:
+    return f"kind: virtual-ip, addresses: {{public: 192.0.2.{number}/24}}, ports: {{{ports}}}"
+
+
+def behind(frontend: str, numbers: tuple[int, ...] = (1, 2, 3), **sections: str) -> str:
+    return described(numbers, **{"services": WITH_CLIENT, "frontend": f"{{{frontend}}}"} | sections)
+
+
+OLD, NEW, THIRD = behind(at(10)), behind(at(20, "keystone: 5050")), behind(at(30, "keystone: 5060"))
 
 
 class Cloud(Machines):
-    """Keystone has a catalog. Like keystonemiddleware, Placement keeps the URL that it first finds there."""
+    """Keystone has a catalog. Like keystonemiddleware, Placement keeps its auth_url and the URL that it finds there."""
 
     def schedule(self) -> None:
         super().schedule()
         for machine in self.state.machines.values():
             if (client := machine.processes.get("placement")) and not client.settings:
-                client.settings = self.state.catalog["identity internal"].encode()
+                (auth_url,) = re.findall(rb"auth_url = (\S+)", machine.read("/etc/placement/"))
+                client.settings = b"%s %s" % (auth_url, self.state.catalog["identity internal"].encode())
 
     def problem(self, node: str, service: str) -> str:
         if (problem := super().problem(node, service)) or service != "placement":
             return problem
-        return "" if self._reaches_keystone(node, self[node].processes[service].settings.decode()) else "No Keystone"
+        urls = self[node].processes[service].settings.decode().split()
+        return "" if all(self.reaches(node, url, "keystone") for url in urls) else "No Keystone"
 
-    def _reaches_keystone(self, node: str, url: str) -> bool:
-        location, proxy = urlsplit(url), self[node].processes.get("haproxy")
-        if location.netloc == f"192.0.2.{node[1:]}:5000":
-            return not self.problem(node, "keystone")
-        has_address = location.hostname == "127.0.0.1" or f'"{location.hostname}"' in self.state.cib
-        listens = proxy is not None and f"bind {location.netloc} ".encode() in proxy.settings
-        return has_address and listens and bool(self.serving("keystone"))
+    def reaches(self, node: str, url: str, service: str) -> bool:
+        """Return whether *url* leads from *node* to *service*, whichever node has the floating address."""
+        location = urlsplit(url)
+        hosts = [str(location.hostname)]
+        if hosts[0].endswith(".example.org"):
+            path = "string(//instance_attributes[*/@value=$name]/*[@name='addresses']/@value)"
+            hosts = re.findall(r"=(\S+)", etree.fromstring(self.state.cib).xpath(path, name=hosts[0]))
+        return bool(hosts) and all(self._accepts(node, location.scheme, host, location.port, service) for host in hosts)
+
+    def _accepts(self, node: str, scheme: str, host: str, port: int | None, service: str) -> bool:
+        if re.fullmatch(r"192\.0\.2\.\d", host):
+            return port == 5000 and bool(self.serving(service))
+        if host != "127.0.0.1" and list(active_addresses(self.state.cib).values()).count(host) != 1:
+            return False
+        proxies = [self[name].processes.get("haproxy") for name in ([node] if host == "127.0.0.1" else self.members)]
+        for proxy in filter(None, proxies):
+            bind = re.search(rf"listen {service}\n(?: .*\n)*? +bind {host}:{port} (.*)", proxy.settings.decode())
+            if not bind or ("ssl" in bind[1]) != (scheme == "https"):
+                return False
+            if "quorate-tls" in bind[1] and not Identity(proxy.settings, b"").is_valid_for([host]):
+                return False
+        return any(proxies) and bool(self.serving(service))
 
     def _python3(self, node: str, arguments: list[str], stdin: str) -> str | Result:  # type: ignore[override]
         if '"region"' not in stdin:
             return "[]"
         request, changes = json.loads(stdin), []
-        if not self._reaches_keystone(node, request["url"]):
+        if not self.reaches(node, request["url"], "keystone"):
             return Result(1, "", "Connection refused")
         for service in request.get("services", ()):
             for interface, url in service["urls"].items():
@@ -65,26 +101,152 @@ def cloud(directory: Path, snapshot: Snapshot) -> Workstation:
     return workstation
 
 
+def require_cloud(machines: Machines) -> None:
+    assert isinstance(machines, Cloud)
+    require_service(machines)
+    for node in machines.serving("haproxy"):
+        assert machines.problem(node, "placement") != "No Keystone", node
+        for key, url in machines.state.catalog.items():
+            assert machines.reaches(node, url, "keystone" if "identity" in key else "placement"), (node, url)
+
+
+def move(workstation: Workstation, topology: str, options: str = "") -> None:
+    """Deploy *topology*. The cloud must serve after every command, and nothing else may remain in the end."""
+    machines = workstation.machines
+    machines.after_command = lambda: require_cloud(machines)
+    workstation.run(f"{DEPLOY} {options}", topology)
+    require_finished(workstation, Kind(topology=topology))
+    assert machines.serving("placement") == machines.members
+    assert "quorate-deploy" not in machines.state.cib
+    assert all(address in topology for address in active_addresses(machines.state.cib).values())
+
+
 @pytest.fixture(scope="module")
-def steps(three: Snapshot, tmp_path_factory: pytest.TempPathFactory) -> list[Snapshot]:
-    workstation = cloud(tmp_path_factory.mktemp("move"), three)
+def old(three: Snapshot, tmp_path_factory: pytest.TempPathFactory) -> Snapshot:
+    workstation = cloud(tmp_path_factory.mktemp("old"), three)
     workstation.run("deploy --yes", OLD)
-    return interruptions(workstation, Kind("deploy --allow-outage", NEW))
+    return workstation.snapshot()
 
 
-def test_the_catalog_names_the_new_front_end_only_once_that_serves(steps: list[Snapshot]) -> None:
-    moved = next(step.state for step in steps if step.state.catalog != steps[0].state.catalog)
-    assert b"bind 192.0.2.20:5050 " in moved.machines["n1"].processes["haproxy"].settings
+@pytest.fixture(scope="module")
+def steps(old: Snapshot, tmp_path_factory: pytest.TempPathFactory) -> list[Snapshot]:
+    return interruptions(cloud(tmp_path_factory.mktemp("move"), old), Kind("deploy --allow-outage", NEW))
 
 
+@pytest.fixture
+def published(steps: list[Snapshot]) -> Snapshot:
+    return next(step for step in steps if step.state.catalog != steps[0].state.catalog)
+
+
+def test_the_cloud_serves_after_every_step(steps: list[Snapshot]) -> None:
+    for step in steps:
+        require_cloud(Cloud(step.state))
+        (auth_url,) = re.findall(r"auth_url: (\S+)", step.site["clouds.yaml"].decode())
+        assert Cloud(step.state).reaches("n1", auth_url, "keystone")
+    assert steps[-1].state.catalog["identity internal"] == "http://192.0.2.20:5050/v3"
+    assert active_addresses(steps[-1].state.cib) == {"vip-public": "192.0.2.20"}
+
+
+def test_one_transition_stops_the_temporary_address_and_then_starts_the_final_one(steps: list[Snapshot]) -> None:
+    cibs = next(pair for pair in pairwise(step.state.cib for step in steps) if "handover" in pair[1])
+    *stops, start = (action[:2] for action in transition(*cibs))
+    assert sorted(stops) == [("quorate-deploy-address-192.0.2.20", "stop"), ("vip-public", "stop")]
+    assert start == ("vip-public", "start")
+
+
+def test_a_third_topology_ends_the_move_after_the_catalog_has_changed(published: Snapshot, tmp_path: Path) -> None:
+    move(cloud(tmp_path, published), THIRD)
+
+
+def test_the_move_is_taken_back_from_the_handover(steps: list[Snapshot], tmp_path: Path) -> None:
+    move(cloud(tmp_path, next(step for step in steps if "handover" in step.state.cib)), OLD)
+
+
+def stage(step: Snapshot) -> object:
+    """Return what distinguishes *step* for the next run, but not how many nodes have come how far."""
+    machines = [step.state.machines[node] for node in ("n1", "n2", "n3")]
+    return (
+        step.state.catalog["identity internal"],
+        frozenset(re.findall(r"quorate-deploy-\w+", step.state.cib)),
+        frozenset(machine.read("/etc/haproxy/").count(b" bind ") for machine in machines),
+        frozenset(machine.processes["placement"].settings for machine in machines if "placement" in machine.processes),
+    )
+
+
+@pytest.mark.slow
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("every_step", [False, pytest.param(True, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("topology", [OLD, NEW], ids=["back", "forward"])
-def test_either_topology_ends_the_move(topology: str, every_step: bool, steps: list[Snapshot], tmp_path: Path) -> None:
-    in_outage = [step for step in steps if "placement" not in step.state.machines["n1"].processes]
-    for step in steps if every_step else in_outage[-2:]:
+@pytest.mark.parametrize("topology", [OLD, NEW, THIRD], ids=["back", "forward", "third"])
+def test_any_topology_ends_the_move_at_any_stage(topology: str, steps: list[Snapshot], tmp_path: Path) -> None:
+    for step in {stage(step): step for step in reversed(steps)}.values():
         print(f"resuming after step {steps.index(step)} of {len(steps)}")
+        move(cloud(tmp_path, step), topology)
+
+
+@pytest.mark.slow
+def test_the_move_is_taken_back_although_the_plan_cannot_read_the_catalog(published: Snapshot, tmp_path: Path) -> None:
+    workstation = cloud(tmp_path, published)
+    machines = workstation.machines
+    machines.intercept = lambda node, words: (
+        Result(1, "", "") if words[0] == "python3" and not machines.events else None
+    )
+    move(workstation, OLD)
+
+
+@pytest.mark.slow
+def test_the_kind_of_front_end_changes(old: Snapshot, tmp_path: Path) -> None:
+    workstation, local = cloud(tmp_path, old), behind(f"kind: local, {DNS}")
+    for topology in (local, OLD, behind(f"{ROUND_ROBIN}, {DNS}, ports: {{keystone: 5050}}")):
+        move(workstation, topology)
+    assert "another name for that alias" in workstation.refusal("deploy", local)
+
+
+@pytest.mark.slow
+def test_nodes_join_and_leave_during_a_move(old: Snapshot, tmp_path: Path) -> None:
+    workstation = cloud(tmp_path, old)
+    move(workstation, behind(at(20), (1, 2, 3, 4)))
+    move(workstation, behind(at(10), (2, 3, 4)), "--remove-node n1")
+
+
+@pytest.mark.slow
+def test_certificates_and_horizon_accept_the_old_address_while_it_exists(unused: Snapshot, tmp_path: Path) -> None:
+    workstation, services = cloud(tmp_path, unused), WITH_CLIENT.replace("placement", "dashboard: {}, placement")
+    workstation.run(DEPLOY, behind(at(10), tls="all", services=services))
+    for certificate in workstation.site.glob("secrets/service-tls/*.crt"):
+        certificate.unlink()
+    for step in interruptions(workstation, Kind("deploy --allow-outage", behind(at(20), tls="all", services=services))):
+        require_cloud(Cloud(step.state))
+        if "192.0.2.10" in active_addresses(step.state.cib).values():
+            assert b'"192.0.2.10"' in step.state.machines["n3"].read("/etc/openstack-dashboard/")
+
+
+@pytest.mark.slow
+def test_a_change_to_https_is_an_outage_that_either_topology_ends(old: Snapshot, tmp_path: Path) -> None:
+    https = behind(f"{at(10)}, certificate: /etc/ssl/api.pem")
+    steps = interruptions(cloud(tmp_path, old), Kind("deploy --allow-outage", https))
+    in_outage = [step for step in steps if "placement" not in step.state.machines["n1"].processes]
+    for step, topology in ((in_outage[-2], https), (in_outage[-1], OLD)):
         resumed = cloud(tmp_path, step)
-        resumed.run("deploy --yes --allow-outage", topology)
+        resumed.run(DEPLOY, topology)
         require_finished(resumed, Kind(topology=topology))
-        assert resumed.machines.serving("placement") == resumed.machines.members
+        require_cloud(resumed.machines)
+
+
+def test_the_old_urls_end_only_with_consent(old: Snapshot, published: Snapshot, tmp_path: Path) -> None:
+    for snapshot in (old, published):
+        workstation = cloud(tmp_path, snapshot)
+        output = workstation.run("deploy --yes", NEW, code=2)
+        assert "stop serving 192.0.2.10, " in output
+        assert "add --allow-outage" in output
+        assert workstation.snapshot() == snapshot
+
+
+@pytest.mark.parametrize(
+    ("topology", "advice"),
+    [
+        (behind(at(10, "keystone: 18778, placement: 5001")), "First deploy placement with an unused port"),
+        (NEW.replace("galera: {}", "galera: {parameters: {port: 3310}}"), "First deploy only the new addresses"),
+    ],
+    ids=["swapped ports", "another outage"],
+)
+def test_what_needs_two_runs_is_refused(topology: str, advice: str, old: Snapshot, tmp_path: Path) -> None:
+    assert advice in cloud(tmp_path, old).refusal("deploy", topology)
