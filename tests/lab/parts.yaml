@@ -212,6 +212,7 @@ khepri:
 # These run together with the part `deploy`, whose cluster they change.
 changes:
   - test_deploy.py
+  - test_deploy.py::TestCloud::test_the_cloud_serves_after_a_move_of_its_front_end_is_killed
 
 drill:
   - test_drill.py

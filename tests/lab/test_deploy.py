@@ -219,22 +219,40 @@ class TestCloud:
         machines.run("deploy", "--yes")
         assert_clean(machines)
 
-    def test_a_move_of_the_front_end_needs_an_outage_and_finishes(self, machines: Machines) -> None:
-        moved = guide_topology().replace("keystone: 5000", "keystone: 5050").replace(f"{NETWORK}10/", f"{NETWORK}20/")
-        for topology, url in ((moved, f"{NETWORK}20:5050/v3"), (guide_topology(), f"{NETWORK}10:5000/v3")):
-            machines.describe(topology)
-            assert "an endpoint in Keystone's catalog moves" in machines.run("deploy", "--yes", rc=2)
-            assert f"\n  http://{url}" in machines.run("deploy", "--yes", "--allow-outage")
-        assert_clean(machines)
+    def test_the_cloud_serves_after_a_move_of_its_front_end_is_killed(self, machines: Machines) -> None:
+        def list_servers(client: ApiClient, address: str) -> None:
+            # No cache has the new token, so Nova must ask Keystone. HAProxy sends the requests to the nodes in turn.
+            for _ in THREE:
+                with client.connect() as cloud:
+                    assert cloud.compute.get_endpoint().startswith(f"http://{address}:8774/")
+                    assert list(cloud.compute.servers()) == []
 
-    def test_an_interrupted_move_of_the_front_end_is_taken_back(self, machines: Machines) -> None:
-        machines.deploy(guide_topology())
-        machines.describe(guide_topology().replace("keystone: 5000", "keystone: 5050"))
+        old, new = f"{NETWORK}10", f"{NETWORK}20"
+        old_client = ApiClient(machines.site / "clouds.yaml")
+        list_servers(old_client, old)
+        machines.describe(guide_topology().replace("keystone: 5000", "keystone: 5050").replace(f"{old}/", f"{new}/"))
+        assert "moves the front end" in machines.run("deploy", "--yes", rc=2)
         with machines.start("deploy", "--yes", "--allow-outage") as process:
             assert process.stdout
-            has_moved = any(re.search("done +moving the endpoints", line) for line in process.stdout)
-            process.kill()
-        assert has_moved
+            for line in process.stdout:
+                print(line, end="", flush=True)
+                if re.search("done +moving the endpoints", line):
+                    process.kill()
+                    break
+        assert process.returncode == -9
+        assert f"http://{new}:5050/v3" in (machines.site / "clouds.yaml").read_text()
+        new_client = ApiClient(machines.site / "clouds.yaml")
+        list_servers(old_client, new)
+        list_servers(new_client, new)
+
+        with under_load(new_client):
+            assert f"\n  http://{new}:5050/v3" in machines.run("deploy", "--yes", "--allow-outage")
+        list_servers(new_client, new)
+        addresses = [word for node in THREE for word in machines.lab.exec(node, ["hostname", "-I"]).out.split()]
+        assert (addresses.count(old), addresses.count(new)) == (0, 1)
+        assert_clean(machines)
+
+    def test_the_front_end_moves_back(self, machines: Machines) -> None:
         machines.describe(guide_topology())
         assert f"\n  http://{NETWORK}10:5000/v3" in machines.run("deploy", "--yes", "--allow-outage")
         assert_clean(machines)
