@@ -29,8 +29,8 @@ from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
 from quorate.lib.untrusted import printable
 
-_POLL_INTERVAL = 0.5
-"""Seconds between status checks."""
+_POLL_INTERVAL, _LONG_POLL_INTERVAL = 0.5, 4.0
+"""The least and the most seconds between status checks."""
 _CLEANUP_TIMEOUT = 150
 """Seconds for which a cleanup may wait for running operations."""
 _REPROBE_TIMEOUT = 30.0
@@ -53,6 +53,11 @@ class File:
     owner: str = "root"
     group: str = "root"
     mode: int = 0o644
+
+
+def pause_after_query(seconds: float) -> float:
+    """Return the seconds to wait after a status query that took *seconds*. Nodes that answer slowly need their CPUs."""
+    return min(max(_POLL_INTERVAL, 4 * seconds), _LONG_POLL_INTERVAL)
 
 
 class Cluster:
@@ -219,8 +224,7 @@ class Cluster:
         while problems := check():
             if (now := time.monotonic()) - started > timeout:
                 raise Failed(f"{self} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{self.diagnostics()}")
-            # A slow answer means busy nodes, which get as long for their own work as the question took.
-            time.sleep(max(_POLL_INTERVAL, min(now - asked, started + timeout - now)))
+            time.sleep(pause_after_query(now - asked))
             asked = time.monotonic()
         return time.monotonic() - started
 

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from quorate.admin.node.status.command import collect as collect_status
+from quorate.admin.workstation.cluster import pause_after_query
 from quorate.admin.workstation.progress import Progress
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
@@ -327,7 +328,7 @@ class _Run:
                 message = f"the cluster did not recover within {now - started:.0f} s: {'; '.join(problems)}"
                 self.log.mark(history.GAVE_UP, message=message)
                 raise Failed(message)
-            time.sleep(health.POLL_INTERVAL)
+            time.sleep(pause_after_query(time.monotonic() - now))
         self.log.mark(history.RECOVERED)
 
     def _has_pending_actions(self) -> bool:

@@ -10,8 +10,6 @@ from quorate.lib.errors import Failed
 
 RECOVERY_TIMEOUT = 180.0
 """Seconds to wait for a cluster to recover without intervention."""
-POLL_INTERVAL = 0.5
-"""Seconds between status checks."""
 
 
 def health_problems(cluster: ClusterUnderTest) -> tuple[str, ...]:
