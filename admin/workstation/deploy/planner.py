@@ -350,7 +350,8 @@ class Planner:
         return plan
 
     def _with_move(self, plan: Plan, old: front_end.OldFrontEnd) -> Plan:
-        if plan.catalog:
+        # A service can also have an old address from the catalog as it was before an earlier run.
+        if plan.catalog or old.hosts:
             plan = with_restarts(plan, self._site, front_end.catalog_clients(self._site))
         pauses = (
             f"{name} is down while it restarts, because {ONE_NODE}"

@@ -250,3 +250,14 @@ def test_the_old_urls_end_only_with_consent(old: Snapshot, published: Snapshot, 
 )
 def test_what_needs_two_runs_is_refused(topology: str, advice: str, old: Snapshot, tmp_path: Path) -> None:
     assert advice in cloud(tmp_path, old).refusal("deploy", topology)
+
+
+@pytest.mark.slow
+def test_a_service_restarts_before_an_address_from_an_earlier_catalog_ends(old: Snapshot, tmp_path: Path) -> None:
+    workstation = cloud(tmp_path, old)
+    named = behind("kind: virtual-ip, names: [api.test], addresses: {public: 192.0.2.10/24, internal: 192.0.2.30/24}")
+    workstation.run("deploy --yes", named)
+    assert b"192.0.2.10" in workstation.machines["n1"].processes["placement"].settings
+    plan = workstation.run("deploy --dry-run", named.replace("192.0.2.10/", "192.0.2.20/"))
+    assert "In Keystone" not in plan
+    assert re.search("[Rr]estart placement", plan), plan
