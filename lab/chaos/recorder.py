@@ -65,9 +65,9 @@ class _Running:
     call: Call
     session: Session
     final: bool
+    since: float
     index: int = 0
     began: float = 0.0
-    since: float = field(default_factory=time.monotonic)
     lock: threading.Lock = field(default_factory=threading.Lock)
     node: str = ""
     temporary: bool = False
@@ -190,7 +190,7 @@ class Recorder:
         """Register *call* as in flight. The caller must hold the lock."""
         turn = self._turns[call.f]
         self._turns[call.f] += 1
-        running = _Running(worker, turn, call, session, final)
+        running = _Running(worker, turn, call, session, final, since=time.monotonic())
         self._running.add(running)
         return running
 

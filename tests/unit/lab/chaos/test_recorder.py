@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
@@ -18,9 +17,21 @@ from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker.lab import Lab
 from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, OK, History, HistoryLog, Op, read_history
 from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Session, Uncertain
+from tests.support.simulated_time import SimulatedTime
 
 ENDPOINTS = tuple(Endpoint(name, f"10.0.0.{number}") for number, name in enumerate("abc", 1))
 Handler = Callable[[Call, Endpoint], Any]
+CLOCK = SimulatedTime()
+
+
+@pytest.fixture(autouse=True)
+def _simulated_time(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.setattr("quorate.lab.history.time", CLOCK)
+    monkeypatch.setattr("quorate.lab.chaos.recorder.time", CLOCK)
+    monkeypatch.setattr("quorate.lab.chaos.recorder.threading", CLOCK.threading)
+    yield
+    # Let the abandoned workers end.
+    CLOCK.sleep(60)
 
 
 class FakeWorkload:
@@ -77,7 +88,7 @@ class InterruptibleSession(FakeSession):
 
     def __init__(self, load: FakeWorkload) -> None:
         super().__init__(load)
-        self.interrupted = threading.Event()
+        self.interrupted = CLOCK.threading.Event()
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         if self.load.handler(call, endpoint) == "hang":
@@ -100,7 +111,7 @@ def drive(load: FakeWorkload, folder: Path, seconds: float) -> History:
     with HistoryLog(folder / "history.jsonl", {"workloads": [load.name]}) as log:
         recorder = Recorder(log, load, ENDPOINTS)
         recorder.start()
-        time.sleep(seconds)
+        CLOCK.sleep(seconds)
         recorder.stop()
         assert recorder.ok_count == sum(op.outcome == OK for op in recorder.ops)
         ops = sorted(recorder.ops, key=lambda op: op.index)
@@ -132,9 +143,7 @@ def fail_with(error: Exception) -> Handler:
 
 def test_rate_is_kept_and_nodes_are_used_round_robin(tmp_path: Path) -> None:
     history = drive(FakeWorkload(lambda call, endpoint: None, LoadProfile(rate=100)), tmp_path, 1.0)
-    # Use the operations' own timestamps, because this thread may be scheduled late.
-    span = max(op.began for op in history.ops) - min(op.began for op in history.ops)
-    assert 30 <= len(history.ops) <= 100 * span + 5
+    assert 100 <= len(history.ops) <= 101
     assert outcomes(history) == {OK}
     turns = Counter(op.node for op in history.ops)
     assert max(turns.values()) - min(turns.values()) <= 3
@@ -145,12 +154,12 @@ def test_slow_down_changes_the_rate(tmp_path: Path) -> None:
     with HistoryLog(tmp_path / "history.jsonl", {}) as log:
         recorder = Recorder(log, load, ENDPOINTS)
         recorder.start()
-        time.sleep(0.5)
+        CLOCK.sleep(0.5)
         before = recorder.ok_count
         recorder.slow_down(0.1)
-        time.sleep(1)
+        CLOCK.sleep(1)
         recorder.stop()
-    assert before > 25
+    assert 50 <= before <= 51
     assert 5 <= recorder.ok_count - before <= 20
 
 
@@ -163,7 +172,7 @@ def test_functions_that_alternate_go_to_every_node(tmp_path: Path) -> None:
 
 def test_rate_zero_is_unlimited(tmp_path: Path) -> None:
     history = drive(
-        FakeWorkload(lambda call, endpoint: time.sleep(0.001), LoadProfile(rate=0, workers=2)), tmp_path, 0.5
+        FakeWorkload(lambda call, endpoint: CLOCK.sleep(0.001), LoadProfile(rate=0, workers=2)), tmp_path, 0.5
     )
     assert len(history.ops) > 50
 
@@ -215,46 +224,46 @@ def test_overdue_call_is_interrupted_and_its_worker_is_reused(tmp_path: Path) ->
     history = drive(load, tmp_path, 2.0)
     late = [op for op in history.ops if op.outcome == INFO]
     assert len(late) >= 3
-    assert all(0.4 <= op.seconds <= 2.5 and op.node == "a" for op in late)
+    assert all(0.4 <= op.seconds <= 0.7 and op.node == "a" for op in late)
     assert {op.error for op in late} == {"no answer within 0.4 s: ConnectionResetError: reset"}
     assert load.opened == load.profile.workers
 
 
 def test_blocked_worker_is_abandoned_and_replaced(tmp_path: Path) -> None:
     """If the worker returns later, it closes its session and records nothing."""
-    release = threading.Event()
+    release = CLOCK.threading.Event()
     load = FakeWorkload(
         lambda call, endpoint: release.wait(30) if endpoint.node == "a" else None, LoadProfile(rate=20, deadline=0.4)
     )
     history = drive(load, tmp_path, 2.5)
     late = [op for op in history.ops if op.outcome == INFO]
     assert len(late) >= 6
-    assert all(0.4 <= op.seconds <= 3.0 and op.node == "a" for op in late)
+    assert all(0.4 <= op.seconds <= 1.2 and op.node == "a" for op in late)
     assert {op.error for op in late} == {"no answer within 0.4 s"}
     assert max(op.ended for op in history.ops if op.outcome == OK) > min(op.ended for op in late)
     assert load.opened > load.profile.workers
     release.set()
-    deadline = time.monotonic() + 5
-    while load.closed < load.opened and time.monotonic() < deadline:
-        time.sleep(0.02)
+    deadline = CLOCK.monotonic() + 5
+    while load.closed < load.opened and CLOCK.monotonic() < deadline:
+        CLOCK.sleep(0.02)
     assert load.closed == load.opened
 
 
 def test_abandoned_pure_call_is_indeterminate(tmp_path: Path) -> None:
     """A blocked consumer may still acknowledge a message that is then missing from the history."""
     calls = (Call("read") for _ in itertools.count())
-    load = FakeWorkload(lambda call, endpoint: time.sleep(3), LoadProfile(rate=5, workers=1, deadline=0.2), calls)
+    load = FakeWorkload(lambda call, endpoint: CLOCK.sleep(3), LoadProfile(rate=5, workers=1, deadline=0.2), calls)
     history = drive(load, tmp_path, 0.9)
     assert outcomes(history) == {INFO}
 
 
 def test_stop_waits_for_operations_in_flight_until_their_deadline(tmp_path: Path) -> None:
-    slow = FakeWorkload(lambda call, endpoint: time.sleep(0.6), LoadProfile(rate=10, workers=2))
+    slow = FakeWorkload(lambda call, endpoint: CLOCK.sleep(0.6), LoadProfile(rate=10, workers=2))
     assert outcomes(drive(slow, tmp_path, 0.3)) == {OK}
-    stuck = FakeWorkload(lambda call, endpoint: time.sleep(20), LoadProfile(rate=10, workers=2, deadline=0.5))
-    began = time.monotonic()
+    stuck = FakeWorkload(lambda call, endpoint: CLOCK.sleep(20), LoadProfile(rate=10, workers=2, deadline=0.5))
+    began = CLOCK.monotonic()
     assert outcomes(drive(stuck, tmp_path, 0.3)) == {INFO}
-    assert time.monotonic() - began < 6
+    assert CLOCK.monotonic() - began < 2
 
 
 def test_operation_is_recorded_before_it_is_invoked(tmp_path: Path) -> None:
@@ -267,7 +276,7 @@ def test_operation_is_recorded_before_it_is_invoked(tmp_path: Path) -> None:
     with HistoryLog(path, {}) as log:
         recorder = Recorder(log, FakeWorkload(handler, LoadProfile(rate=50, workers=1)), ENDPOINTS)
         recorder.start()
-        time.sleep(0.3)
+        CLOCK.sleep(0.3)
         recorder.stop()
     assert recorder.ok_count > 5
     assert outcomes(read_history(path)) == {OK}
@@ -275,9 +284,9 @@ def test_operation_is_recorded_before_it_is_invoked(tmp_path: Path) -> None:
 
 def test_backlog_is_dropped_after_a_stall(tmp_path: Path) -> None:
     """A recovering service must not be flooded with the requests that were missed during the outage."""
-    began = time.monotonic()
+    began = CLOCK.monotonic()
     load = FakeWorkload(
-        lambda call, endpoint: time.sleep(max(0.0, began + 2.0 - time.monotonic())),
+        lambda call, endpoint: CLOCK.sleep(max(0.0, began + 2.0 - CLOCK.monotonic())),
         LoadProfile(rate=50, workers=2, deadline=5),
     )
     history = drive(load, tmp_path, 3.0)
@@ -336,14 +345,14 @@ def test_a_final_read_that_hangs_ends_at_its_deadline(tmp_path: Path) -> None:
     def handler(call: Call, endpoint: Endpoint) -> None:
         if not hung:
             hung.append(True)
-            time.sleep(20)
+            CLOCK.sleep(20)
 
     load = FakeWorkload(handler, LoadProfile(rate=1, deadline=0.3))
     load.finals = [Call("drain", 1)]
-    began = time.monotonic()
+    began = CLOCK.monotonic()
     done, history = run_final_reads(load, tmp_path)
     assert done
-    assert time.monotonic() - began < 6
+    assert CLOCK.monotonic() - began < 2
     assert [(op.outcome, op.error) for op in history.ops] == [(INFO, "no answer within 0.3 s"), (OK, "")]
     assert load.opened == 2
 
