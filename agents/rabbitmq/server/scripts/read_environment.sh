@@ -1,4 +1,4 @@
-#!/bin/sh
+# shellcheck shell=sh
 # Usage: read_environment.sh 'NAME...' FILE
 # Evaluate FILE, which is rabbitmq-env.conf, as RabbitMQ does. Print the default host part of the node name, and then
 # the values of RABBITMQ_NAME and NAME for each name. Every value ends with a NUL byte.
