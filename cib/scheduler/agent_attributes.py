@@ -18,6 +18,9 @@ PROMOTION_PREFIX = "master-"
 _DEFAULT_PROMOTION_SCORE = 100
 _STATEFUL = "ocf:pacemaker:Stateful"
 _PING_AGENTS = ("ocf:pacemaker:ping", "ocf:pacemaker:pingd", "ocf:heartbeat:pingd")
+_ETHMONITOR = "ocf:heartbeat:ethmonitor"
+_ATTRIBUTE = "ocf:pacemaker:attribute"
+_ATTRIBUTE_TYPES = frozenset(agent.rpartition(":")[2] for agent in (*_PING_AGENTS, _ETHMONITOR, _ATTRIBUTE))
 
 
 @dataclass(frozen=True)
@@ -38,9 +41,9 @@ def agent_attributes(cib: CibView) -> Iterator[AgentAttribute]:
         if primitive.agent in _PING_AGENTS:
             if hosts := (value(parameters, "host_list") or "").split():
                 yield AgentAttribute(primitive.id, name or "pingd", str(len(hosts) * multiplier))
-        elif primitive.agent == "ocf:heartbeat:ethmonitor":
+        elif primitive.agent == _ETHMONITOR:
             yield AgentAttribute(primitive.id, name or f"ethmonitor-{value(parameters, 'interface')}", str(multiplier))
-        elif primitive.agent == "ocf:pacemaker:attribute":
+        elif primitive.agent == _ATTRIBUTE:
             active, stopped = value(parameters, "active_value") or "1", value(parameters, "inactive_value") or "0"
             yield AgentAttribute(primitive.id, name or f"opa-{primitive.id}", active, stopped)
 
@@ -50,6 +53,8 @@ def set_agent_attributes(root: etree._Element, state: Simulation, keep: Instance
 
     The attributes of the instances in *keep* are left as they are.
     """
+    if _ATTRIBUTE_TYPES.isdisjoint(root.xpath("configuration/resources//@type")):
+        return False
     cib = read_cib(root)
     running = {(item.resource, item.node) for item in state.active if not item.failed}
     wanted: dict[tuple[str, str], str | None] = {}
@@ -69,6 +74,8 @@ def set_promotion_scores(root: etree._Element, state: Simulation, unscored: Inst
 
     Failed instances and those in *unscored* are left as they are. Returns whether *root* changed.
     """
+    if not may_promote(root):
+        return False
     cib = read_cib(root)
     promotable = _promotable(cib)
     if not promotable:
@@ -89,6 +96,11 @@ def set_promotion_scores(root: etree._Element, state: Simulation, unscored: Inst
                 peers = [as_score(score) for (_, name), score in current.items() if name == key[1]]
                 wanted[key] = _promotion_score(cib.by_id[item.resource], item.role, current.get(key), peers)
     return _update(cib, wanted)
+
+
+def may_promote(root: etree._Element) -> bool:
+    """Return False if the CIB certainly has no promotable resource. This is much cheaper than :func:`read_cib`."""
+    return bool(root.xpath("configuration//master | configuration//bundle | configuration//nvpair[@name='promotable']"))
 
 
 def score_changes(cib: CibView) -> set[tuple[str, str]]:

@@ -13,13 +13,14 @@ from quorate.cib.query.properties import RENAMED_PROPERTIES, accepts_new_names
 from quorate.lib.version import version_tuple
 
 _SCHEMA = re.compile(r"""validate-with=["']pacemaker-(\d+\.\d+)""")
+_FENCE_POLICY = re.compile(r'no-quorum-policy[^<]*value="fence"|value="fence"[^<]*no-quorum-policy')
 
 
 def translate_newer_syntax(cib: str) -> str:
     """Return the XML *cib* with an installed schema, and with property names and values that all versions accept."""
     declared, newest = _SCHEMA.search(cib), newest_schema()
     too_new = declared and newest and version_tuple(declared[1]) > version_tuple(newest.removeprefix("pacemaker-"))
-    if not too_new and not any(name in cib for name in (*RENAMED_PROPERTIES, 'value="fence"')):
+    if not too_new and not _FENCE_POLICY.search(cib) and not any(name in cib for name in RENAMED_PROPERTIES):
         return cib
     root = parse_xml(cib)
     if too_new and newest:

@@ -22,7 +22,7 @@ from quorate.cib.formats.schemas import schema_error
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.constraints import CLI_PREFIXES
 from quorate.cib.scheduler.abort import skipped_actions, undo
-from quorate.cib.scheduler.agent_attributes import set_agent_attributes, set_promotion_scores
+from quorate.cib.scheduler.agent_attributes import may_promote, set_agent_attributes, set_promotion_scores
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
 from quorate.cib.scheduler.result import PlannedAction, Simulation, parse_simulation
 from quorate.cib.scheduler.stalls import find_stalls
@@ -177,7 +177,7 @@ def simulate(
     if output.incomplete:
         result = replace(result, stalls=find_stalls(read_cib(parse(text)), output.graph))
         result = replace(result, actions=tuple(_mark_stalled(action, result) for action in result.actions))
-    if abort and (skipped := skipped_actions(read_cib(before := parse(text)), result)):
+    if abort and may_promote(before := parse(text)) and (skipped := skipped_actions(read_cib(before), result)):
         failed = {(item.resource, "start", item.node) for item in result.active if item.failed}
         failed &= {(step.resource, step.task, step.node) for step in result.steps}
         succeeding = [injection for injection in others if injection.option != "--op-fail"]
