@@ -150,6 +150,16 @@ def _parsed(cib: str) -> etree._Element:
 
 
 @cache
+def _values(cib: str, xpath: str) -> tuple[str, ...]:
+    return tuple(_parsed(cib).xpath(xpath))
+
+
+@cache
+def _logins(settings: bytes) -> frozenset[tuple[str, str]]:
+    return frozenset(re.findall(r"pymysql://(\w+):(\w+)@", settings.decode()))
+
+
+@cache
 def _parameters(cib: str, node: str = "") -> dict[str, str]:
     """Return the values of each cloned primitive's parameters on *node*, as one text."""
     primitives = _parsed(cib).iterfind(".//clone/primitive")
@@ -217,7 +227,7 @@ class Machines:
 
     @property
     def members(self) -> list[str]:
-        return _parsed(self.state.cib).xpath("configuration/nodes/node/@uname")
+        return list(_values(self.state.cib, "configuration/nodes/node/@uname"))
 
     def is_online(self, node: str) -> bool:
         # With this token, the nodes keep losing each other.
@@ -225,12 +235,12 @@ class Machines:
 
     def schedule(self) -> None:
         """Start and stop the clones, as Pacemaker would."""
-        cib, parameters = _parsed(self.state.cib), _parameters(self.state.cib)
+        cib, parameters = self.state.cib, _parameters(self.state.cib)
         hold = "configuration/constraints/*[@id='quorate-deploy-hold']"
-        held, held_on = cib.xpath(f"{hold}//resource_ref/@id"), cib.xpath(f"{hold}//expression/@value")
+        held, held_on = _values(cib, f"{hold}//resource_ref/@id"), _values(cib, f"{hold}//expression/@value")
         for node, machine in self.state.machines.items():
             wanted = set(parameters) - machine.failed if self.is_online(node) and not machine.standby else set()
-            if held_on in ([], [node]):
+            if held_on in ((), (node,)):
                 wanted = {name for name in wanted if f"{name}-clone" not in held}
             for name in machine.processes.keys() - wanted:
                 del machine.processes[name]
@@ -249,8 +259,7 @@ class Machines:
         process = self[node].processes.get(service)
         if process is None or process.ready_at > self.state.now:
             return "It is starting"
-        logins = re.findall(r"pymysql://(\w+):(\w+)@", process.settings.decode())
-        return "Access denied" if set(logins) - self.state.accounts.items() else ""
+        return "" if self.state.accounts.items() >= _logins(process.settings) else "Access denied"
 
     def serving(self, service: str) -> list[str]:
         drained = {server for machine in self.state.machines.values() for server in machine.drained}
@@ -272,11 +281,12 @@ class Machines:
                 E.node(name=member, online=str(member in online).lower(), standby=str(machine.standby).lower())
             )
             for name, clone in clones.items():
-                instance = E.resource(id=name, resource_agent=f"ocf:quorate:{name}", role="Stopped")
+                instance = etree.SubElement(
+                    clone, "resource", id=name, resource_agent=f"ocf:quorate:{name}", role="Stopped"
+                )
                 if name in machine.processes:
                     instance.set("role", "Started")
-                    instance.append(E.node(name=member))
-                clone.append(instance)
+                    etree.SubElement(instance, "node", name=member)
             for name in machine.failed:
                 failures.append(E.failure(op_key=f"{name}_start_0", node=member, exitreason="a setting is broken"))
                 counts = {"id": name, "fail-count": "3", "migration-threshold": "3"}

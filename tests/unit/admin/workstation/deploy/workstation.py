@@ -10,6 +10,7 @@ import shutil
 from collections.abc import Callable, Sequence
 from contextlib import redirect_stderr, redirect_stdout
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -17,10 +18,13 @@ import pytest
 from lxml import etree
 
 from quorate.admin.installer import deb
+from quorate.admin.node.status import observation
 from quorate.admin.workstation.deploy import change, pacemaker, planner, preflight, trial
-from quorate.cib.plan import push
+from quorate.cib.canonical.normalize import CanonicalConfig, configuration, normalize
+from quorate.cib.plan import push, update_resources
 from quorate.cli import deploy
 from quorate.cli.main import main
+from quorate.lib.cluster import crm_mon
 from tests.unit.admin.workstation.deploy.machines import Machines, State, agents_digest
 from tests.unit.admin.workstation.deploy.sites import nodes, topology_text
 
@@ -47,9 +51,21 @@ def _memoized(function: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
+_parse_status = cache(crm_mon.parse)
+_normalize_text = cache(normalize)
+
+
+def _normalize(cib: etree._Element) -> CanonicalConfig:
+    return _normalize_text(etree.tostring(configuration(cib)))
+
+
 _MEMOIZED = [
-    (module, name, _memoized(getattr(module, name)))
-    for module, name in ((planner, "check_change"), (planner, "outages"), (push, "patch"))
+    (planner, "check_change", _memoized(planner.check_change)),
+    (planner, "outages", _memoized(planner.outages)),
+    (push, "patch", _memoized(push.patch)),
+    (crm_mon, "parse", _parse_status),
+    (observation, "parse_crm_mon", _parse_status),
+    *((module, "normalize", _normalize) for module in (pacemaker, planner, update_resources)),
 ]
 
 
