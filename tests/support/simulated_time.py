@@ -13,7 +13,7 @@ from typing import Any
 class SimulatedTime:
     """Replaces the module ``time``, and its attribute *threading* replaces that module.
 
-    The threads are real. The clock stands still until all of them sleep or wait for an event, and then jumps to the
+    The threads are real. The clock does not advance until all of them sleep or wait for an event, and then jumps to the
     earliest deadline. A thread must therefore not sleep while it holds a lock that another one needs.
     """
 
