@@ -494,14 +494,15 @@ class Deployment:
     def _move_endpoints(self, plan: Plan) -> None:
         """End the outage for all but Keystone's clients, and bring the catalog to the topology before they start.
 
-        A client keeps the URL that it first finds there. The plan after an interruption could not read the catalog,
-        which may then match either topology.
+        A client keeps the URL that it first finds there. After an interruption, or if the plan could not read the
+        catalog, it may match either topology.
         """
         if not plan.outages or not self._planner.is_managed("keystone"):
             return
         live = self._pacemaker.cib()
         keystone = configuration.primitive_of(live, "keystone")
-        if not (identity.moves(plan.catalog, "internal") or (plan.has_begun_outage and keystone in plan.outages)):
+        is_uncertain = keystone in plan.outages and (plan.has_begun_outage or not plan.knows_catalog)
+        if not (identity.moves(plan.catalog, "internal") or is_uncertain):
             return
         clients = {configuration.primitive_of(live, name) for name in front_end.catalog_clients(self._site)}
         with self._step("starting Keystone before its clients"):

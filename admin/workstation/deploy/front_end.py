@@ -53,6 +53,16 @@ def old_front_end(
     return OldFrontEnd(tuple(listeners.values()), tuple(sorted(hosts)))
 
 
+def may_end_urls(site: Site, present: Collection[Listener], wanted: Collection[Listener]) -> bool:
+    """Return whether an API loses a socket or changes its protocol, or its *present* listeners are unknown."""
+    apis = {service.name for service in site.services.values() if service.is_http}
+    before, after = (
+        {(socket, "ssl" in options.split()) for service, socket, options in listeners if service in apis}
+        for listeners in (present, wanted)
+    )
+    return not present or not before <= after
+
+
 def replaces_address(site: Site, live: etree._Element, target: etree._Element) -> bool:
     """Return whether a resource of the front end gets another address. The catalog may have only a name for it."""
     present, ours = _hosts(live), dict(site.frontend.addresses).values()

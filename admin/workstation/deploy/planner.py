@@ -64,8 +64,8 @@ from quorate.lib.ocf.params import Params
 from quorate.lib.rc import OcfError
 
 _UNKNOWN_CATALOG = (
-    "Keystone does not answer, so this plan cannot tell whether an endpoint moves. "
-    "If you have changed an address or a port of the front end, repair Keystone first"
+    "Keystone does not answer, so its catalog can follow the front end only during an outage. "
+    "If you repair Keystone first, a new address or port needs none"
 )
 
 
@@ -329,7 +329,15 @@ class Planner:
             urls = [before for before, _ in (*internal, *identity.moves(plan.catalog, "public"))]
             if any(map(old.serves, urls)) or front_end.replaces_address(self._site, live, target):
                 return self._with_move(plan, old)
-        return self._with_endpoint_outage(plan, live, old)
+        if plan.knows_catalog:
+            ends_urls = any(
+                (before.scheme, before.netloc.rpartition(":")[2]) != (after.scheme, str(after.port))
+                or before.hostname in old.hosts
+                for before, after in internal
+            )
+        else:
+            ends_urls = bool(old.hosts) or front_end.may_end_urls(self._site, present, wanted)
+        return self._with_endpoint_outage(plan, live) if ends_urls else plan
 
     def _listeners(self, plan: Plan) -> tuple[list[Listener], list[Listener]]:
         """Return the listeners that the running nodes have in haproxy.cfg, and those that they are to get."""
@@ -369,23 +377,18 @@ class Planner:
         if lost := hosts.intersection(self._cluster.nodes) - self._site.proxy_hosts.keys():
             raise _not_during_move(f"HAProxy leaves {min(lost)}")
 
-    def _with_endpoint_outage(self, plan: Plan, live: etree._Element, old: front_end.OldFrontEnd) -> Plan:
-        """Return *plan* with an outage if an internal URL ends at the moment at which HAProxy gets its new file.
+    def _with_endpoint_outage(self, plan: Plan, live: etree._Element) -> Plan:
+        """Return *plan* with an outage for an internal URL that ends when HAProxy gets its new file.
 
         That is so if its protocol changes, or if the old file was written by hand. While only some proxies have
-        changed, the one URL in the catalog would be wrong for the others.
+        changed, the one URL in the catalog would be wrong for the others. Nor is the old front end kept while Keystone
+        does not answer, because it can be the cause.
         """
         if not any(node.is_running and "haproxy" in node.restarts for node in plan.nodes):
             return plan
-        # If Keystone stops anyway, there is no outage to miss.
+        # If Keystone stops anyway, there is no outage to avoid.
         if not plan.knows_catalog and configuration.primitive_of(live, "keystone") not in plan.outages:
-            return replace(plan, warnings=(*plan.warnings, _UNKNOWN_CATALOG))
-        if not any(
-            (before.scheme, before.netloc.rpartition(":")[2]) != (after.scheme, str(after.port))
-            or before.hostname in old.hosts
-            for before, after in identity.moves(plan.catalog, "internal")
-        ):
-            return plan
+            plan = replace(plan, warnings=(*plan.warnings, _UNKNOWN_CATALOG))
         names = ("haproxy", "keystone", *sorted(front_end.catalog_clients(self._site)))
         stopping = filter(None, (configuration.primitive_of(live, name) for name in names))
         return replace(plan, outages={**dict.fromkeys(stopping, ENDPOINTS), **plan.outages})

@@ -182,14 +182,41 @@ def test_any_topology_ends_the_move_at_any_stage(topology: str, steps: list[Snap
         move(cloud(tmp_path, step), topology)
 
 
-@pytest.mark.slow
-def test_the_move_is_taken_back_although_the_plan_cannot_read_the_catalog(published: Snapshot, tmp_path: Path) -> None:
-    workstation = cloud(tmp_path, published)
+def with_unreadable_catalog(directory: Path, snapshot: Snapshot) -> Workstation:
+    """Return a cloud whose Keystone refuses the plan's request, and answers once the run has changed something."""
+    workstation = cloud(directory, snapshot)
     machines = workstation.machines
     machines.intercept = lambda node, words: (
         Result(1, "", "") if words[0] == "python3" and not machines.events else None
     )
-    move(workstation, OLD)
+    return workstation
+
+
+@pytest.mark.slow
+def test_the_move_is_taken_back_although_the_plan_cannot_read_the_catalog(published: Snapshot, tmp_path: Path) -> None:
+    move(with_unreadable_catalog(tmp_path, published), OLD)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "frontend",
+    [at(20), at(10, "keystone: 5050"), f"{at(10)}, certificate: /etc/ssl/api.pem"],
+    ids=["address", "port", "protocol"],
+)
+def test_new_urls_need_an_outage_if_the_catalog_is_unreadable(frontend: str, old: Snapshot, tmp_path: Path) -> None:
+    workstation, topology = with_unreadable_catalog(tmp_path, old), behind(frontend)
+    assert "repair Keystone first" in workstation.run("deploy --yes", topology, code=2)
+    assert workstation.snapshot() == old
+    workstation.run(DEPLOY, topology)
+    require_finished(workstation, Kind(topology=topology))
+    require_cloud(workstation.machines)
+
+
+def test_other_changes_of_haproxy_need_no_outage_if_the_catalog_is_unreadable(old: Snapshot, tmp_path: Path) -> None:
+    topology = behind(at(10), config="{haproxy: {maxconn: 9000}}")
+    plan = with_unreadable_catalog(tmp_path, old).run("deploy --dry-run", topology)
+    assert "haproxy" in plan
+    assert "outage" not in plan
 
 
 @pytest.mark.slow
