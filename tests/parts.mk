@@ -18,19 +18,20 @@ ON_LAB = $(BIN)/pytest --verbose --durations 15 $(JUNIT) -m lab tests/lab
 DOWN = $(QUORATE) lab down --name $(LAB)
 
 .PHONY: $(addprefix part-,$(TEST_ALL_PARTS) $(SOAK_PARTS)) lab-test-packages
+$(addprefix part-,$(TEST_ALL_PARTS) $(SOAK_PARTS)): $(VENV)/.installed
 
 part-offline: packages check
 	@lab/setup.sh packages lintian prometheus openssh-server memcached pcs
 	$(OFFLINE) $(JUNIT) -m 'not lab$(UNLESS_ROOT)'
 
-part-corpus: packages $(VENV)/.installed
+part-corpus: packages
 	QUORATE_CORPUS=all $(BIN)/pytest $(JUNIT) -m '' --numprocesses auto --dist worksteal --timeout 7200 \
 	  tests/unit/cib/crmsh/test_round_trip.py tests/unit/cib/prove/test_corpus.py tests/unit/cib/test_corpus_output.py
 
 # These parts share the default lab, and leave it running.
 SHARING_PARTS := core outcomes galera-data rabbitmq-data broken-agents \
   agents incidents matrices security tools harness random
-$(addprefix part-,$(SHARING_PARTS)): engine $(VENV)/.installed
+$(addprefix part-,$(SHARING_PARTS)): engine
 	$(UP)
 	$(ON_LAB) --part $(PART)
 

@@ -69,6 +69,8 @@ _SHORT_RECOVERY = 120.0
 """Restarting one instance takes 10-30 s on an idle host, and up to twice that under full load."""
 _LONG_RECOVERY = 240.0
 """Starting all services of a node or the cluster takes 50-100 s on an idle host, twice that on a slow one."""
+_DATA_NODE_RECOVERY = 400.0
+"""An NDB data node copies from its peer for a minute or more after its start action, with no action pending."""
 _CLOUD_RECOVERY = 400.0
 """A node of the profile ``full`` starts twenty services."""
 
@@ -124,9 +126,9 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("kill-ndb-mgmd", _DATABASE, _NO_HOLD),
     _scenario("term-ndb-mgmd", _DATABASE, _NO_HOLD),
     _scenario("hang-ndb-mgmd", _DATABASE, _HANG_HOLD),
-    _scenario("kill-ndb-data", _DATABASE, _NO_HOLD),
-    _scenario("term-ndb-data", _DATABASE, _NO_HOLD),
-    _scenario("hang-ndb-data", _DATABASE, _HANG_HOLD),
+    _scenario("kill-ndb-data", _DATABASE, _NO_HOLD, _DATA_NODE_RECOVERY),
+    _scenario("term-ndb-data", _DATABASE, _NO_HOLD, _DATA_NODE_RECOVERY),
+    _scenario("hang-ndb-data", _DATABASE, _HANG_HOLD, _DATA_NODE_RECOVERY),
     _scenario("kill-ndb-sql", _DATABASE, _NO_HOLD),
     _scenario("term-ndb-sql", _DATABASE, _NO_HOLD),
     _scenario("hang-ndb-sql", _DATABASE, _HANG_HOLD),

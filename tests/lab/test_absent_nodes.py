@@ -175,7 +175,7 @@ def test_rabbitmq_starts_without_an_absent_member(poweroff_lab: Lab) -> None:
     queues = {"led-by-the-lost": REPLICATED_TYPE, "led-by-another": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
         fill(lab, "n1" if queue == "led-by-another" else ABSENT, queue, MESSAGES, kind)
-    lab.settle()
+    lab.settle(180)
     for node in SURVIVORS:
         # Suspend the survivors. If they saw the node leave, they would not wait for it.
         lab.exec(node, ["pkill", "-STOP", "-u", "rabbitmq", "beam.smp"])
@@ -262,7 +262,7 @@ def test_member_with_obsolete_or_missing_data_joins_as_new(poweroff_lab: Lab, ca
     assert [message_count(lab, ABSENT, queue) for queue in ("quorum-queue", "replicated")] == [MESSAGES] * 2
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1500)
 @pytest.mark.parametrize("returns", [True, False])
 def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns: bool) -> None:
     """When brokers wait for each other, RabbitMQ prefers the first name. Here that is the stale node, n1.

@@ -100,7 +100,7 @@ def test_a_partly_loaded_database_is_not_taken_for_complete(cluster: Lab) -> Non
         query(cluster, "n1", "DROP DATABASE partial")
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1800)
 @pytest.mark.parametrize("name", ["kill-ndb-data", "kill-ndb-sql", "power-loss-on-all"])
 def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -> None:
     outcome = runner.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
@@ -108,7 +108,7 @@ def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -
     assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value != VALID} == {}
 
 
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1800)
 @pytest.mark.parametrize("name", ["hang-ndb-data", "hang-ndb-sql", "pull-plug"])
 def test_a_silent_node_costs_clients_less_than_ten_seconds(cluster: Lab, tmp_path: Path, name: str) -> None:
     scenario = scenarios.find(name)
@@ -219,7 +219,8 @@ def test_total_outage_loses_plain_commits_but_no_durable_commits(cluster: Lab) -
 def test_a_commit_whose_receipt_is_gone_is_not_acknowledged(cluster: Lab) -> None:
     """Simulate an outage shorter than the commit's timeout: checkpoints advance, but the transaction is lost."""
     with commits.writing(cluster, plugins=("quorate_ndb_durable",)) as writers:
-        for _ in range(20):
+        deadline = time.monotonic() + 60
+        while not all(item.error for item in writers) and time.monotonic() < deadline:
             query(cluster, cluster.nodes[0], "DELETE FROM quorate.receipts", check=False)
     assert {item.error for item in writers} == {durable.UNKNOWN}
 
@@ -239,7 +240,7 @@ def test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client(cluster:
         query(cluster, "n1", resume)
 
 
-@pytest.mark.timeout(1200)
+@pytest.mark.timeout(1800)
 def test_transactions_that_a_data_node_restart_aborts_are_applied_exactly_once(cluster: Lab) -> None:
     """The clients without the plugin prove that the restarts abort transactions."""
     password = make_database(cluster, commits.DATABASE, commits.COUNTERS)

@@ -35,7 +35,7 @@ from quorate.lib.system.host import RealHost
 from tests.support.lab.bind import install
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = pytest.mark.timeout(1800)
 
 NODES = ("n1", "n2", "n3")
 TOPOLOGY = """
@@ -250,7 +250,7 @@ def test_stop_of_a_restarting_node_does_not_harm_its_only_donor(cluster: Cluster
         # Pacemaker 2.1.5 shows a first monitor as pending while it is degraded, so --wait would not return.
         cluster.n1.sh("crm_resource --clear -r ndb-data-clone -N n3")
         cluster.wait(lambda: "OCF_DEGRADED" in cluster.n1.sh("crm_mon -1 --node n3") and not cluster.all_started())
-        cluster.wait(lambda: cluster.data_nodes()[13].phase > 1)
+        cluster.wait(lambda: (node := cluster.data_nodes().get(13)) is not None and node.phase > 1)
         time.sleep(10)
         assert cluster.data_nodes()[13].status == STARTING
         began = time.monotonic()

@@ -150,7 +150,7 @@ class Brokers:
 
     def status(self) -> dict[str, str]:
         """Return the verdict and the summary of ``quorate-status`` for n3."""
-        report = json.loads(self.n3.run("quorate-status", "--local", "--full", "--json").output)
+        report = json.loads(self.n3.run("quorate-status", "--local", "--full", "--json", "--timeout=60").output)
         return {key: report[key] for key in ("verdict", "summary")}
 
     def assert_intact(self) -> None:

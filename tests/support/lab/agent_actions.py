@@ -29,8 +29,10 @@ def maintenance_mode(lab: Lab) -> Iterator[None]:
         # Reprobe before the recurring monitors resume. A later refresh would erase a pending monitor, and Pacemaker
         # would wait 90 s for its result.
         lab.exec(first, ["crm_resource", "--refresh"], timeout=60, check=False)
-        lab.settle()
-        lab.exec(first, ["crm_attribute", "--name", "maintenance-mode", "--delete"])
+        try:
+            lab.settle(180)
+        finally:
+            lab.exec(first, ["crm_attribute", "--name", "maintenance-mode", "--delete"])
         lab.wait_healthy(240)
         health.wait_serving(lab)
 

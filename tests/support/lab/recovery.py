@@ -16,8 +16,8 @@ def wait_until(what: str, condition: Callable[[], object], timeout: float = 180)
 
 
 def wait_for_exit_reason(lab: Lab, text: str) -> None:
-    """Wait until ``crm_mon`` on n1 shows *text*."""
-    wait_until(f"crm_mon shows '{text}'", lambda: text in lab.exec("n1", ["crm_mon", "-1"], check=False).out)
+    """Wait until ``crm_mon`` on n1 shows *text*. A node may have to boot and start its services first."""
+    wait_until(f"crm_mon shows '{text}'", lambda: text in lab.exec("n1", ["crm_mon", "-1"], check=False).out, 400)
 
 
 def recover(lab: Lab, *arguments: str) -> str:
