@@ -10,7 +10,6 @@ from functools import partial
 from lxml import etree
 
 from quorate.admin.node.rabbitmq.ctl import Ctl
-from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import (
     configuration,
     front_end,
@@ -63,6 +62,8 @@ from quorate.lib.errors import Failed, Problem
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import OcfError
 
+_CATALOG_TIMEOUT = 20.0
+"""Seconds for Keystone to answer. That outlasts a failover, which must not turn a move into an outage."""
 _UNKNOWN_CATALOG = (
     "Keystone does not answer, so its catalog can follow the front end only during an outage. "
     "If you repair Keystone first, a new address or port needs none"
@@ -235,7 +236,7 @@ class Planner:
         plan = self._with_new_parameters(self._with_corosync(plan), live, target, status)
         queue_causes = self._queue_outages(plan.running, live, status)
         plan = replace(plan, outages=queue_causes | self._outages(pacemaker, plan, live, target))
-        plan = self._with_front_end(plan, pacemaker.cluster, live, target, status)
+        plan = self._with_front_end(plan, pacemaker, live, target, status)
         if plan.moves_from:
             plan = replace(plan, outages=queue_causes | self._outages(pacemaker, plan, live, target))
             front_end.require_same_records(live, target, self._cluster.nodes)
@@ -304,7 +305,7 @@ class Planner:
         return replace(plan, reloads_corosync=bool(changed) or plan.is_pending(markers.RELOAD_COROSYNC))
 
     def _with_front_end(
-        self, plan: Plan, ours: Cluster, live: etree._Element, target: etree._Element, status: ClusterStatus
+        self, plan: Plan, pacemaker: Pacemaker, live: etree._Element, target: etree._Element, status: ClusterStatus
     ) -> Plan:
         """Return *plan* with the changes in Keystone, and with the move or the outage that they need."""
         keystone = configuration.primitive_of(live, "keystone")
@@ -317,7 +318,7 @@ class Planner:
             # This comes first, because the login could otherwise go to another service.
             front_end.require_free_ports(present, wanted)
         if any(instance.resource == keystone and instance.healthy for instance in status.instances):
-            plan = self._with_catalog(plan, ours)
+            plan = self._with_catalog(plan, pacemaker)
         old = front_end.old_front_end(present, wanted, live, target)
         internal = identity.moves(plan.catalog, "internal")
         if any(before.scheme != after.scheme for before, after in internal):
@@ -350,11 +351,13 @@ class Planner:
                     wanted += haproxy.read_listeners(file.content.decode())
         return present, wanted
 
-    def _with_catalog(self, plan: Plan, ours: Cluster) -> Plan:
-        keystone = identity.Identity(ours, self._site, self._change.secrets)
+    def _with_catalog(self, plan: Plan, pacemaker: Pacemaker) -> Plan:
+        keystone = identity.Identity(pacemaker.cluster, self._site, self._change.secrets)
+        compare = partial(keystone.register, applies=False, may_bypass=True)
         # A Keystone that does not work must not prevent the change that repairs it.
         with suppress(Failed):
-            return replace(plan, catalog=tuple(keystone.register(applies=False, may_bypass=True)), knows_catalog=True)
+            changes = pacemaker.retry("Keystone's catalog", compare, _CATALOG_TIMEOUT)
+            return replace(plan, catalog=tuple(changes), knows_catalog=True)
         return plan
 
     def _with_move(self, plan: Plan, old: front_end.OldFrontEnd) -> Plan:

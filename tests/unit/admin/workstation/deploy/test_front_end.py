@@ -212,6 +212,13 @@ def test_new_urls_need_an_outage_if_the_catalog_is_unreadable(frontend: str, old
     require_cloud(workstation.machines)
 
 
+def test_a_short_failure_of_keystone_does_not_turn_a_move_into_an_outage(old: Snapshot, tmp_path: Path) -> None:
+    workstation, failures = cloud(tmp_path, old), iter([Result(1, "", "")] * 14)
+    workstation.machines.intercept = lambda node, words: next(failures, None) if words[0] == "python3" else None
+    assert "repair Keystone first" not in workstation.run("deploy --dry-run", NEW)
+    assert not list(failures)
+
+
 def test_other_changes_of_haproxy_need_no_outage_if_the_catalog_is_unreadable(old: Snapshot, tmp_path: Path) -> None:
     topology = behind(at(10), config="{haproxy: {maxconn: 9000}}")
     plan = with_unreadable_catalog(tmp_path, old).run("deploy --dry-run", topology)
