@@ -11,6 +11,7 @@ from quorate.cib.canonical.normalize import normalize
 from quorate.cib.formats.secret import Redactor
 from quorate.cib.lint.rule import Severity
 from quorate.cib.lint.rules import crm_verify
+from quorate.cib.lint.rules.fence_parameters import fencing_parameter_unknown
 from quorate.cib.lint.run import Finding, lint, select_rules
 from quorate.cib.pacemaker.agent_metadata import Catalogue, InstalledCatalogue
 from quorate.cib.query.cluster import CibView, read_cib
@@ -47,7 +48,8 @@ def check_change(
         agents: The metadata for lint. By default, the ``meta-data`` action of the installed agents is run.
 
     Returns:
-        Warnings: new lint warnings of an existing cluster, lost instances, and the checks that had to be skipped.
+        Warnings: new lint warnings of an existing cluster, unknown parameters of fence agents, lost instances, and
+        the checks that had to be skipped.
 
     Raises:
         Problem: *target* has a new lint error, or a resource no longer starts when all nodes start together.
@@ -62,9 +64,9 @@ def check_change(
         raise _refusal(
             "the resulting configuration has a new error", faults, sorted({finding.rule.id for finding in errors})
         )
-    warnings = [
-        f"{finding.message} ({finding.rule.id}: {finding.rule.fix})" for finding in findings if before
-    ] + skipped
+    # The topology's own warnings cover a new cluster, but they do not use the fence agents' metadata.
+    shown = [finding for finding in findings if before or finding.rule is fencing_parameter_unknown]
+    warnings = [f"{finding.message} ({finding.rule.id}: {finding.rule.fix})" for finding in shown] + skipped
     if COLD_START in allowed or not after.members:
         return warnings
     if len(after.hosts) > MAX_SIMULATED_NODES:

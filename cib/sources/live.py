@@ -21,7 +21,10 @@ def query(cluster: Gateway) -> str:
     if result.rc == _COMMAND_NOT_FOUND:
         raise Unavailable(f"{cluster.node}: cibadmin is not installed; name a cluster node with --host")
     if result.rc:
-        raise Unavailable(f"{cluster.node}: cannot query the CIB: {result.summary()}; check that Pacemaker is running")
+        raise Unavailable(
+            f"{cluster.node}: cannot query the CIB: {result.summary()}; "
+            "check that Pacemaker is running there, or name a cluster node with --host"
+        )
     # Anything else would be read as a topology, which can name files on this machine.
     if not result.out.lstrip().startswith("<"):
         raise Unavailable(f"{cluster.node}: cannot query the CIB: cibadmin did not print XML")

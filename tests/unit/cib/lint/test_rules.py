@@ -7,6 +7,7 @@ import re
 import pytest
 from lxml import etree
 
+from quorate.cib.lint.check import COLD_START, check_change
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import BY_ID, RULES, THEMES
 from quorate.cib.lint.run import Finding, lint
@@ -187,3 +188,12 @@ def test_start_without_an_operation_has_the_default_timeout(defaults: str, repor
 def test_crm_verify_names_the_mistakes_that_have_no_rule_of_their_own(text: str, culprit: str) -> None:
     (finding,) = run_rules(N3 + FENCE + A + text, "crm-verify-error")
     assert culprit in finding.message
+
+
+def test_a_new_cluster_is_warned_of_a_misspelled_fencing_parameter() -> None:
+    broken, good = (
+        "".join(check_change(None, parse_document(text, "cib").root, [COLD_START], FakeCatalogue()))
+        for text in PAIRS["fencing-parameter-unknown"]
+    )
+    assert "has no parameter sise" in broken
+    assert "has no parameter" not in good
