@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping, Sequence
 
 from rich import box
@@ -23,6 +24,21 @@ _STYLES = {VALID: "green", INVALID: "bold red", UNKNOWN: "bold yellow"}
 _SYMBOLS = {VALID: "\u2713", INVALID: "\u2717", UNKNOWN: "?"}
 _TREND_STYLES = {-1: "green", 0: "", 1: "red"}
 _NON_TERMINAL_WIDTH = 150
+_SUMMARY_HEADINGS = (
+    ("verdict",),
+    ("detected", "first\nrecovered", "all\nrecovered"),
+    ("errors",),
+    ("longest\ngap", "workload"),
+    ("lost", "duplicated"),
+)
+_COMPARISON_HEADINGS = (
+    ("A", "B"),
+    ("all recovered\nA", "\nB", "\nB/A"),
+    ("longest gap\nA", "\nB", "\nB/A"),
+    ("errors\nA", "\nB"),
+    ("lost\nA", "\nB"),
+)
+_TEXT_HEADINGS = ("verdict", "workload", "A", "B")
 
 
 def print_listing(console: Console, groups: Mapping[str, Sequence[tuple[str, str]]]) -> None:
@@ -52,8 +68,7 @@ def print_summary(console: Console, entries: Sequence[Entry]) -> None:
     if not entries:
         console.print("no scenario ran")
         return
-    wide = console if console.is_terminal else Console(file=console.file, width=_NON_TERMINAL_WIDTH)
-    wide.print(_summary_table(entries))
+    _print_table(console, _SUMMARY_HEADINGS, [_summary_row(entry) for entry in entries])
     for entry in entries:
         for message in _problems(entry):
             console.print(Text(f"{entry.name}: ", style="bold") + Text(printable(message)), soft_wrap=True)
@@ -69,29 +84,47 @@ def print_conclusion(console: Console, report: Report) -> None:
         console.print(Text(printable(line)), soft_wrap=True)
 
 
-def _summary_table(entries: Sequence[Entry]) -> Table:
-    grid = Table(box=box.SIMPLE_HEAD, padding=(0, 1))
-    grid.add_column("scenario", no_wrap=True)
-    grid.add_column("verdict", no_wrap=True)
-    for heading in ("detected", "first\nrecovered", "all\nrecovered", "errors", "longest\ngap"):
-        grid.add_column(heading, justify="right", no_wrap=True)
-    grid.add_column("workload")
-    for heading in ("lost", "duplicated"):
-        grid.add_column(heading, justify="right", no_wrap=True)
-    for entry in entries:
-        worst = max(entry.workloads, key=lambda stats: stats.gap, default=None)
-        errors = sum(stats.errors for stats in entry.workloads)
-        requests = sum(stats.requests for stats in entry.workloads)
-        grid.add_row(
-            Text(entry.name),
-            _verdict(entry),
-            *(Text(seconds(value)) for value in (entry.detected_s, entry.first_recovered_s, entry.all_recovered_s)),
-            Text(f"{errors:,} of {requests:,}" if requests else NONE, style="" if errors else "dim"),
-            Text(seconds(worst.gap if worst else None), style=_gap_style(worst)),
-            Text(worst.workload if worst else ""),
-            *(_number(value) for value in (entry.lost, entry.duplicated)),
-        )
-    return grid
+def _print_table(console: Console, groups: Sequence[Sequence[str]], rows: Sequence[Sequence[Text]]) -> None:
+    """Print *rows*, which have a scenario's name and then a cell for each heading in *groups*.
+
+    A group of columns that does not fit the terminal begins another table, because rich would cut off the figures.
+    """
+    if not console.is_terminal:
+        console = Console(file=console.file, width=_NON_TERMINAL_WIDTH)
+    headings = ["scenario", *(heading for group in groups for heading in group)]
+
+    def table(first: int, end: int) -> Table:
+        grid = Table(box=box.SIMPLE_HEAD, padding=(0, 1))
+        grid.add_column(headings[0], overflow="fold")
+        for heading in headings[first:end]:
+            grid.add_column(heading, justify="left" if heading in _TEXT_HEADINGS else "right", no_wrap=True)
+        for row in rows:
+            grid.add_row(row[0], *row[first:end])
+        return grid
+
+    unlimited = console.options.update_width(sys.maxsize)
+    first = end = 1
+    for group in groups:
+        if end > first and console.measure(table(first, end + len(group)), options=unlimited).maximum > console.width:
+            console.print(table(first, end))
+            first = end
+        end += len(group)
+    console.print(table(first, end))
+
+
+def _summary_row(entry: Entry) -> list[Text]:
+    worst = max(entry.workloads, key=lambda stats: stats.gap, default=None)
+    errors = sum(stats.errors for stats in entry.workloads)
+    requests = sum(stats.requests for stats in entry.workloads)
+    return [
+        Text(entry.name),
+        _verdict(entry),
+        *(Text(seconds(value)) for value in (entry.detected_s, entry.first_recovered_s, entry.all_recovered_s)),
+        Text(f"{errors:,} of {requests:,}" if requests else NONE, style="" if errors else "dim"),
+        Text(seconds(worst.gap if worst else None), style=_gap_style(worst)),
+        Text(worst.workload if worst else ""),
+        *(_number(value) for value in (entry.lost, entry.duplicated)),
+    ]
 
 
 def _problems(entry: Entry) -> list[str]:
@@ -123,24 +156,8 @@ def print_comparison(console: Console, comparison: Comparison) -> None:
     )
     if comparison.rounds_note:
         console.print(Text(comparison.rounds_note), soft_wrap=True)
-    grid = Table(box=box.SIMPLE_HEAD, padding=(0, 1))
-    for heading in ("scenario", "A", "B"):
-        grid.add_column(heading, no_wrap=True)
-    for heading in (
-        "all recovered\nA",
-        "\nB",
-        "\nB/A",
-        "longest gap\nA",
-        "\nB",
-        "\nB/A",
-        "errors\nA",
-        "\nB",
-        "lost\nA",
-        "\nB",
-    ):
-        grid.add_column(heading, justify="right", no_wrap=True)
-    for pair in comparison.pairs:
-        grid.add_row(
+    rows = [
+        [
             Text(pair.name),
             _value(pair.a),
             _value(pair.b),
@@ -148,9 +165,11 @@ def print_comparison(console: Console, comparison: Comparison) -> None:
             *_metric_cells(pair.longest_gap),
             *_metric_cells(pair.total_errors)[:2],
             *_metric_cells(pair.metric("lost"))[:2],
-        )
-    if comparison.pairs:
-        (console if console.is_terminal else Console(file=console.file, width=_NON_TERMINAL_WIDTH)).print(grid)
+        ]
+        for pair in comparison.pairs
+    ]
+    if rows:
+        _print_table(console, _COMPARISON_HEADINGS, rows)
     else:
         console.print("the reports have no scenario in common")
     for letter, side in (("A", comparison.a), ("B", comparison.b)):

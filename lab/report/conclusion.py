@@ -41,10 +41,7 @@ def conclusion(report: Report) -> str:
     verdict = "The cluster passed."
     if reasons:
         verdict = "The cluster did not pass." if failed or report.weaknesses else "The result is unknown."
-    recovered = sum(entry.all_recovered_s is not None for entry in entries)
-    faults = count(sum(bool(entry.injected) for entry in entries), "fault")
-    sentences = [" ".join([verdict, *reasons])]
-    sentences.append(f"It recovered from {recovered} of {faults}." if entries else "No fault was injected.")
+    sentences = [" ".join([verdict, *reasons]), _recoveries(entries)]
     # An unknown verdict may have left writes unchecked.
     checked = count(sum(entry.written for entry in entries if entry.value != UNKNOWN), "acknowledged write")
     if any(entry.lost is not None and entry.value != UNKNOWN for entry in entries):
@@ -58,6 +55,19 @@ def conclusion(report: Report) -> str:
     if report.skipped:
         sentences.append(f"This does not cover the {count(len(report.skipped), 'skipped scenario')}.")
     return "\n".join(sentences)
+
+
+def _recoveries(entries: Sequence[Entry]) -> str:
+    """A run that ended before the recovery's timeout, as after Ctrl-C, does not show a failure to recover."""
+    injected = [entry for entry in entries if entry.injected]
+    unknown = [entry.name for entry in injected if entry.all_recovered_s is None and entry.value == UNKNOWN]
+    sentences = []
+    if judged := len(injected) - len(unknown):
+        recovered = sum(entry.all_recovered_s is not None for entry in injected)
+        sentences.append(f"It recovered from {recovered} of {count(judged, 'fault')}.")
+    if unknown:
+        sentences.append(f"It is unknown whether it recovered from {listed(unknown)}.")
+    return " ".join(sentences) or "No fault was injected."
 
 
 def by_reason(skipped: Mapping[str, str]) -> dict[str, str]:
@@ -76,7 +86,8 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
         return f"The fault was not injected: {entry.error or 'no reason is recorded'}."
     workloads = [stats.workload for stats in entry.workloads]
     violated = [_service(name) for name in workloads if name in invalid]
-    interrupted = [_service(name) for name in workloads if Availability(name).name in invalid]
+    unavailable = [stats for stats in entry.workloads if Availability(stats.workload).name in invalid]
+    interrupted = [_service(stats.workload) for stats in unavailable]
     subjects = {*violated, *interrupted, *(["fencing"] if Fencing().name in invalid else [])}
     if interrupted:
         subjects.add(PLACEMENT)
@@ -91,6 +102,11 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
                 f"{failures[-1].text}. Check that service's log, and the resource's migration-threshold."
             )
         return "Pacemaker logged no failed action. A resource may lack a monitor, or a node does not rejoin at boot."
+    if unavailable and all(stats.failed_before_fault for stats in unavailable):
+        return (
+            f"Requests of {listed([stats.workload for stats in unavailable])} already failed before the fault. "
+            "Check the load of the nodes and of this machine, and run the scenario again."
+        )
     if interrupted or Recovery().name in invalid:
         noticed = "never" if entry.detected_s is None else f"after {seconds(entry.detected_s)}"
         return (

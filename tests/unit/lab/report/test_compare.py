@@ -175,3 +175,16 @@ def test_outcome_line_listing_and_empty_summary(tmp_path: Path) -> None:
     )
     assert "kill-x  kill -9 [x]" in text
     assert "no scenario ran" in printed(lambda console: chaos_report.print_summary(console, []))
+
+
+def test_a_narrow_terminal_shows_every_figure(comparison: Comparison, tmp_path: Path) -> None:
+    entry = write.build_entry(runs.outcome(replace(KILL, name="kill-pacemaker-schedulerd"), tmp_path), tmp_path)
+
+    def words(width: int) -> set[str]:
+        output = io.StringIO()
+        console = Console(file=output, force_terminal=True, color_system=None, width=width, height=25)
+        chaos_report.print_summary(console, [entry])
+        chaos_report.print_comparison(console, comparison)
+        return set(output.getvalue().replace("\N{BOX DRAWINGS LIGHT HORIZONTAL}", "").split())
+
+    assert words(80) == words(200)

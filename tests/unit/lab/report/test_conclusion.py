@@ -74,6 +74,19 @@ def test_likely_causes(entry: Entry) -> None:
     assert likely_cause(replace(down, events=(fencing, *entry.events))).startswith("A fence device does not work")
 
 
+def test_failures_before_the_fault_are_not_blamed_on_the_failover(entry: Entry) -> None:
+    slow = failed(entry, Verdict("availability of sql-set", INVALID, ""))
+    overloaded = replace(slow, workloads=tuple(replace(stats, failed_before_fault=2) for stats in slow.workloads))
+    assert likely_cause(overloaded).startswith("Requests of sql-set already failed before the fault.")
+
+
+def test_an_interrupted_run_is_not_a_failure_to_recover(entry: Entry) -> None:
+    interrupted = replace(entry, name="reset", value="unknown", all_recovered_s=None)
+    down = replace(failed(entry, Verdict("recovery", INVALID, "")), all_recovered_s=None)
+    text = conclusion(Report(runs.HEADER, (entry, down, interrupted)))
+    assert "It recovered from 1 of 2 faults. It is unknown whether it recovered from reset." in text
+
+
 def test_the_page_and_the_junit_file_have_every_result(entry: Entry, tmp_path: Path) -> None:
     entries = (entry, replace(failed(entry, runs.LOST), name="lossy\x1b"), replace(entry, name="cut", value="unknown"))
     report = Report(runs.HEADER, entries, (ONE_BROKER,), {"pause": "needs Docker"}, ("reset",))
