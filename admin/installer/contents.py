@@ -19,11 +19,18 @@ SOURCE = Path(quorate.__file__).parent
 
 PROVIDER = "usr/lib/ocf/resource.d/quorate"
 LOGROTATE = "etc/logrotate.d/quorate-agents"
-_PLUGIN_METADATA = b"Metadata-Version: 2.1\nName: quorate-ndb\nVersion: 1\n"
-_PLUGIN_ENTRY_POINTS = b"""[sqlalchemy.plugins]
+_NDB_ENTRY_POINTS = b"""[sqlalchemy.plugins]
 quorate_ndb = quorate_ndb:NdbPlugin
 quorate_ndb_durable = quorate_ndb:DurableNdbPlugin
 """
+_AUTH_ENTRY_POINTS = b"""[keystoneauth1.plugin]
+quorate_password = quorate_auth:PasswordLoader
+"""
+PLUGINS = {
+    "quorate_ndb": ("admin/workstation/ndb_schema/plugin.py", _NDB_ENTRY_POINTS),
+    "quorate_auth": ("admin/workstation/nodeconfig/auth_plugin.py", _AUTH_ENTRY_POINTS),
+}
+"""The source and the entry points of each module that the OpenStack services load, by its installed name."""
 
 
 def sources() -> Files:
@@ -45,18 +52,17 @@ def code() -> Files:
 
 
 def system_files() -> Files:
-    """Return the agents, commands, units, manual pages, logrotate rule and NDB plugin, relative to ``/``."""
+    """Return the agents, commands, units, manual pages, logrotate rule and plugins, relative to ``/``."""
     source = {path: content for path, (content, _) in sources().items()}
     site = site_directory()
     programs = {f"{PROVIDER}/{name}": source["agents/launcher"] for name in CLASSES}
     programs |= {f"usr/sbin/{name}": source["admin/node-command"] for name in COMMANDS}
-    data = {
-        LOGROTATE: source["admin/installer/logrotate.conf"],
-        # The SQLAlchemy plugin that `?plugin=quorate_ndb` selects (docs/guides/ndb.md).
-        f"{site}/quorate_ndb.py": source["admin/workstation/ndb_schema/plugin.py"],
-        f"{site}/quorate_ndb-1.dist-info/METADATA": _PLUGIN_METADATA,
-        f"{site}/quorate_ndb-1.dist-info/entry_points.txt": _PLUGIN_ENTRY_POINTS,
-    }
+    data = {LOGROTATE: source["admin/installer/logrotate.conf"]}
+    for module, (path, entry_points) in PLUGINS.items():
+        metadata = f"Metadata-Version: 2.1\nName: {module.replace('_', '-')}\nVersion: 1\n"
+        data[f"{site}/{module}.py"] = source[path]
+        data[f"{site}/{module}-1.dist-info/METADATA"] = metadata.encode()
+        data[f"{site}/{module}-1.dist-info/entry_points.txt"] = entry_points
     for path, content in source.items():
         if path.endswith(".service"):
             data[f"usr/lib/systemd/system/{Path(path).name}"] = content

@@ -124,8 +124,9 @@ def _read_manifest(root: Path) -> set[str]:
 
 def _remove_generated(root: Path) -> None:
     snapshots.remove_all(root)
-    for bytecode in (root / contents.site_directory()).glob("__pycache__/quorate_ndb.*"):
-        bytecode.unlink()
+    for module in contents.PLUGINS:
+        for bytecode in (root / contents.site_directory()).glob(f"__pycache__/{module}.*"):
+            bytecode.unlink()
     _remove(root, [MANIFEST])
 
 

@@ -15,9 +15,11 @@ import sys
 import threading
 import uuid
 from collections.abc import Iterator
+from importlib.metadata import entry_points
 from pathlib import Path
 
 import pytest
+from keystoneauth1 import access, loading, session
 
 from quorate import __version__
 from quorate.admin.commands import COMMANDS
@@ -165,7 +167,7 @@ def test_byte_code_names_the_path_it_runs_from(tree: Path) -> None:
 
 def test_the_plugins_for_ndb_are_found_by_their_names(tree: Path) -> None:
     """A service's SQLAlchemy must find the entry points without this checkout."""
-    script = "from importlib.metadata import distributions; d = next(iter(distributions(path=[{0!r}]))); "
+    script = "from importlib.metadata import distributions; (d,) = distributions(name='quorate-ndb', path=[{0!r}]); "
     script += "print(*[(e.group, e.name, e.value) for e in d.entry_points])"
     result = subprocess.run(
         [PYTHON, "-I", "-c", script.format(str(tree / SITE))], capture_output=True, text=True, check=True
@@ -174,6 +176,21 @@ def test_the_plugins_for_ndb_are_found_by_their_names(tree: Path) -> None:
         "('sqlalchemy.plugins', 'quorate_ndb', 'quorate_ndb:NdbPlugin') "
         "('sqlalchemy.plugins', 'quorate_ndb_durable', 'quorate_ndb:DurableNdbPlugin')"
     )
+
+
+def test_the_auth_plugin_replaces_only_keystones_internal_endpoint(tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(tree / SITE)
+    monkeypatch.setattr("sys.dont_write_bytecode", True)
+    (entry_point,) = entry_points(group=loading.PLUGIN_NAMESPACE, name="quorate_password")
+    local, floating = "http://127.0.0.1:5000/v3", "http://192.0.2.21:5000/v3"
+    plugin = entry_point.load()().load_from_options(auth_url=local, user_id="nova", password="secret")
+    endpoints = [{"interface": interface, "url": floating} for interface in ("internal", "public")]
+    catalog = [{"type": kind, "endpoints": endpoints} for kind in ("identity", "image")]
+    plugin.auth_ref = access.create(body={"token": {"expires_at": "2999-01-01T00:00:00Z", "catalog": catalog}})
+    client = session.Session(plugin)
+    assert client.get_endpoint(service_type="identity", interface="internal", version=(3, 0)) == local
+    assert client.get_endpoint(service_type="identity", interface="public") == floating
+    assert client.get_endpoint(service_type="image", interface="internal") == floating
 
 
 # --- installed agents on a host without the services

@@ -170,6 +170,9 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
         sections.update(_keystone_sections(site, secrets))
     elif "keystone" in site.services:
         sections["keystone_authtoken"] = _authtoken(site, project, locate, secrets)
+        if len(site.frontend.addresses) > 1 and host.name in site.proxy_hosts:
+            # Clients of the other addresses must not depend on the one in the catalog. See auth_plugin.py.
+            sections["keystone_authtoken"]["auth_type"] = "quorate_password"
         sections.update(_client_sections(site, project, locate, secrets))
         if project == "heat":
             # Heat scopes this login to a trust, which excludes a project.

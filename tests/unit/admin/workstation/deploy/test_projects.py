@@ -60,6 +60,14 @@ def test_every_endpoint_leads_through_haproxy_to_all_instances(
                 assert host in [str(each.value) for each in names]
 
 
+@pytest.mark.parametrize(("frontend", "is_local"), [(ONE, False), (TWO, True), (ROUND_ROBIN, True)])
+def test_token_validation_depends_on_no_other_address_than_the_clients(frontend: str, is_local: bool) -> None:
+    nova = build(services=SERVICES, frontend=f"{{{frontend}}}").text("/etc/nova/nova.conf.d/60-quorate.conf")
+    section = nova.partition("[keystone_authtoken]")[2].partition("\n[")[0]
+    assert "auth_url = http://127.0.0.1:" in section
+    assert ("auth_type = quorate_password" in section) == is_local
+
+
 def test_alias_without_floating_addresses_leads_to_the_instances_that_it_publishes() -> None:
     site = Site(topology(frontend=f"{{kind: local, {DNS}}}"))
     assert projects.catalog(site)["keystone"] == {
