@@ -169,10 +169,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
     if project == "keystone":
         sections.update(_keystone_sections(site, secrets))
     elif "keystone" in site.services:
-        sections["keystone_authtoken"] = _authtoken(site, project, locate, secrets)
-        if len(site.frontend.addresses) > 1 and host.name in site.proxy_hosts:
-            # Clients of the other addresses must not depend on the one in the catalog. See auth_plugin.py.
-            sections["keystone_authtoken"]["auth_type"] = "quorate_password"
+        sections["keystone_authtoken"] = _authtoken(site, host, project, secrets)
         sections.update(_client_sections(site, project, locate, secrets))
         if project == "heat":
             # Heat scopes this login to a trust, which excludes a project.
@@ -368,8 +365,11 @@ def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[s
     }
 
 
-def _authtoken(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[str, str]:
-    login = _login(site, project, locate, secrets)
+def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[str, str]:
+    login = _login(site, project, partial(site.endpoint, client=host), secrets)
+    if len(site.frontend.addresses) > 1 and host.name in site.proxy_hosts:
+        # Clients of the other addresses must not depend on the one in the catalog. See auth_plugin.py.
+        login["auth_type"] = "quorate_password"
     # A 401 response sends the client to this URL.
     is_published = site.frontend.addresses or (site.frontend.dns and site.frontend.dns.name_of("keystone"))
     return {
