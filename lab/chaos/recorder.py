@@ -10,6 +10,7 @@ thread stays blocked, the operation is recorded as ``info`` and a new worker rep
 from __future__ import annotations
 
 import itertools
+import math
 import threading
 import time
 from collections import Counter
@@ -108,6 +109,8 @@ class Recorder:
         self._running: set[_Running] = set()
         self._follower = workload if isinstance(workload, Follower) else None
         self._last_error = ""
+        self.last_error_at = -math.inf
+        """The monotonic time at which the most recent unsuccessful operation ended."""
         self.clients_arrive = False
         """Whether new clients arrive while all workers wait. Otherwise a gap can last as long as their deadline."""
         self.ops: list[Op] = []
@@ -225,7 +228,7 @@ class Recorder:
         )
         self.ops.append(op)
         if outcome != OK:
-            self._last_error = error
+            self._last_error, self.last_error_at = error, time.monotonic()
         if self._follower is not None:
             with self._lock:
                 self._follower.ended(op)

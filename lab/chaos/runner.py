@@ -304,7 +304,7 @@ class _Run:
                     problems=problems,
                 )
                 self.progress.detail(report.summary)
-            ended.wait(STATUS_INTERVAL)
+            wait_for_next_sample(ended, self.recorders, self.scenario.quiet_status_interval)
 
     def _wait_for_recovery(self, timeout: float, injected: Injected) -> None:
         """Wait up to *timeout* seconds for the cluster to be healthy. Raises :class:`Failed`.
@@ -336,6 +336,19 @@ class _Run:
             return self.cluster.health().has_pending_actions
         except Failed:
             return False
+
+
+def wait_for_next_sample(ended: threading.Event, recorders: Sequence[Recorder], quiet_interval: float) -> None:
+    """Wait for STATUS_INTERVAL, or for *quiet_interval* seconds if no request has failed for that long.
+
+    Frequent samples take almost half of two slow cores, at a raised priority. :class:`FalseGreen` needs them only
+    while requests fail. Returns at once when *ended* is set.
+    """
+    began = time.monotonic()
+    while not ended.wait(STATUS_INTERVAL):
+        since = time.monotonic() - quiet_interval
+        if began <= since or any(recorder.last_error_at > since for recorder in recorders):
+            return
 
 
 def required_successes(profile: LoadProfile) -> int:

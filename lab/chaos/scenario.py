@@ -47,6 +47,7 @@ class Scenario:
         fails_over: Whether every workload must succeed again while the fault lasts. See :func:`failover`.
         requires_fencing: Whether the cluster must fence the affected nodes.
         samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
+        quiet_status_interval: Seconds between those samples while no request fails, if longer than usual.
         checkers: Further checkers, beside those that the other attributes and the workloads imply.
     """
 
@@ -64,6 +65,7 @@ class Scenario:
     max_gap: float | None = None
     requires_fencing: bool = False
     samples_status: bool = False
+    quiet_status_interval: float = 0.0
     checkers: tuple[Checker, ...] = ()
     max_failed: int | None = None
     max_recovery: float | None = None

@@ -24,6 +24,7 @@ SECOND_FAULT_SHARE = 0.7
 SECOND_FAULT_DELAY = (2, 30)
 PAUSE = (60, 120)
 RECOVERY_TIMEOUT = 400.0
+QUIET_STATUS_INTERVAL = 15.0
 
 
 def is_eligible(fault: Fault) -> bool:
@@ -75,5 +76,11 @@ def random_scenario(cluster: ClusterUnderTest, seed: int, duration: float, notif
         notify(str(step))
     fault = Schedule(NAME, steps, notify)
     return Scenario(
-        NAME, f"{len(steps)} random faults", fault, hold=duration, recovery=RECOVERY_TIMEOUT, samples_status=True
+        NAME,
+        f"{len(steps)} random faults",
+        fault,
+        hold=duration,
+        recovery=RECOVERY_TIMEOUT,
+        samples_status=True,
+        quiet_status_interval=QUIET_STATUS_INTERVAL,
     )
