@@ -102,17 +102,15 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
                 f"{failures[-1].text}. Check that service's log, and the resource's migration-threshold."
             )
         return "Pacemaker logged no failed action. A resource may lack a monitor, or a node does not rejoin at boot."
-    if unavailable and all(stats.failed_before_fault for stats in unavailable):
-        return (
-            f"Requests of {listed([stats.workload for stats in unavailable])} already failed before the fault. "
-            "Check the load of the nodes and of this machine, and run the scenario again."
-        )
     if interrupted or Recovery().name in invalid:
         noticed = "never" if entry.detected_s is None else f"after {seconds(entry.detected_s)}"
-        return (
+        cause = (
             f"The failover is slower than the limit allows. Pacemaker noticed the fault {noticed}. Check the "
             "intervals and timeouts of the resource's monitor and of the load balancer's health checks."
         )
+        if failing := [stats.workload for stats in unavailable if stats.failed_before_fault]:
+            return f"Requests of {listed(failing)} already failed before the fault. Check the load first. {cause}"
+        return cause
     return entry.error or "; ".join(verdict.message for verdict in bad.values()) or "No check failed."
 
 

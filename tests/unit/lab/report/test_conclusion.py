@@ -74,10 +74,11 @@ def test_likely_causes(entry: Entry) -> None:
     assert likely_cause(replace(down, events=(fencing, *entry.events))).startswith("A fence device does not work")
 
 
-def test_failures_before_the_fault_are_not_blamed_on_the_failover(entry: Entry) -> None:
+def test_failures_before_the_fault_are_named_first(entry: Entry) -> None:
     slow = failed(entry, Verdict("availability of sql-set", INVALID, ""))
     overloaded = replace(slow, workloads=tuple(replace(stats, failed_before_fault=2) for stats in slow.workloads))
     assert likely_cause(overloaded).startswith("Requests of sql-set already failed before the fault.")
+    assert likely_cause(slow) in likely_cause(overloaded)
 
 
 def test_an_interrupted_run_is_not_a_failure_to_recover(entry: Entry) -> None:
