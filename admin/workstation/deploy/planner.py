@@ -202,7 +202,7 @@ class Planner:
             raise Problem("the cluster is down, so Nova's cells cannot follow transport_url. Start it, and try again")
         if plan.is_pending(markers.MOVE):
             raise Problem("the cluster is down, so the move of its front end cannot finish. Start it, and try again")
-        check_change(None, self.wanted, self._allowed)
+        plan = replace(plan, warnings=(*plan.warnings, *check_change(None, self.wanted, self._allowed)))
         if self._change.members:
             if self._deployed is not None:
                 require_same_data(self._deployed, self.wanted, configuration.primitives(self._deployed))
