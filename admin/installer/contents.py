@@ -28,7 +28,7 @@ quorate_password = quorate_auth:PasswordLoader
 """
 PLUGINS = {
     "quorate_ndb": ("admin/workstation/ndb_schema/plugin.py", _NDB_ENTRY_POINTS),
-    "quorate_auth": ("admin/workstation/nodeconfig/auth_plugin.py", _AUTH_ENTRY_POINTS),
+    "quorate_auth": ("admin/installer/auth_plugin.py", _AUTH_ENTRY_POINTS),
 }
 """The source and the entry points of each module that the OpenStack services load, by its installed name."""
 

@@ -41,6 +41,8 @@ _QUORUM_QUEUES = {
 }
 # A failover breaks the requests in progress, and Nova would put their servers in ERROR after one attempt.
 _RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
+_AUTH_PLUGIN = "quorate_password"
+"""See :mod:`quorate.admin.installer.auth_plugin`."""
 _CLIENTS: dict[str, dict[str, tuple[str, dict[str, str]]]] = {
     "nova": {
         "placement": ("placement", _RETRIES),
@@ -67,6 +69,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         for config, user in {service.parameters["config"]: service.parameters["user"] for service in services}.items():
             path = f"{config}.d/{FRAGMENT}"
             check = render_template("heat-key.sh", config=config, path=path, user=user) if project == "heat" else b""
+            if sections.get("keystone_authtoken", {}).get("auth_type") == _AUTH_PLUGIN:
+                check += render_template("auth-plugin.sh", path=path)
             yield ConfigFile(
                 path, content, "root", user, 0o640, precondition=check.decode(), overrides=config, read_by=names
             )
@@ -368,8 +372,8 @@ def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[s
 def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[str, str]:
     login = _login(site, project, partial(site.endpoint, client=host), secrets)
     if len(site.frontend.addresses) > 1 and host.name in site.proxy_hosts:
-        # Clients of the other addresses must not depend on the one in the catalog. See auth_plugin.py.
-        login["auth_type"] = "quorate_password"
+        # Clients of the other addresses must not depend on the one in the catalog.
+        login["auth_type"] = _AUTH_PLUGIN
     # A 401 response sends the client to this URL.
     is_published = site.frontend.addresses or (site.frontend.dns and site.frontend.dns.name_of("keystone"))
     return {

@@ -175,3 +175,17 @@ def test_deploy_is_not_advised_to_use_the_options_of_the_script(tmp_path: Path) 
     refusal = on_this_host(tmp_path, [new], "").stderr
     assert b"has another password" in refusal
     assert b"--" not in refusal
+
+
+@pytest.mark.skipif(Path("/usr/lib/python3/dist-packages/quorate_auth.py").exists(), reason="the plugin is installed")
+def test_a_fragment_is_refused_without_its_auth_plugin(tmp_path: Path) -> None:
+    topology = parse_topology(
+        "nodes: [{name: a, address: 192.0.2.1}]\nfencing: none\nservices: {keystone: {}, placement: {}}\n"
+        "frontend: {kind: virtual-ip, addresses: {public: 203.0.113.10, internal: 192.0.2.10}}\n"
+    )
+    files = render(topology, Secrets({})).files["a"]
+    own = [replace(file, group="root") for file in files if file.path.startswith("/etc/placement/")]
+    done = run_script(tmp_path, own)
+    assert (done.returncode, done.stdout) == (2, b"")
+    assert b"needs the plugin quorate_password" in done.stderr
+    assert run_script(tmp_path, own, "--from-deploy", "--dry-run").returncode == 0
