@@ -20,6 +20,8 @@ from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
 from quorate.lab import faults, layout, paths, workloads
 from quorate.lab.chaos import scenarios, schedule, suite
 from quorate.lab.chaos.scenario import FAILOVER_LIMIT, Scenario, with_limits
+from quorate.lab.chaos.sick import SLOW_LIMIT
+from quorate.lab.checkers.failover import DEADLINE
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.drill.leftovers import Caretaker
 from quorate.lab.healing import healed_by
@@ -99,11 +101,18 @@ def list_(group: str | None) -> None:
     help=f"Debian release of the nodes.  [default: that of the existing lab, or {apt.DEFAULT_RELEASE}]",
 )
 @click.option(
-    "--max-gap",
+    "--max-failover",
     type=click.FloatRange(0, 900),
     metavar="SECONDS",
-    help="Fail a scenario in which a workload goes longer than this without a success. A fault on one node lasts "
-    f"longer than this.  [default: {FAILOVER_LIMIT:g} for a fault on one node]",
+    help="Fail a scenario whose failover time or return time is longer than this. A fault on one node lasts longer "
+    f"than this.  [default: {FAILOVER_LIMIT:g} for a fault on one node, and {SLOW_LIMIT:g} if it only makes it slow]",
+)
+@click.option(
+    "--deadline",
+    type=click.FloatRange(0, 10, min_open=True),
+    metavar="SECONDS",
+    help="Count a request as bad if it takes longer than this. Most clients give up after 10 s.  "
+    f"[default: {DEADLINE:g}]",
 )
 @click.option(
     "--max-failed",
@@ -145,13 +154,14 @@ def run_(
       quorate chaos run smoke
       quorate chaos run kill-rabbitmq power-off --report out/
       quorate chaos run all --report out/ --seed 7
+      quorate chaos run sick --topology lab/topologies/vip.yaml
       quorate chaos run random --seed 7 --duration 1h
       quorate chaos run ndb-data-subsets --db ndb --report out/
       quorate chaos run all --name heartbeat --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
       quorate chaos run --host n1 --dry-run
-      quorate chaos run --host n1 --allow-power --max-gap 15
+      quorate chaos run --host n1 --allow-power --max-failover 10
     """
-    limits = {key: options.pop(key) for key in ("max_gap", "max_failed", "max_recovery")}
+    limits = {key: options.pop(key) for key in ("deadline", "max_failover", "max_failed", "max_recovery")}
     for key, limit in limits.items():
         if limit is not None and math.isnan(limit):
             raise click.UsageError(f"--{key.replace('_', '-')} must be a number")

@@ -13,10 +13,11 @@ from rich.text import Text
 
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
+from quorate.lab.checkers.failover import GOAL
 from quorate.lab.report import conclusion, summary
 from quorate.lab.report.comparison import Comparison, Metric
-from quorate.lab.report.formatting import NONE, seconds
-from quorate.lab.report.model import Entry, Report, WorkloadStats
+from quorate.lab.report.formatting import NONE, duration, seconds
+from quorate.lab.report.model import Entry, Report
 from quorate.lab.report.write import build_entry
 from quorate.lib.untrusted import printable
 
@@ -26,16 +27,17 @@ _TREND_STYLES = {-1: "green", 0: "", 1: "red"}
 _NON_TERMINAL_WIDTH = 150
 _SUMMARY_HEADINGS = (
     ("verdict",),
-    ("detected", "first\nrecovered", "all\nrecovered"),
-    ("errors",),
-    ("longest\ngap", "workload"),
+    ("failover\ntime", "limit", "workload"),
+    ("return\ntime",),
+    ("bad\nrequests",),
     ("lost", "duplicated"),
+    ("detected", "all\nrecovered"),
 )
 _COMPARISON_HEADINGS = (
     ("A", "B"),
+    ("failover time\nA", "\nB", "\nB/A"),
     ("all recovered\nA", "\nB", "\nB/A"),
-    ("longest gap\nA", "\nB", "\nB/A"),
-    ("errors\nA", "\nB"),
+    ("bad requests\nA", "\nB"),
     ("lost\nA", "\nB"),
 )
 _TEXT_HEADINGS = ("verdict", "workload", "A", "B")
@@ -113,17 +115,19 @@ def _print_table(console: Console, groups: Sequence[Sequence[str]], rows: Sequen
 
 
 def _summary_row(entry: Entry) -> list[Text]:
-    worst = max(entry.workloads, key=lambda stats: stats.gap, default=None)
-    errors = sum(stats.errors for stats in entry.workloads)
-    requests = sum(stats.requests for stats in entry.workloads)
+    worst = entry.slowest_failover
+    bad = sum(stats.bad for stats in entry.judged)
+    requests = sum(stats.judged for stats in entry.judged)
     return [
         Text(entry.name),
         _verdict(entry),
-        *(Text(seconds(value)) for value in (entry.detected_s, entry.first_recovered_s, entry.all_recovered_s)),
-        Text(f"{errors:,} of {requests:,}" if requests else NONE, style="" if errors else "dim"),
-        Text(seconds(worst.gap if worst else None), style=_gap_style(worst)),
-        Text(worst.workload if worst else ""),
+        _time(entry.failover_time, entry.limit),
+        Text(NONE if entry.limit is None else f"{entry.limit:g} s"),
+        Text(worst.workload if worst and worst.failover_time else ""),
+        _time(entry.return_time, entry.limit),
+        Text(f"{bad:,} of {requests:,}" if requests else NONE, style="" if bad else "dim"),
         *(_number(value) for value in (entry.lost, entry.duplicated)),
+        *(Text(seconds(value)) for value in (entry.detected_s, entry.all_recovered_s)),
     ]
 
 
@@ -161,9 +165,9 @@ def print_comparison(console: Console, comparison: Comparison) -> None:
             Text(pair.name),
             _value(pair.a),
             _value(pair.b),
+            *_metric_cells(pair.failover_time),
             *_metric_cells(pair.recovery_time),
-            *_metric_cells(pair.longest_gap),
-            *_metric_cells(pair.total_errors)[:2],
+            *_metric_cells(pair.bad_requests)[:2],
             *_metric_cells(pair.metric("lost"))[:2],
         ]
         for pair in comparison.pairs
@@ -191,6 +195,8 @@ def _metric_cells(metric: Metric) -> list[Text]:
 
 
 def _verdict(entry: Entry) -> Text:
+    if entry.known_failure:
+        return Text(f"{_SYMBOLS[INVALID]} {summary.KNOWN_FAILURE}", style=_STYLES[INVALID])
     return _value(entry.value) + Text("" if entry.expected else " (unexpected)", style="red")
 
 
@@ -198,8 +204,17 @@ def _value(value: str) -> Text:
     return Text(f"{_SYMBOLS[value]} {value}", style=_STYLES[value])
 
 
-def _gap_style(worst: WorkloadStats | None) -> str:
-    return "dim" if worst is None or worst.gap < 1 else "yellow" if worst.gap < 5 else "red"
+def _time(value: float | None, limit: float | None) -> Text:
+    """Return a failover time or a return time, coloured by the goal and the *limit*."""
+    if not value:
+        style = "dim"
+    elif limit is not None and value > limit:
+        style = "red"
+    elif value > GOAL:
+        style = "yellow"
+    else:
+        style = ""
+    return Text(duration(value), style=style)
 
 
 def _number(value: int | None) -> Text:

@@ -50,6 +50,8 @@ STATUS = "status"
 """A sample of ``quorate status``. Detail: ``healthy``, ``summary``, and ``problems`` with one line per root cause."""
 SET_ASIDE = "set-aside"
 """A node was rebuilt. Detail: ``workload``, and its ``elements`` that the kept copy of the old data has."""
+MISSED = "missed"
+"""A request was due, but could not start because earlier ones were hanging. Detail: ``workload``."""
 SATURATED = "saturated"
 """Other work kept the lab from getting the CPU time that it needed. Detail: ``message``."""
 HARNESS_ERROR = "harness-error"
@@ -62,7 +64,8 @@ class Op:
 
     As in Jepsen, *outcome* is ``ok``, ``fail`` (definitely had no effect) or ``info`` (indeterminate: it may have taken
     effect, or still may). *node* handled the request. *began* and *ended* are seconds since the start of the run.
-    *final* is true for the reads made after the load has stopped.
+    *final* is true for the reads made after the load has stopped. *direct_to* is the node that the client tried first,
+    if it chose a node itself. It is empty for a request that went to the front end.
     """
 
     index: int
@@ -78,6 +81,7 @@ class Op:
     error: str = ""
     wall: float = 0.0
     final: bool = False
+    direct_to: str = ""
 
     @property
     def seconds(self) -> float:
@@ -162,9 +166,11 @@ class HistoryLog:
         self._write(_invoked, index, workload, worker, f, value, final, self.now(), time.time())
         return index
 
-    def complete(self, index: int, outcome: str, node: str = "", result: Any = None, error: str = "") -> None:
+    def complete(
+        self, index: int, outcome: str, node: str = "", result: Any = None, error: str = "", *, direct_to: str = ""
+    ) -> None:
         """Record the completion of operation *index*."""
-        self._write(_completed, index, outcome, node, result, error, self.now())
+        self._write(_completed, index, outcome, node, result, error, direct_to, self.now())
 
     def mark(self, name: str, /, *, at: float | None = None, **detail: Any) -> float:
         """Record a mark at run time *at* (default: now), flush, and return its time."""
@@ -220,8 +226,10 @@ def _invoked(index: int, workload: str, worker: int, f: str, value: Any, final: 
     )
 
 
-def _completed(index: int, outcome: str, node: str, result: Any, error: str, t: float) -> str:
+def _completed(index: int, outcome: str, node: str, result: Any, error: str, direct_to: str, t: float) -> str:
     optional = f',"n":{_encode(node)}' if node else ""
+    if direct_to:
+        optional += f',"d":{_encode(direct_to)}'
     if result is not None:
         optional += f',"r":{_value(result)}'
     if error:
@@ -301,4 +309,5 @@ def _op(invoked: Mapping[str, Any], completed: Mapping[str, Any]) -> Op:
         error=completed.get("e", ""),
         wall=invoked["wall"],
         final=invoked.get("final", False),
+        direct_to=completed.get("d", ""),
     )

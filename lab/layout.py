@@ -11,6 +11,7 @@ from pathlib import Path
 from quorate.cib.topology import reader
 from quorate.cib.topology.model import Node, Topology
 from quorate.lab import paths, profiles
+from quorate.lab.networks import PREFIX, Network, further_networks
 from quorate.lib.errors import Problem
 
 DEFAULT_NAME = "quorate"
@@ -19,7 +20,6 @@ DNS = "dns"
 HYPERVISOR = "compute1"
 _HYPERVISOR_HOST = 100
 _NAME = re.compile(r"[a-z][a-z0-9-]{0,30}")
-_PREFIX = 24
 _PROFILE_NODE = Node("n1", "172.30.77.11")
 """A node in the subnet for which the profiles are written."""
 
@@ -28,7 +28,8 @@ _PROFILE_NODE = Node("n1", "172.30.77.11")
 class Layout:
     """The names and addresses of a lab. *subnet* is in CIDR notation; *gateway* is the fencing gateway's address.
 
-    *servers* has the addresses of the DNS server and the hypervisor, if the topology needs them.
+    *servers* has the addresses of the DNS server and the hypervisor, if the topology needs them. All of these are on
+    the service network. Only the nodes and the host are also on the *further_networks*.
     """
 
     name: str
@@ -37,11 +38,16 @@ class Layout:
     bridge: str
     gateway: str
     servers: Mapping[str, str] = field(default_factory=dict)
+    further_networks: tuple[Network, ...] = ()
 
     @property
     def network(self) -> str:
-        """The name of the lab's Docker network."""
+        """Docker's name for the service network."""
         return f"{self.name}-net"
+
+    def network_name(self, network: Network) -> str:
+        """Return Docker's name for one of the further networks."""
+        return f"{self.network}-{network.interface}"
 
     @property
     def gateway_container(self) -> str:
@@ -83,10 +89,10 @@ def make_layout(name: str, nodes: Sequence[Node]) -> Layout:
     """
     check_name(name)
     addresses = [_address(node) for node in nodes]
-    subnet = ipaddress.IPv4Network((addresses[0], _PREFIX), strict=False)
+    subnet = ipaddress.IPv4Network((addresses[0], PREFIX), strict=False)
     for node, address in zip(nodes, addresses, strict=True):
         if address not in subnet:
-            raise Problem(f"node {node.name!r}: all nodes must share one /{_PREFIX}, but {address} is not in {subnet}")
+            raise Problem(f"node {node.name!r}: all nodes must share one /{PREFIX}, but {address} is not in {subnet}")
         if address == subnet[1] or address in (subnet[0], subnet[-1]):
             raise Problem(f"node {node.name!r}: {address} is reserved in {subnet} (network, bridge or broadcast)")
         if node.name == GATEWAY:
@@ -96,7 +102,7 @@ def make_layout(name: str, nodes: Sequence[Node]) -> Layout:
 
 
 def layout_of(name: str, topology: Topology) -> Layout:
-    """Like :func:`make_layout`, with the other servers that *topology* needs.
+    """Like :func:`make_layout`, with the other servers and the further networks that *topology* needs.
 
     The lab runs the DNS server of the aliases itself, so it must have an address in the nodes' subnet.
     """
@@ -110,7 +116,7 @@ def layout_of(name: str, topology: Topology) -> Layout:
         if address in taken or server in layout.hosts or ipaddress.ip_address(address) not in subnet:
             raise Problem(f"the lab's server {server!r} needs that name and a free address in {subnet}, not {address}")
         taken.add(address)
-    return replace(layout, servers=servers)
+    return replace(layout, servers=servers, further_networks=further_networks(topology, layout.subnet))
 
 
 def has_hypervisor(topology: Topology) -> bool:
@@ -121,19 +127,23 @@ def has_hypervisor(topology: Topology) -> bool:
 
 def subnet_of(nodes: Sequence[Node]) -> str:
     """Return the /24 of the first of *nodes* in CIDR notation. Raises Problem unless it has an IPv4 address."""
-    return str(ipaddress.IPv4Network((_address(nodes[0]), _PREFIX), strict=False))
+    return str(ipaddress.IPv4Network((_address(nodes[0]), PREFIX), strict=False))
 
 
 def topology_text(path: Path, subnet: str | None = None, profile: str = "default") -> str:
     """Return the text of the topology file with the additions of *profile*, moved to *subnet* (a /24) if given.
 
-    The replacement is textual, so that addresses in parameters are moved too.
+    The replacement is textual, so that addresses in parameters are moved too. The further networks move by the same
+    distance, so that those of two labs do not collide either.
     """
-    nodes = reader.read_topology(path).nodes
+    topology = reader.read_topology(path)
+    nodes = topology.nodes
     text = path.read_text(encoding="utf-8")
     additions = [readdress(overlay, [_PROFILE_NODE], subnet_of(nodes)) for overlay in profiles.overlays(profile)]
     text = profiles.merged(text, additions)
-    return text if subnet is None else readdress(text, nodes, subnet)
+    if subnet is None:
+        return text
+    return readdress(text, nodes, subnet, further_networks(topology, subnet_of(nodes)))
 
 
 def read_topology(path: Path, subnet: str | None = None, profile: str = "default") -> Topology:
@@ -142,17 +152,35 @@ def read_topology(path: Path, subnet: str | None = None, profile: str = "default
     return reader.parse_topology(topology_text(path, subnet, profile), source)
 
 
-def readdress(text: str, nodes: Sequence[Node], subnet: str) -> str:
-    """Replace each address of the nodes' /24 in *text* with the address that has the same host part in *subnet*."""
+def readdress(text: str, nodes: Sequence[Node], subnet: str, further: Sequence[Network] = ()) -> str:
+    """Replace each address of the nodes' /24 in *text* with the address that has the same host part in *subnet*.
+
+    The addresses of the *further* networks move by the same distance, unless that would hide public addresses from
+    the host. Raises Problem unless *subnet* is a /24.
+    """
     try:
-        target = ipaddress.IPv4Network(subnet if "/" in subnet else f"{subnet}/{_PREFIX}")
+        target = ipaddress.IPv4Network(subnet if "/" in subnet else f"{subnet}/{PREFIX}")
     except ValueError as error:
         raise Problem(f"--subnet {subnet}: {error}") from None
-    if target.prefixlen != _PREFIX:
-        raise Problem(f"--subnet {subnet}: the subnet must be a /{_PREFIX}")
-    pattern = "|".join({re.escape(str(_address(node)).rpartition(".")[0]) for node in nodes})
-    network = str(target.network_address).rpartition(".")[0]
-    return re.sub(rf"(?<![\d.])(?:{pattern})(\.\d{{1,3}})(?![\d.])", rf"{network}\1", text)
+    if target.prefixlen != PREFIX:
+        raise Problem(f"--subnet {subnet}: the subnet must be a /{PREFIX}")
+    source = ipaddress.IPv4Network(subnet_of(nodes))
+    distance = int(target.network_address) - int(source.network_address)
+    others = (ipaddress.IPv4Network(network.subnet) for network in further)
+    moving = [source, *(network for network in others if _is_private(int(network.network_address) + distance))]
+
+    def moved(match: re.Match[str]) -> str:
+        try:
+            address = ipaddress.IPv4Address(match[0])
+        except ValueError:
+            return match[0]
+        return str(address + distance) if any(address in network for network in moving) else match[0]
+
+    return re.sub(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?![\d.])", moved, text)
+
+
+def _is_private(address: int) -> bool:
+    return 0 <= address < 2**32 and ipaddress.IPv4Address(address).is_private
 
 
 def overlapping(subnet: str, taken: Sequence[tuple[str, str]]) -> str | None:

@@ -44,6 +44,11 @@ class Service:
         return ("clone-max", "1") in registry.load(self.name).meta
 
     @property
+    def is_http(self) -> bool:
+        """Whether it is an API or a web site, which users reach through the front end."""
+        return self.hello == _HTTP
+
+    @property
     def clone(self) -> str:
         """The id of the service's clone in every lab topology."""
         return f"{self.name}-clone"

@@ -11,7 +11,7 @@
 set -euo pipefail
 
 readonly COMMAND=${1:-}
-readonly ENGINE_PACKAGES=(docker.io iptables)
+readonly ENGINE_PACKAGES=(docker.io iptables iproute2)
 readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
     curl openssh-client mariadb-server-core mariadb-client-core)
 # What the lab needs of those packages, for a host without apt.

@@ -7,31 +7,31 @@ node whose database server HAProxy prefers. With other agents, the RPC clients h
 from __future__ import annotations
 
 from quorate.lab import faults
-from quorate.lab.chaos.scenario import MIRRORED, Scenario
+from quorate.lab.chaos.scenario import MIRRORED, Scenario, failover
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.disk import HungDisk
 from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.faults.unready import READ_LOCK
-from quorate.lab.workloads.rpc import RPC
 
 _WRITER_NODE = (WRITER,)
-_DATABASE = ("sql-proxy", "nova-api")
 _EVERYTHING = ("sql-set", MIRRORED, "nova-api")
 """Without ``sql-proxy``, whose clients stand for services on the nodes, and would lose their power too."""
 
 
-def _scenario(name: str, fault: Fault, workloads: tuple[str, ...], hold: float = 0, *, audit: bool = False) -> Scenario:
+def _scenario(
+    name: str, fault: Fault, workloads: tuple[str, ...] = (), *, hold: float = 0, audit: bool = False
+) -> Scenario:
     return Scenario(f"compare-{name}", fault.description, fault, workloads, hold, recovery=300.0, audit=audit)
 
 
 COMPARISON = (
     # An audited scenario first repairs what the total outage of the previous round has damaged.
-    _scenario("database-crash", Signal("KILL", "galera", _WRITER_NODE), _DATABASE, audit=True),
-    _scenario("locking-backup", READ_LOCK, _DATABASE, 30),
-    _scenario("hung-disk", HungDisk("galera", _WRITER_NODE), _DATABASE, 30),
-    _scenario("broker-crash", Signal("KILL", "rabbitmq", _WRITER_NODE), (MIRRORED, RPC)),
-    _scenario("power-off", PowerFault("power-off", _WRITER_NODE), (*_DATABASE, MIRRORED, RPC), 60),
-    _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, 5),
+    failover(_scenario("database-crash", Signal("KILL", "galera", _WRITER_NODE), audit=True)),
+    failover(_scenario("locking-backup", READ_LOCK, hold=45)),
+    failover(_scenario("hung-disk", HungDisk("galera", _WRITER_NODE), hold=45)),
+    failover(_scenario("broker-crash", Signal("KILL", "rabbitmq", _WRITER_NODE), (MIRRORED,))),
+    failover(_scenario("power-off", PowerFault("power-off", _WRITER_NODE), (MIRRORED,), hold=60)),
+    _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, hold=5),
 )

@@ -1,10 +1,13 @@
-"""Run a workload's clients at a steady rate against all nodes and record every operation.
+"""Start a workload's operations on a schedule, and record each of them.
 
-Recording, deadlines and node selection are implemented here, so that a workload cannot omit a record or hang the run.
+An operation starts when it is due, whether or not the earlier ones have ended, as the requests of independent users
+do. It takes an idle session or opens a new one. If too many are in flight, it is recorded as missed.
+
+Recording, timeouts and node selection are implemented here, so that a workload cannot omit a record or hang the run.
 If a node refuses a request, the next node is tried, as with a DNS name that has several addresses.
 
-A watchdog shuts down the connections of an operation that exceeds its deadline, which unblocks its thread. If the
-thread stays blocked, the operation is recorded as ``info`` and a new worker replaces it. A late result is discarded.
+A watchdog shuts down the connections of an operation that exceeds its timeout, which unblocks its thread. If the
+thread stays blocked, the operation is recorded as ``info`` and its session is given up. A late result is discarded.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from quorate.lab.cluster.clients import Endpoint
-from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, OK, HistoryLog, Op
+from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, MISSED, OK, HistoryLog, Op
 from quorate.lab.workloads.base import (
     Call,
     Follower,
@@ -35,15 +38,24 @@ from quorate.lab.workloads.base import (
 from quorate.lab.workloads.endpoints import Resolver
 
 _INTERRUPT_DELAY = 0.1
-"""Seconds after the deadline at which an operation's connections are shut down."""
+"""Seconds after the timeout at which an operation's connections are shut down."""
 _ABANDON_DELAY = 0.6
-"""Seconds after the deadline at which an operation is abandoned."""
+"""Seconds after the timeout at which an operation is abandoned."""
 _WATCHDOG_INTERVAL = 0.1
 _MAX_BACKLOG = 1.0
-"""Seconds of missed operations that delayed clients catch up on. A longer backlog is dropped."""
+"""Seconds of the schedule that are made up for after this program has got no CPU time. The rest is dropped."""
+_MAX_IDLE = 5.0
+"""Seconds after which a session that is not needed any more is closed."""
 _FINAL_RETRY_DELAY = 0.5
-_ARRIVAL_INTERVAL = 0.3
-"""Seconds for which all workers must have been waiting before another client arrives."""
+
+
+@dataclass(eq=False)
+class _Client:
+    """A *session* with its *number* in the history, and the monotonic time at which its last operation ended."""
+
+    number: int
+    session: Session
+    idle_since: float = 0.0
 
 
 class _Result(NamedTuple):
@@ -71,7 +83,7 @@ class _Running:
     began: float = 0.0
     lock: threading.Lock = field(default_factory=threading.Lock)
     node: str = ""
-    temporary: bool = False
+    direct_to: str = ""
     interrupted: bool = False
     completed: bool = False
     abandoned: bool = False
@@ -83,6 +95,7 @@ class Recorder:
     """Runs and records one workload. Call :meth:`start`, :meth:`stop` and then :meth:`run_final_reads`.
 
     *endpoints* are the nodes. With *resolver*, only calls that name a node are sent to them directly.
+    *is_front_end* says that the other calls take the way of real users, so that they count wherever they end up.
     """
 
     def __init__(
@@ -92,41 +105,38 @@ class Recorder:
         endpoints: Sequence[Endpoint],
         profile: LoadProfile | None = None,
         resolver: Resolver | None = None,
+        *,
+        is_front_end: bool = False,
     ) -> None:
         self._resolver = resolver
+        self._is_front_end = is_front_end
         self.workload = workload
         self.profile = profile or workload.profile
         self._log = log
         self._endpoints = tuple(endpoints)
         self._calls: Iterator[Call] = workload.ops()
         self._lock = threading.Lock()
-        self._ticks = itertools.count()
         self._turns: Counter[str] = Counter()
         self._stopping = threading.Event()
         self._stopped = threading.Event()
-        self._began = self._last_arrival = 0.0
-        self._workers = itertools.count(1)
+        self._numbers = itertools.count(1)
+        self._slots = threading.Semaphore(self.profile.max_in_flight)
+        self._idle: list[_Client] = []
         self._running: set[_Running] = set()
         self._follower = workload if isinstance(workload, Follower) else None
         self._last_error = ""
         self.last_error_at = -math.inf
         """The monotonic time at which the most recent unsuccessful operation ended."""
-        self.clients_arrive = False
-        """Whether new clients arrive while all workers wait. Otherwise a gap can last as long as their deadline."""
         self.ops: list[Op] = []
         """The operations completed so far. Append-only, so other threads may read it during the run."""
 
     def start(self) -> None:
-        self._began = time.monotonic()
-        for _ in range(self.profile.workers):
-            self._start_worker()
+        self._thread(self._schedule, name="schedule")
         self._thread(self._watchdog, self._stopped, name="watch")
 
     def slow_down(self, factor: float) -> None:
         """Multiply the request rate by *factor*. An unlimited rate stays unlimited."""
-        with self._lock:
-            self.profile = replace(self.profile, rate=self.profile.rate * factor)
-            self._began, self._ticks = time.monotonic(), itertools.count(1)
+        self.profile = replace(self.profile, rate=self.profile.rate * factor)
 
     def halt(self) -> None:
         """Stop starting operations, without waiting for those in flight."""
@@ -134,13 +144,14 @@ class Recorder:
             self._stopping.set()
 
     def stop(self) -> None:
-        """Stop starting operations and wait for those in flight, at most until their deadline."""
+        """Stop starting operations, wait for those in flight at most until their timeout, and close the sessions."""
         self.halt()
-        deadline = time.monotonic() + self.profile.deadline + _ABANDON_DELAY + 1.0
+        deadline = time.monotonic() + self.profile.timeout + _ABANDON_DELAY + 1.0
         while self._running and time.monotonic() < deadline:
             time.sleep(0.02)
         self._stopped.set()
-        self._enforce_deadlines(time.monotonic() + self.profile.deadline + _ABANDON_DELAY)
+        self._enforce_timeouts(math.inf)
+        self._close_idle_sessions(math.inf)
 
     @property
     def ok_count(self) -> int:
@@ -211,7 +222,7 @@ class Recorder:
                 return False
             running.completed = True
         outcome, node, result, error = completion
-        self._log.complete(running.index, outcome, node, result, error)
+        self._log.complete(running.index, outcome, node, result, error, direct_to=running.direct_to)
         running.op = op = Op(
             running.index,
             self.workload.name,
@@ -225,6 +236,7 @@ class Recorder:
             result,
             error,
             final=running.final,
+            direct_to=running.direct_to,
         )
         self.ops.append(op)
         if outcome != OK:
@@ -240,9 +252,13 @@ class Recorder:
 
     def _invoke(self, running: _Running) -> _Result:
         """Try the nodes in turn until one accepts the call."""
-        call, deadline = running.call, running.since + self.profile.deadline
+        call, deadline = running.call, running.since + self.profile.timeout
         refusals = []
-        for endpoint in self._order(running.turn, call):
+        endpoints = self._order(running.turn, call)
+        names_a_node = any(endpoint.node == call.node for endpoint in self._endpoints)
+        if endpoints and (names_a_node or not self._is_front_end):
+            running.direct_to = endpoints[0].node
+        for endpoint in endpoints:
             remaining = deadline - time.monotonic()
             if remaining <= 0:
                 break
@@ -264,7 +280,7 @@ class Recorder:
         return f"{self._timeout_text()}: {message}"[:200] if running.interrupted else message[:200]
 
     def _timeout_text(self) -> str:
-        return f"no answer within {self.profile.deadline:g} s"
+        return f"no answer within {self.profile.timeout:g} s"
 
     def _outcome_after_error(self, call: Call) -> str:
         """Return ``fail`` for a call without side effects, and ``info`` for one that may have taken effect."""
@@ -284,43 +300,63 @@ class Recorder:
         # A daemon thread, so that a client blocked in a library cannot prevent the program from exiting.
         threading.Thread(target=work, args=args, daemon=True, name=f"{self.workload.name}-{name}").start()
 
-    def _start_worker(self, *, temporary: bool = False) -> None:
-        number = next(self._workers)
-        self._thread(self._work, number, temporary, name=str(number))
-
-    def _work(self, worker: int, temporary: bool) -> None:
-        session: Session | None = None
-        try:
-            session = self.workload.open()
-            while self._wait_turn():
-                with self._lock:
-                    call = None if self._stopping.is_set() else next(self._calls, None)
-                    if call is None:
+    def _schedule(self) -> None:
+        """Start each operation when it is due, until the recorder is stopping or the workload has no more."""
+        due = time.monotonic()
+        with self._recording_bugs():
+            while not self._stopping.wait(max(0.0, due - time.monotonic())):
+                rate = self.profile.rate
+                if self._slots.acquire(timeout=0 if rate else _WATCHDOG_INTERVAL):
+                    if not self._start_next():
                         return
-                    running = self._begin(worker, session, call)
-                    running.temporary = temporary
-                # If the watchdog abandoned the operation, it has already replaced this worker.
-                if not self._finish(running, self._record(running)) or temporary:
-                    return
-        except Exception as error:
-            # A bug in the workload. Record it, or the missing load would look like a run without errors.
-            self._last_error = f"client {worker} died: {type(error).__name__}: {error}"[:300]
-            self._log.mark(HARNESS_ERROR, message=f"{self.workload.name}: {self._last_error}")
-        finally:
-            if session is not None:
-                self._close(session)
+                elif rate:
+                    self._log.mark(MISSED, workload=self.workload.name)
+                if rate:
+                    due = max(due + 1 / rate, time.monotonic() - _MAX_BACKLOG)
 
-    def _wait_turn(self) -> bool:
-        """Wait until the next operation is due. Return False if the recorder is stopping."""
-        if self.profile.rate:
-            with self._lock:
-                due = self._began + next(self._ticks) / self.profile.rate
-                behind = time.monotonic() - due
-                if behind > _MAX_BACKLOG:
-                    self._began += behind
-            if behind < 0:
-                self._stopping.wait(-behind)
-        return not self._stopping.is_set()
+    def _start_next(self) -> bool:
+        """Start the workload's next operation in a thread of its own. Return False if there is none to start."""
+        with self._lock:
+            call = None if self._stopping.is_set() else next(self._calls, None)
+            if call is None:
+                return False
+            # The session that was used last, so that the others can be closed after a stall.
+            client = self._idle.pop() if self._idle else _Client(next(self._numbers), self.workload.open())
+            running = self._begin(client.number, client.session, call)
+        self._thread(self._work, client, running, name=str(client.number))
+        return True
+
+    def _work(self, client: _Client, running: _Running) -> None:
+        with self._recording_bugs():
+            # If the watchdog has abandoned the operation, it has also freed its slot.
+            if self._finish(running, self._record(running)):
+                self._make_idle(client)
+                self._slots.release()
+                return
+        self._close(client.session)
+
+    def _make_idle(self, client: _Client) -> None:
+        client.idle_since = time.monotonic()
+        with self._lock:
+            self._idle.append(client)
+        if self._stopping.is_set():
+            self._close_idle_sessions(math.inf)
+
+    def _close_idle_sessions(self, now: float) -> None:
+        with self._lock:
+            unneeded = [client for client in self._idle if now - client.idle_since > _MAX_IDLE]
+            self._idle = [client for client in self._idle if client not in unneeded]
+        for client in unneeded:
+            self._thread(self._close, client.session, name="close")
+
+    @contextmanager
+    def _recording_bugs(self) -> Iterator[None]:
+        """Record an exception of the workload's own code, or the missing load would look like a run without errors."""
+        try:
+            yield
+        except Exception as error:
+            self._last_error = f"a client died: {type(error).__name__}: {error}"[:300]
+            self._log.mark(HARNESS_ERROR, message=f"{self.workload.name}: {self._last_error}")
 
     def _read(self, running: _Running) -> None:
         if not self._finish(running, self._record(running)):
@@ -351,21 +387,13 @@ class Recorder:
 
     def _watchdog(self, ended: threading.Event) -> None:
         while not ended.wait(_WATCHDOG_INTERVAL):
-            self._enforce_deadlines(time.monotonic())
-            if self.clients_arrive:
-                self._admit_client(time.monotonic())
+            self._enforce_timeouts(time.monotonic())
+            self._close_idle_sessions(time.monotonic())
 
-    def _admit_client(self, now: float) -> None:
-        waiting = [running.since for running in list(self._running) if not running.temporary]
-        interval = max(_ARRIVAL_INTERVAL, 1 / self.profile.rate if self.profile.rate else 0)
-        if len(waiting) >= self.profile.workers and now - max(self._last_arrival, *waiting) > interval:
-            self._last_arrival = now
-            self._start_worker(temporary=True)
-
-    def _enforce_deadlines(self, now: float) -> None:
+    def _enforce_timeouts(self, now: float) -> None:
         """Interrupt the operations that are overdue at *now*, and abandon those that stay blocked."""
         for running in list(self._running):
-            overdue = now - running.since - self.profile.deadline
+            overdue = now - running.since - self.profile.timeout
             if overdue > _INTERRUPT_DELAY and not running.interrupted:
                 with running.lock:
                     running.interrupted = True
@@ -376,5 +404,5 @@ class Recorder:
                 running.abandoned = True
                 # Always `info`, even for a pure call: a blocked consumer may still acknowledge a message.
                 late = _Result(INFO, running.node, None, self._timeout_text())
-                if self._finish(running, late) and not (running.final or running.temporary or self._stopping.is_set()):
-                    self._start_worker()
+                if self._finish(running, late) and not running.final:
+                    self._slots.release()

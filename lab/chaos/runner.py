@@ -21,25 +21,27 @@ from quorate.admin.workstation.progress import Progress
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
 from quorate.lab.chaos import cpu_load
+from quorate.lab.chaos.known_failures import KNOWN_FAILURES
 from quorate.lab.chaos.recorder import Recorder
-from quorate.lab.chaos.scenario import Scenario, adapt_to_topology
+from quorate.lab.chaos.scenario import FAILOVER_LIMIT, Scenario, adapt_to_topology
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Checker, Verdict, run_checker, worst
+from quorate.lab.checkers.failover import DEADLINE, QUIET_REQUESTS
 from quorate.lab.checkers.false_green import FalseGreen
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.cluster.users import ensure_amqp_user
-from quorate.lab.faults.base import Injected, NotInjected
-from quorate.lab.faults.power import PowerFault
-from quorate.lab.history import History, HistoryLog, read_history
+from quorate.lab.faults.base import Injected, NotInjected, Prepared
+from quorate.lab.history import OK, History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import events, run_logs
+from quorate.lab.services import service
 from quorate.lab.workloads.base import Hosted, LoadProfile, Workload
 from quorate.lab.workloads.endpoints import Resolver, resolver
-from quorate.lab.workloads.rpc import RPC, STOCK_RPC
+from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 from quorate.lib.errors import Failed, Problem, Unavailable, with_notes
 
@@ -63,6 +65,8 @@ SLOW_START = 30.0
 """Seconds of incomplete warm-up after which the host counts as overloaded."""
 BETWEEN_ACTIONS = 15.0
 """Longest pause in seconds between two Pacemaker actions of a recovery that is still progressing."""
+_GOOD_REQUESTS_TIMEOUT = 60.0
+"""Seconds for which the load continues after the recovery while requests are still bad."""
 FINAL_READ_TIMEOUT, UNHEALTHY_FINAL_READ_TIMEOUT = 60.0, 15.0
 """Seconds to retry each final read, in a healthy and in an unhealthy cluster."""
 
@@ -72,7 +76,7 @@ class Outcome:
     """The result of one scenario.
 
     *error* is why the run was aborted, and *lab_rebuilt_reason* is why the lab was rebuilt before it. Both are normally
-    empty.
+    empty. *is_own_lab* says that the cluster is a lab with Quorate's agents, to which the known failures apply.
     """
 
     scenario: Scenario
@@ -83,6 +87,7 @@ class Outcome:
     error: str = ""
     interrupted: bool = False
     lab_rebuilt_reason: str = ""
+    is_own_lab: bool = True
 
     @property
     def value(self) -> str:
@@ -92,6 +97,22 @@ class Outcome:
     @property
     def expected(self) -> bool:
         return self.value == self.scenario.expect
+
+    @property
+    def known_failure(self) -> str:
+        """What is known about this failure, if the scenario is listed and failed only its clients. Otherwise empty."""
+        scenario = self.scenario
+        is_stricter = (
+            (scenario.max_failover or 0) < FAILOVER_LIMIT
+            or scenario.deadline < DEADLINE
+            or scenario.max_failed is not None
+        )
+        if not self.is_own_lab or is_stricter or self.expected or self.error or self.value != INVALID:
+            return ""
+        availability_checkers = {Availability(workload).name for workload in scenario.workloads}
+        if any(verdict.value != VALID and verdict.checker not in availability_checkers for verdict in self.verdicts):
+            return ""
+        return KNOWN_FAILURES.get(self.scenario.name, "")
 
 
 @dataclass
@@ -138,7 +159,10 @@ class _Run:
         if isinstance(workload, Hosted):
             return Recorder(self.log, workload, hosts.enter_context(workload.hosts(self.cluster)), profile)
         endpoints = self.cluster.endpoints(workload.service)
-        return Recorder(self.log, workload, endpoints, profile, self._resolver(workload.service))
+        is_front_end = service(workload.service).is_http
+        return Recorder(
+            self.log, workload, endpoints, profile, self._resolver(workload.service), is_front_end=is_front_end
+        )
 
     def _load_and_verify(self) -> None:
         failure: Failed | None = None
@@ -152,6 +176,7 @@ class _Run:
                 self._inject_and_recover()
                 with self.progress.step("load after the recovery"):
                     time.sleep(self.scenario.steady_load)
+                    self._wait_for_good_requests()
         except NotInjected:
             raise
         except Failed as caught:
@@ -164,6 +189,21 @@ class _Run:
             self._verify(FINAL_READ_TIMEOUT if failure is None else UNHEALTHY_FINAL_READ_TIMEOUT)
         if failure is not None:
             raise failure
+
+    def _wait_for_good_requests(self) -> None:
+        """Continue the load until every outage has visibly ended, because one good request does not show that."""
+        deadline = time.monotonic() + _GOOD_REQUESTS_TIMEOUT
+        while not all(map(self._is_good_again, self.recorders)) and time.monotonic() < deadline:
+            time.sleep(0.2)
+
+    def _is_good_again(self, recorder: Recorder) -> bool:
+        if recorder.workload.name == STOCK_RPC:
+            return True
+        ops = tuple(recorder.ops)
+        machines = len({op.direct_to for op in ops}) if recorder.workload.name in workloads.PER_NODE else 1
+        # The operations are in the order of their ends, so some of these may have started before a bad one.
+        latest = ops[-2 * QUIET_REQUESTS * machines :]
+        return all(op.outcome == OK and op.seconds <= self.scenario.deadline for op in latest)
 
     @contextmanager
     def _watching_the_host(self) -> Iterator[None]:
@@ -275,13 +315,9 @@ class _Run:
         if self.scenario.samples_status:
             # In a thread, so that a status that hangs does not prolong the fault.
             threading.Thread(target=self._sample_status, args=(ended,), name="status", daemon=True).start()
-        for recorder in self.recorders:
-            recorder.clients_arrive = self.scenario.fails_over or isinstance(self.scenario.fault, PowerFault)
         try:
             time.sleep(self.scenario.hold)
         finally:
-            for recorder in self.recorders:
-                recorder.clients_arrive = False
             ended.set()
 
     def _sample_status(self, ended: threading.Event) -> None:
@@ -399,6 +435,8 @@ def _run(
     folder.mkdir(parents=True, exist_ok=True)
     with progress.step("waiting for the cluster to be healthy"):
         health.wait_serving(cluster)
+        if isinstance(scenario.fault, Prepared):
+            scenario.fault.prepare(cluster)
     cib = cluster.cib()
     _save_cib(cluster, folder / CIB_BEFORE, cib)
     log_offsets = run_logs.log_offsets(cluster)
@@ -433,7 +471,9 @@ def _run(
     recorded = read_history(path)
     verdicts = tuple(run_checker(checker, recorded) for checker in checkers(scenario, loads))
     # A signal during log collection did not abort this scenario, but it must still end the suite.
-    return Outcome(scenario, seed, folder, recorded, verdicts, error, bool(caught.received))
+    interrupted = bool(caught.received)
+    is_own_lab = cluster.disposable and bool(cluster.topology.services)
+    return Outcome(scenario, seed, folder, recorded, verdicts, error, interrupted, is_own_lab=is_own_lab)
 
 
 def _save_cib(cluster: ClusterUnderTest, path: Path, cib: str) -> None:
@@ -484,18 +524,24 @@ def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ..
         *scenario.checkers,
         *([Audits()] if scenario.audit else []),
         *(checker for workload in loads for checker in workload.checkers()),
-        *(_availability(scenario, workload.name) for workload in loads),
+        *(availability(scenario, workload.name) for workload in loads),
     )
 
 
-def _availability(scenario: Scenario, workload: str) -> Availability:
-    if workload == STOCK_RPC:
-        return Availability(workload, per_node=True)
-    return Availability(
+def availability(scenario: Scenario, workload: str) -> Availability:
+    """Return the checker of *workload*'s failover time. Stock RPC clients are measured only for comparison."""
+    measured = Availability(
         workload,
-        scenario.max_gap,
-        scenario.max_failed,
-        uninterrupted=workload in scenario.uninterrupted,
         fails_over=scenario.fails_over,
-        per_node=workload in (RPC, ProxiedSqlSet.name),
+        deadline=scenario.deadline,
+        per_node=workload in workloads.PER_NODE,
+        everywhere=scenario.everywhere,
+    )
+    if workload == STOCK_RPC:
+        return measured
+    return replace(
+        measured,
+        max_failover=scenario.max_failover,
+        max_failed=scenario.max_failed,
+        uninterrupted=workload in scenario.uninterrupted,
     )

@@ -2,31 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import TypeVar
 
 from quorate.cib.topology.model import Topology
 from quorate.lab import workloads
 from quorate.lab.checkers.base import VALID, Checker
+from quorate.lab.checkers.failover import DEADLINE
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault, unavailable_reason
 from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
 from quorate.lab.layout import has_hypervisor
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.rpc import RPC
+from quorate.lab.workloads.sql_set import ProxiedSqlSet, SqlSet
 
 ALL_WORKLOADS = ("keystone", "nova-api", "dashboard", "queue-mirrored", "queue-quorum", "sql-set", "sql-register")
 SERVER_WORKLOADS = ("servers", "servers-strict")
 MIRRORED = "queue-mirrored"
 """The workload that needs mirrored queues."""
 FAILOVER_LIMIT = 15.0
-"""The default limit in seconds for the gap after a fault on one node: ten, and a margin for a busy host."""
-_BEYOND_THE_LIMIT = 5.0
-"""Seconds by which such a fault outlasts the limit, so that its healing cannot pass for a failover."""
-NODE_CLIENTS = ("ping-keystone", "nova-api", RPC)
-"""Every fault of a whole node has these. The workload ``keystone`` also sends requests past the front end."""
+"""The default limit in seconds for the failover time after a fault of one node: ten, and a margin for a busy host."""
+RELAPSE_TIME = 25.0
+"""Seconds for which such a fault lasts beyond its limit and a request's deadline, so that a relapse shows."""
+CLIENTS = ("ping-keystone", "nova-api", ProxiedSqlSet.name, RPC)
+"""The API, SQL and RPC clients of every fault of one node. They take the same way as users and services."""
 LIGHT = {"ping-keystone": LoadProfile(rate=4.0, fixed=True)}
+_Limit = TypeVar("_Limit", int, float)
 
 
 @dataclass(frozen=True)
@@ -41,10 +44,12 @@ class Scenario:
         steady_load: Seconds of load between warm-up and fault, and again after the recovery.
         audit: Whether to audit the cluster after the recovery.
         uninterrupted: Workloads in which no request that starts after the injection may fail.
-        max_gap: The most seconds that any workload may go without a success, or None for no limit.
+        deadline: Seconds after which a request is bad, even if it then succeeds.
+        max_failover: The limit in seconds for each client's failover time and return time, or None for no limit.
+        everywhere: Whether the clients on the affected node, and requests that are sent straight to it, count too.
         max_failed: The most requests of any workload that may fail after the fault, or None.
         max_recovery: The most seconds from the healing to full health, or None. Unlike *recovery*, it ends no wait.
-        fails_over: Whether every workload must succeed again while the fault lasts. See :func:`failover`.
+        fails_over: Whether every workload must be good again while the fault lasts. See :func:`failover`.
         requires_fencing: Whether the cluster must fence the affected nodes.
         samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
         quiet_status_interval: Seconds between those samples while no request fails, if longer than usual.
@@ -62,7 +67,9 @@ class Scenario:
     steady_load: float = 5.0
     audit: bool = True
     uninterrupted: tuple[str, ...] = ()
-    max_gap: float | None = None
+    deadline: float = DEADLINE
+    max_failover: float | None = None
+    everywhere: bool = False
     requires_fencing: bool = False
     samples_status: bool = False
     quiet_status_interval: float = 0.0
@@ -75,39 +82,64 @@ class Scenario:
         """Return why *cluster* cannot run this scenario, or an empty string."""
         if any(name in SERVER_WORKLOADS for name in self.workloads) and not has_hypervisor(cluster.topology):
             return f"the {cluster.kind} cannot boot servers: that needs the services of --profile cloud"
-        if "sql-proxy" in self.workloads and cluster.topology.frontend.proxy is None:
-            return f"the {cluster.kind} has no HAProxy"
         if isinstance(self.fault, HungDisk | SlowDisk) and self.hold >= MAX_SECONDS:
             return f"the disk recovers by itself after {MAX_SECONDS:g} s, which could pass for a failover"
         return unavailable_reason(self.fault, cluster)
 
 
-def failover(scenario: Scenario, *clients: str, limit: float = FAILOVER_LIMIT) -> Scenario:
+def failover(scenario: Scenario, *, limit: float = FAILOVER_LIMIT, clients: Sequence[str] = CLIENTS) -> Scenario:
     """Add the workloads *clients* to the *scenario* of one node, and require all to work again in *limit* seconds."""
     return replace(
         scenario,
         workloads=tuple(dict.fromkeys((*scenario.workloads, *clients))),
         profiles={**LIGHT, **scenario.profiles},
-        hold=max(scenario.hold, limit + _BEYOND_THE_LIMIT) if scenario.hold else 0.0,
-        max_gap=limit,
+        hold=max(scenario.hold, limit + scenario.deadline + RELAPSE_TIME) if scenario.hold else 0.0,
+        max_failover=limit,
         fails_over=True,
     )
 
 
-def with_limits(scenario: Scenario, **limits: Any) -> Scenario:
-    """Apply *limits* such as ``max_gap``. None is no limit.
+def with_limits(
+    scenario: Scenario,
+    *,
+    deadline: float | None = None,
+    max_failover: float | None = None,
+    max_failed: int | None = None,
+    max_recovery: float | None = None,
+) -> Scenario:
+    """Apply the user's limits, which :class:`Scenario` describes. None leaves one as it is.
 
     A stricter limit of the scenario stays, unless it is only the default for a failover.
     """
-    if scenario.fails_over and (scenario.max_gap or 0) >= FAILOVER_LIMIT and limits.get("max_gap") is not None:
-        scenario = failover(scenario, limit=limits["max_gap"])
-    given = {name: limit for name, limit in limits.items() if limit is not None}
-    own = {name: value for name in given if (value := getattr(scenario, name)) is not None}
-    return replace(scenario, **{name: min(limit, own.get(name, limit)) for name, limit in given.items()})
+    if deadline is not None:
+        scenario = replace(scenario, deadline=deadline)
+    own = scenario.max_failover
+    if scenario.fails_over and own is not None and (max_failover, deadline) != (None, None):
+        if max_failover is not None and (own >= FAILOVER_LIMIT or max_failover < own):
+            own = max_failover
+        scenario = failover(scenario, limit=own, clients=())
+    return replace(
+        scenario,
+        max_failover=_stricter(own, max_failover),
+        max_failed=_stricter(scenario.max_failed, max_failed),
+        max_recovery=_stricter(scenario.max_recovery, max_recovery),
+    )
+
+
+def _stricter(first: _Limit | None, second: _Limit | None) -> _Limit | None:
+    return min((limit for limit in (first, second) if limit is not None), default=None)
+
+
+def without_relays(scenario: Scenario) -> Scenario:
+    """Replace ``sql-proxy``, which needs a relay to HAProxy on each node, with ``sql-set``."""
+    names = (SqlSet.name if name == ProxiedSqlSet.name else name for name in scenario.workloads)
+    return replace(scenario, workloads=tuple(dict.fromkeys(names)))
 
 
 def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:
     """Drop the workloads of services that *topology* lacks, and that of mirrored queues if it sets ``mirror=none``."""
+    if topology.frontend.proxy is None:
+        scenario = without_relays(scenario)
     present = {service.name for service in topology.services}
     present |= {name for fragment in topology.extra for name in fragment.resources}
     unsupported = {name for name in scenario.workloads if workloads.make(name).service not in present}

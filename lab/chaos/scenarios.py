@@ -1,7 +1,8 @@
 """The catalogue of scenarios and scenario groups. Scenarios are named after their fault.
 
-Each runs only the workloads that its fault can affect, because three nodes and all clients may share two CPU cores.
-Hold and recovery times are in seconds.
+A fault of one controller always has API, SQL and RPC clients, and lasts long enough to show a relapse. Beside those,
+each scenario runs only the workloads that its fault can affect, because three nodes and all clients may share two CPU
+cores. Hold and recovery times are in seconds.
 """
 
 from __future__ import annotations
@@ -13,10 +14,11 @@ from itertools import combinations
 from quorate.lab import faults
 from quorate.lab.chaos.comparison import COMPARISON
 from quorate.lab.chaos.health import HEALTH
-from quorate.lab.chaos.scenario import ALL_WORKLOADS, NODE_CLIENTS, Scenario, failover
+from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario, failover
+from quorate.lab.chaos.sick import SICK, SICK_BY_ROLE
 from quorate.lab.chaos.smoke import SMOKE
 from quorate.lab.checkers.base import VALID
-from quorate.lab.faults import incidents, partitions
+from quorate.lab.faults import helpers, incidents, partitions
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.disk import DiskFull, SlowDisk
@@ -27,9 +29,8 @@ from quorate.lab.faults.operations import Ban, Move
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.faults.schedule import Schedule, Step
-from quorate.lab.faults.unready import READ_LOCK, READ_ONLY
 from quorate.lab.services import BASE_SERVICES, SERVICES
-from quorate.lab.workloads.rpc import RPC, STOCK_RPC
+from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lib.errors import Problem
 
 _APIS = ("keystone", "nova-api", "dashboard")
@@ -62,9 +63,6 @@ _BOOT_HOLD = 45.0
 _INCIDENT_HOLD = 90.0
 """Long enough for a failed start to be retried, and for a deep monitor to run."""
 
-_NET_TICK_LIMIT = 25.0
-"""If only the brokers' own links are cut, Erlang may need 1.25 times ``net_ticktime`` (15 s) to notice."""
-
 _SHORT_RECOVERY = 120.0
 """Restarting one instance takes 10-30 s on an idle host, and up to twice that under full load."""
 _LONG_RECOVERY = 240.0
@@ -85,25 +83,18 @@ def _for_fault(
     fault: Fault, workloads: tuple[str, ...], hold: float, recovery: float = _SHORT_RECOVERY, expect: str = VALID
 ) -> Scenario:
     scenario = Scenario(fault.name, fault.description, fault, workloads, hold, recovery, expect)
-    # A disk alarm blocks the publishers on all brokers by design: https://www.rabbitmq.com/docs/disk-alarms.
-    if not _hits_one_node(fault) or fault == DiskFull("rabbitmq"):
-        return scenario
-    if isinstance(fault, PowerFault | KillDaemon) or (isinstance(fault, Partition) and not fault.spares_corosync):
-        return failover(scenario, *NODE_CLIENTS)
-    if isinstance(fault, Partition) and workloads == _QUEUES:
-        return failover(scenario, RPC, limit=_NET_TICK_LIMIT)
-    return failover(scenario, RPC) if workloads == _QUEUES else failover(scenario)
+    return failover(scenario) if _hits_one_node(fault) else scenario
 
 
 def _hits_one_node(fault: Fault) -> bool:
     if isinstance(fault, Partition):
         return fault.shape in (partitions.ISOLATE, partitions.HALVES, partitions.INBOUND, partitions.OUTBOUND)
     if isinstance(fault, incidents.Incident):
-        return fault in (READ_LOCK, READ_ONLY)
-    if isinstance(fault, KillDaemon | Move | DiskFull | SlowDisk | OomKill):
+        return not fault.is_shared and (fault.crash is None or helpers.is_one_node(fault.crash))
+    if isinstance(fault, KillDaemon | Move | DiskFull | SlowDisk | OomKill | LossyNode):
         return True
     which = getattr(fault, "which", None)
-    return which == 1 or (isinstance(which, tuple) and len(which) == 1)
+    return which is not None and helpers.is_one_node(which)
 
 
 SCENARIOS: tuple[Scenario, ...] = (
@@ -141,6 +132,7 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("kill-ndb-data-on-all", _DATABASE, _NO_HOLD, _LONG_RECOVERY),
     # Nodes. Healing powers them on.
     _scenario("pull-plug", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
+    _scenario("pull-plug-on-holder", (), _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("power-off", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("power-off-on-two", ALL_WORKLOADS, _FENCING_HOLD, _LONG_RECOVERY),
     _scenario("power-off-on-all", ALL_WORKLOADS, _OUTAGE_HOLD, _LONG_RECOVERY),
@@ -193,6 +185,7 @@ SCENARIOS: tuple[Scenario, ...] = (
     _scenario("kill-pacemaker-controld", _DATA, _DETECTION_HOLD, _LONG_RECOVERY),
     # Operator actions.
     _scenario("rolling-restart", ALL_WORKLOADS, _NO_HOLD, _SHORT_RECOVERY),
+    _scenario("standby-on-holder", (), _DETECTION_HOLD, _LONG_RECOVERY),
     _scenario("move-galera", _DATABASE, _DETECTION_HOLD, _SHORT_RECOVERY),
     _scenario("ban-rabbitmq", _QUEUES, _DETECTION_HOLD, _SHORT_RECOVERY),
     _scenario("cleanup-galera", _DATABASE, _NO_HOLD, _SHORT_RECOVERY),
@@ -242,8 +235,7 @@ LOADS = {"rabbitmq": _QUEUES, "galera": _SQL, "ndb-data": _SQL}
 """The stateful services, and the workloads that detect data loss in them."""
 
 PLUGS = tuple(
-    _for_fault(PowerFault("pull-plug", (node,)), ("sql-proxy", STOCK_RPC), _PLUG_HOLD, _LONG_RECOVERY)
-    for node in _NODE_NUMBERS
+    _for_fault(PowerFault("pull-plug", (node,)), (STOCK_RPC,), _PLUG_HOLD, _LONG_RECOVERY) for node in _NODE_NUMBERS
 )
 
 
@@ -273,9 +265,10 @@ def _scenarios_on(nodes: tuple[int, ...], service: str) -> Iterator[Scenario]:
 def _incident(fault: incidents.Incident) -> Scenario:
     hold = _INCIDENT_HOLD if fault.correction else _NO_HOLD
     scenario = _for_fault(fault, LOADS.get(fault.service, _APIS), hold, _LONG_RECOVERY)
-    # The service must be back before the mistake is corrected.
-    needs_no_operator = fault in (incidents.MISSPELLED_OPTION, incidents.MISSPELLED_OPTION_ON_JOINER)
-    return replace(scenario, samples_status=bool(hold), max_gap=hold if needs_no_operator else None)
+    if fault in (incidents.MISSPELLED_OPTION, incidents.MISSPELLED_OPTION_ON_JOINER):
+        # All servers crash, but the service must be back before the mistake is corrected.
+        scenario = replace(scenario, max_failover=hold, fails_over=True)
+    return replace(scenario, samples_status=bool(hold))
 
 
 REGRESSIONS = (
@@ -284,7 +277,7 @@ REGRESSIONS = (
         _scenario("hang-galera", _SQL, _HANG_HOLD),
         name="hang-galera-without-outage",
         description="hang-galera; the other nodes must keep committing",
-        max_gap=10.0,
+        max_failover=10.0,
     ),
     # The third node got an incomplete IST from the second, and its start then blocked Pacemaker for five minutes.
     replace(
@@ -328,7 +321,7 @@ REGRESSIONS = (
         _scenario("power-off-on-two", _QUEUES, _FENCING_HOLD, _LONG_RECOVERY),
         name="power-off-on-two-without-stall",
         description="power-off-on-two; the paused broker must resume with the first peer",
-        max_gap=90.0,
+        max_failover=90.0,
     ),
     # A failed start left its broker booting, and Mnesia later chose that broker's outdated tables.
     replace(
@@ -358,6 +351,8 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
         tuple(scenario for name in _DRILL for scenario in SCENARIOS if scenario.name == name),
     ),
     "plugs": ("pull the plug of each node in turn, and compare our RPC clients with stock ones", PLUGS),
+    "sick": ("one controller stays in the cluster, but is cut off, hung, slow or blocked", SICK),
+    "sick-by-role": ("each of those on the holder of the address, the writer, the DC and another node", SICK_BY_ROLE),
     "comparison": ("six faults for any set of agents, judged by what the clients see", COMPARISON),
     "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
     "services": (

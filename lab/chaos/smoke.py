@@ -17,26 +17,34 @@ from quorate.lab.faults.process import Signal
 from quorate.lab.services import BASE_SERVICES
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.rpc import RPC
+from quorate.lab.workloads.sql_set import ProxiedSqlSet
 
 _WRITER_NODE = (WRITER,)
 """The worst case, because the database's load balancer prefers this node."""
 _API_READS = ("ping-keystone", "ping-nova-api", "ping-dashboard")
 _API_WRITES = ("keystone", "nova-api")
 _QUEUES = (MIRRORED, "queue-quorum")
-_OWN_WRITES = {"keystone": ("keystone",), "nova-api": ("nova-api",), "rabbitmq": (*_QUEUES, RPC)}
+_OWN_WRITES = {"keystone": ("keystone",), "nova-api": ("nova-api",), "rabbitmq": _QUEUES}
 """The workloads that are expensive to run or to clean up, so that they run only when their own service fails."""
 _PROFILES = {
-    **dict.fromkeys((*_API_READS, *_QUEUES, "sql-set"), LoadProfile(rate=5.0)),
-    **dict.fromkeys(_API_WRITES, LoadProfile(rate=2.0, workers=4)),
+    **dict.fromkeys((*_API_READS, *_QUEUES), LoadProfile(rate=5.0)),
+    **dict.fromkeys(_API_WRITES, LoadProfile(rate=2.0)),
 }
 """Low rates, so that a host with two cores has CPU left for the recovery."""
 
 
 def _scenario(name: str, fault: Fault, writes: tuple[str, ...], hold: float = 0.0) -> Scenario:
-    loads = (*_API_READS, *writes, "sql-set")
-    return failover(
-        Scenario(f"smoke-{name}", fault.description, fault, loads, hold, 300.0, profiles=_PROFILES, steady_load=1.0)
+    scenario = Scenario(
+        f"smoke-{name}",
+        fault.description,
+        fault,
+        writes,
+        hold=hold,
+        recovery=300.0,
+        profiles=_PROFILES,
+        steady_load=1.0,
     )
+    return failover(scenario, clients=(*_API_READS, ProxiedSqlSet.name, RPC))
 
 
 def _kill(service: str) -> Scenario:
@@ -47,7 +55,7 @@ def _kill(service: str) -> Scenario:
 SMOKE = (
     *(_kill(service.name) for service in BASE_SERVICES),
     replace(
-        _scenario("power-off", PowerFault("power-off", _WRITER_NODE), (*_API_WRITES, *_QUEUES, RPC), hold=20.0),
+        _scenario("power-off", PowerFault("power-off", _WRITER_NODE), (*_API_WRITES, *_QUEUES), hold=20.0),
         requires_fencing=True,
     ),
 )

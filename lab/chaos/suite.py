@@ -16,8 +16,9 @@ from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.network import Partition
-from quorate.lab.faults.operations import RollingRestart
+from quorate.lab.faults.operations import RollingRestart, Standby
 from quorate.lab.faults.power import PowerFault
+from quorate.lab.faults.sick import BrokenCable, HungNode
 from quorate.lib.errors import Problem
 
 OVERHEAD, AUDIT = 35.0, 15.0
@@ -75,7 +76,8 @@ def _affects_whole_node(scenario: Scenario) -> bool:
     """The workloads alone do not tell, because the smoke group and the drill choose their own."""
     if isinstance(scenario.fault, Partition):
         return not scenario.fault.spares_corosync
-    return isinstance(scenario.fault, PowerFault | KillDaemon) or scenario.workloads == ALL_WORKLOADS
+    whole_node = PowerFault | KillDaemon | Standby | BrokenCable | HungNode
+    return isinstance(scenario.fault, whole_node) or scenario.workloads == ALL_WORKLOADS
 
 
 def run_all(

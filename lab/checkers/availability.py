@@ -1,130 +1,158 @@
-"""Measure a workload's errors, downtime and latency before, during and after the fault."""
+"""Judge a workload by its failover time, and measure its errors and latency before, during and after the fault."""
 
 from __future__ import annotations
 
+import math
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
 
+from quorate.lab.checkers import failover
 from quorate.lab.checkers.base import UNKNOWN, VALID, Verdict, quote, too_slow
+from quorate.lab.checkers.failover import DEADLINE, FaultPeriod, Grade, Measurement, Request
 from quorate.lab.checkers.violations import low_traffic_reason
-from quorate.lab.history import FAULT, HEALING, INFO, INJECTED, OK, RECOVERED, History, Op
+from quorate.lab.history import FAULT, INFO, INJECTED, OK, RECOVERED, History, Op
 
 PERCENTILES = (50, 95, 99)
+FAILOVER_TIME, RETURN_TIME = "failover time (s)", "return time (s)"
+"""The names of two metrics. Each is None if the requests did not become good again."""
 
 
 @dataclass(frozen=True)
 class Availability:
     """Invalid if a limit is exceeded, unknown if there was too little traffic or CPU time, otherwise valid.
 
-    *max_gap* limits the longest gap (s) and *max_failed* the failures since the fault; None means no limit. With
-    *uninterrupted*, no operation that starts after the injection may fail. With *fails_over*, one of those must
-    succeed before a fault that lasts is healed.
-
-    With *per_node*, the node of an operation is its client's machine. The gap is then that of the worst machine which
-    the fault has not hit, so that clients of a surviving server cannot hide the others.
+    Attributes:
+        max_failover: The limit in seconds for the failover time, and separately for the return time. None is no limit.
+        max_failed: The most operations that may fail since the fault, or None.
+        uninterrupted: Whether no operation that starts after the injection may fail.
+        fails_over: Whether the requests must be good again before a fault that is held gets healed.
+        deadline, per_node, everywhere: See :func:`quorate.lab.checkers.failover.judged_requests`.
 
     Metrics:
-        downtime: From the start of the first failure since the fault to the end of the last, as in the OpenStack
-            reliability tests.
-        longest gap: Longest time between two successes, from the last one before the fault to the end of the load.
+        failover time, return time: Those of the worst client. See :class:`quorate.lab.checkers.failover.Measurement`.
+        judged, slow, bad, stray: The requests since the fault that count for these times. The last are also bad.
         failed in flight, failed late: Failures that started before, and after, the injection completed.
         p50, p95, p99: Latency of successes before the fault, during fault and recovery, and afterwards.
     """
 
     workload: str
-    max_gap: float | None = None
+    max_failover: float | None = None
     max_failed: int | None = None
     uninterrupted: bool = False
     fails_over: bool = False
+    deadline: float = DEADLINE
     per_node: bool = False
+    everywhere: bool = False
 
     @property
     def name(self) -> str:
         return f"availability of {self.workload}"
 
+    def requests(self, history: History) -> dict[str, list[Request]]:
+        """Return the graded requests of each client that is judged."""
+        return failover.judged_requests(
+            history, self.workload, deadline=self.deadline, per_node=self.per_node, everywhere=self.everywhere
+        )
+
     def check(self, history: History) -> Verdict:
+        fault, period, clients = history.mark(FAULT), failover.fault_period(history), self.requests(history)
+        if fault is None or period is None:
+            return Verdict(self.name, UNKNOWN, "there was no fault")
+        if not any(clients.values()):
+            return Verdict(self.name, UNKNOWN, "there was no load")
         ops = sorted((op for op in history.of(self.workload) if not op.final), key=lambda op: op.began)
-        fault, injected, recovered = (history.mark(name) for name in (FAULT, INJECTED, RECOVERED))
-        if fault is None or not ops:
-            return Verdict(self.name, UNKNOWN, "there was no fault" if fault is None else "there was no load")
-        recovered_at = recovered.t if recovered else float("inf")
-        phases = {
-            "before": [op for op in ops if op.ended < fault.t],
-            "during": [op for op in ops if op.ended >= fault.t and op.began < recovered_at],
-            "after": [op for op in ops if op.ended >= fault.t and op.began >= recovered_at],
-        }
-        since_fault = [*phases["during"], *phases["after"]]
-        failed = [op for op in since_fault if op.outcome != OK]
+        injected = history.mark(INJECTED)
+        failed = [op for op in ops if op.ended >= fault.t and op.outcome != OK]
         late = [op for op in failed if injected is not None and op.began > injected.t]
-        clients = self._clients(ops, injected.detail.get("nodes", ()) if injected else ())
-        gaps = {node: _longest_gap(own, fault.t, ops[-1].began) for node, own in clients.items()}
-        gap, gap_at = max(gaps.values())
-        is_stranded = self.fails_over and not all(_works_during_fault(own, history) for own in clients.values())
-        seconds = max(op.ended for op in ops) - ops[0].began
-        metrics: dict[str, float] = {
+        measurements = {client: failover.measure(requests, period) for client, requests in clients.items()}
+        failover_times = {client: self._failover_time(own, period) for client, own in measurements.items()}
+        failover_time = max(failover_times.values())
+        return_time = max(own.return_time for own in measurements.values())
+        judged = [request for own in clients.values() for request in own if request.decided >= period.start]
+        bad = [request for request in judged if request.grade == Grade.BAD]
+        strays = sum(len(own.strays) for own in measurements.values())
+        metrics: dict[str, float | None] = {
+            FAILOVER_TIME: _rounded(failover_time),
+            RETURN_TIME: _rounded(return_time),
+            **{f"failover time of {client} (s)": _rounded(own) for client, own in failover_times.items() if client},
+            "judged": len(judged),
+            "slow": sum(request.grade == Grade.SLOW for request in judged),
+            "bad": len(bad),
+            "stray": strays,
             "operations": len(ops),
-            "rate (/s)": round(len(ops) / max(seconds, 0.001), 2),
+            "rate (/s)": round(len(ops) / max(max(op.ended for op in ops) - ops[0].began, 0.001), 2),
             "failed": len(failed),
-            "failed before the fault": sum(op.outcome != OK for op in phases["before"]),
+            "failed before the fault": sum(op.outcome != OK and op.ended < fault.t for op in ops),
             "failed in flight": len(failed) - len(late),
             "failed late": len(late),
             "indeterminate": sum(op.outcome == INFO for op in failed),
-            "downtime (s)": round(max(op.ended for op in failed) - failed[0].began, 3) if failed else 0.0,
-            "longest gap (s)": round(gap, 3),
-            "longest gap from fault (s)": round(gap_at - fault.t, 3),
-            **{f"longest gap of {node} (s)": round(own, 3) for node, (own, _) in gaps.items() if node},
-            **_latencies(phases),
+            **_latencies(_phases(history, ops, fault.t)),
             **_per_node(failed),
         }
-        message = (
-            f"{len(failed)} of {len(since_fault)} operations failed since the fault "
-            f"({len(late)} started after the injection)"
-            f", {metrics['downtime (s)']:.2f} s from first to last error, longest gap {gap:.2f} s"
-        )
-        offending = quote(late or failed)
-        exceeded = [
-            *(["it did not fail over: clients had no success while the fault lasted"] if is_stranded else []),
-            *([f"the longest gap is above {self.max_gap:g} s"] if _above(gap, self.max_gap) else []),
-            *([f"more than {self.max_failed} operations failed"] if _above(len(failed), self.max_failed) else []),
-            *(["no operation may fail after the injection"] if self.uninterrupted and late else []),
-        ]
+        counts = f"{len(bad)} of {len(judged)} requests since the fault were bad, {strays} of them stray"
+        offending = quote([request.op for request in bad if request.op] or late or failed)
+        observed = ops[-1].began - period.start
+        # An interrupted run ends its load at any time.
+        ended_early = math.isinf(failover_time) and not period.is_held and observed < (self.max_failover or 0)
+        exceeded = [] if ended_early else list(self._exceeded_limits(failover_times, return_time))
+        if self.max_failed is not None and len(failed) > self.max_failed:
+            exceeded.append(f"more than {self.max_failed} operations failed")
+        if self.uninterrupted and late:
+            exceeded.append(f"no operation may fail after the injection, but {len(late)} did")
         if exceeded:
-            return Verdict(self.name, *too_slow(history, "; ".join([*exceeded, message])), metrics, offending)
+            return Verdict(self.name, *too_slow(history, "; ".join([*exceeded, counts])), metrics, offending)
         reason = low_traffic_reason(history, self.workload)
-        if not any(op.began > fault.t for op in ops):
+        if ended_early:
+            reason = reason or f"the load ended {observed:.0f} s after the fault"
+        if not any(request.start > fault.t for request in judged):
             reason = reason or "no operation began after the fault"
         if reason:
             return Verdict(self.name, UNKNOWN, reason, metrics, offending)
-        return Verdict(self.name, VALID, message, metrics, offending)
+        times = f"failover time {_seconds(failover_time)}, return time {_seconds(return_time)}"
+        return Verdict(self.name, VALID, f"{times}; {counts}", metrics, offending)
 
-    def _clients(self, ops: Sequence[Op], affected: Sequence[str]) -> Mapping[str, Sequence[Op]]:
-        """Group *ops* by the machines that are judged, or else return all under an empty name."""
-        nodes = sorted({op.node for op in ops} - {"", *affected}) if self.per_node else []
-        return {node: [op for op in ops if op.node == node] for node in nodes} or {"": ops}
+    def _failover_time(self, measurement: Measurement, period: FaultPeriod) -> float:
+        """Return infinity if the client had to fail over, but it was the healing that helped."""
+        # A request that starts shortly before the healing can wait for that, and still meet its deadline.
+        latest = period.end - self.deadline
+        outages = measurement.failover_outages
+        if self.fails_over and period.is_held and outages and outages[-1].end > latest:
+            return math.inf
+        return measurement.failover_time
+
+    def _exceeded_limits(self, failover_times: Mapping[str, float], return_time: float) -> Iterator[str]:
+        limit = self.max_failover
+        if limit is None:
+            return
+        for client, seconds in failover_times.items():
+            where = f" on {client}" if client else ""
+            if math.isinf(seconds):
+                yield f"no failover{where}: the requests did not become good again while the fault lasted"
+            elif seconds > limit:
+                yield f"the failover time{where} of {seconds:.1f} s is above the limit of {limit:g} s"
+        if math.isinf(return_time):
+            yield "the requests were still bad at the end of the run"
+        elif return_time > limit:
+            yield f"the return time of {return_time:.1f} s is above the limit of {limit:g} s"
 
 
-def _works_during_fault(ops: Sequence[Op], history: History) -> bool:
-    injected, healing = history.mark(INJECTED), history.mark(HEALING)
-    if injected is None or healing is None:
-        return True
-    return any(op.outcome == OK and op.began > injected.t and op.ended < healing.t for op in ops)
+def _rounded(seconds: float) -> float | None:
+    return round(seconds, 3) if math.isfinite(seconds) else None
 
 
-def _above(value: float, limit: float | None) -> bool:
-    return limit is not None and value > limit
+def _seconds(seconds: float) -> str:
+    return f"{seconds:.1f} s" if math.isfinite(seconds) else "unknown"
 
 
-def _longest_gap(ops: Sequence[Op], fault: float, end: float) -> tuple[float, float]:
-    """Return the length and the start of the longest gap between successes, in seconds.
-
-    The last gap ends at *end*, the last invocation, so that an operation that hangs after that does not count.
-    """
-    successes = sorted(op.ended for op in ops if op.outcome == OK)
-    first = max((t for t in successes if t <= fault), default=ops[0].began)
-    times = [first, *(t for t in successes if t > fault), max(end, fault)]
-    return max((later - earlier, earlier) for earlier, later in pairwise(sorted(times)))
+def _phases(history: History, ops: Sequence[Op], fault: float) -> dict[str, list[Op]]:
+    recovered = history.mark(RECOVERED)
+    recovered_at = recovered.t if recovered else math.inf
+    return {
+        "before": [op for op in ops if op.ended < fault],
+        "during": [op for op in ops if op.ended >= fault and op.began < recovered_at],
+        "after": [op for op in ops if op.ended >= fault and op.began >= recovered_at],
+    }
 
 
 def _latencies(phases: Mapping[str, Sequence[Op]]) -> dict[str, float]:

@@ -8,6 +8,7 @@ from quorate.admin.workstation.deploy import projects
 from quorate.admin.workstation.nodeconfig.site import Location, Site
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster.config import with_lab_settings
+from quorate.lab.networks import client_addresses
 
 
 class Entry(NamedTuple):
@@ -33,6 +34,6 @@ def dashboard_url(topology: Topology) -> str:
 
 
 def _numeric(site: Site, service: str) -> str:
-    if site.frontend.addresses:
-        return Location(f"{site.frontend.addresses[0][1]}:{site.proxied[service]}", bool(site.certificate)).url
+    if address := next(iter(client_addresses(site.topology).values()), ""):
+        return Location(f"{address}:{site.proxied[service]}", bool(site.certificate)).url
     return site.services[service].location(site.topology.nodes[0].address).url

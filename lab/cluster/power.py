@@ -98,6 +98,31 @@ class Machines(Protocol):
     def missing_memory_limit_reason(self, node: str) -> str:
         """Return why :meth:`exhaust_memory` cannot work on the running *node*, or an empty string."""
 
+    def hang(self, node: str, *, seconds: float) -> AbstractContextManager[None]:
+        """Stop every process of *node* except Corosync during the block. It ends like :meth:`hang_disk`."""
+
+    def break_cable(
+        self, node: str, address: str, *, keeps_carrier: bool, seconds: float
+    ) -> AbstractContextManager[None]:
+        """Let nothing pass to or from the interface on which *node* has its own *address*, during the block.
+
+        That survives a reboot. It ends by itself after *seconds*, and when this program dies.
+        """
+
+    def missing_host_access_reason(self, node: str) -> str:
+        """Return why :meth:`hang` and :meth:`break_cable` cannot work on the running *node*, or an empty string."""
+
+    def limit_cpu(
+        self, node: str, commands: Collection[str], *, share: float, seconds: float
+    ) -> AbstractContextManager[None]:
+        """Give the processes called *commands* a *share* of one core together. It ends like :meth:`hang_disk`.
+
+        Without *commands*, that applies to every process of *node* except Corosync, including new ones.
+        """
+
+    def missing_cpu_limit_reason(self, node: str) -> str:
+        """Return why :meth:`limit_cpu` cannot work on the running *node*, or an empty string."""
+
     def keep_off(self, node: str, *, unplugged: bool = False) -> None:
         """Keep fencing from powering *node* on, until :meth:`release` or for 30 minutes.
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from pathlib import Path
 
 from quorate.admin.workstation.cluster import Cluster
@@ -13,11 +14,13 @@ from quorate.lab.cluster import lock
 from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, Endpoint, Login, RpcHost
 from quorate.lab.cluster.power import Machines, Power
 from quorate.lab.cluster.secrets import Secrets
+from quorate.lab.networks import client_addresses
 from quorate.lab.services import Owner, Service, service
 from quorate.lib.cluster.remote import Remote
-from quorate.lib.errors import Unavailable
+from quorate.lib.errors import Failed, Unavailable
 
 NEEDS_MACHINES = "this needs the Docker lab, which controls the machines from outside"
+_SHOW_SERVERS = ["sh", "-c", "echo show stat | socat - /run/haproxy/admin.sock | cut -d, -f1,2,19"]
 
 
 class ClusterUnderTest(Cluster):
@@ -70,6 +73,21 @@ class ClusterUnderTest(Cluster):
     def by_corosync_id(self) -> Sequence[str]:
         """The names of the nodes with the Corosync ids 1, 2 and so on."""
         return self.nodes
+
+    @property
+    def client_address(self) -> str:
+        """The floating address that users of the APIs connect to, or the first of several. Empty without one."""
+        return next(iter(client_addresses(self.topology).values()), "")
+
+    def writer(self) -> str:
+        """Return the node whose database server the proxies use. That is the first, unless one prefers another."""
+        for node in self.nodes:
+            with suppress(Failed):
+                weights = self.exec(node, _SHOW_SERVERS, timeout=10, check=False).out
+                for name in re.findall(r"-writer,(.+),1$", weights, re.MULTILINE):
+                    if name in self.nodes:
+                        return str(name)
+        return self.nodes[0]
 
     def masked(self, text: str) -> str:
         """Return *text* without the secrets that other agents put into a CIB or an exit reason. A lab has none."""

@@ -36,7 +36,7 @@ from quorate.lab.docker import archive, containers, disks, engine, fence_gateway
 from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.state import Record
 from quorate.lab.images import layers, mysql_cluster
-from quorate.lab.layout import DNS, HYPERVISOR, read_topology
+from quorate.lab.layout import DNS, HYPERVISOR, Layout, read_topology
 from quorate.lib.errors import Problem, Unavailable
 
 _GATEWAY_SOURCE = Path(fence_gateway.__file__)
@@ -160,8 +160,9 @@ def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare
         return False
     if not (bare or _provisioned_for(lab)):
         return False
-    addresses = {lab.layout.container(name): address for name, address in lab.layout.hosts.items()}
-    return {str(container.name): _address(lab, container.attrs) for container in existing} == addresses
+    return {str(container.name): _addresses(container.attrs) for container in existing} == _planned_addresses(
+        lab.layout
+    )
 
 
 def _provisioned_for(lab: Lab) -> bool:
@@ -173,10 +174,19 @@ def _provisioned_for(lab: Lab) -> bool:
     return clones_of(cib_xml(lab)).keys() - {"sentinel-clone"} <= clones_of(render_cib(build(before))).keys()
 
 
-def _address(lab: Lab, attributes: dict[str, dict[str, dict[str, dict[str, dict[str, str]]]]]) -> str:
-    """Return a container's static address, which is also available while it is stopped."""
-    endpoint = attributes["NetworkSettings"]["Networks"].get(lab.layout.network) or {}
-    return (endpoint.get("IPAMConfig") or {}).get("IPv4Address", "")
+def _addresses(attributes: dict[str, dict[str, dict[str, dict[str, dict[str, str]]]]]) -> dict[str, str]:
+    """Return a container's static address in each network. These are also available while it is stopped."""
+    endpoints = attributes["NetworkSettings"]["Networks"]
+    return {network: (own.get("IPAMConfig") or {}).get("IPv4Address", "") for network, own in endpoints.items()}
+
+
+def _planned_addresses(layout: Layout) -> dict[str, dict[str, str]]:
+    """Return what :func:`_addresses` should find, by the container's name."""
+    planned = {layout.container(name): {layout.network: address} for name, address in layout.hosts.items()}
+    for network in layout.further_networks:
+        for node, address in network.addresses.items():
+            planned[layout.container(node)][layout.network_name(network)] = address
+    return planned
 
 
 def _create_machines(
@@ -229,8 +239,8 @@ def _check_conflicts(lab: Lab) -> None:
 
 
 def _create_containers(lab: Lab, release: int, image: str, layer: str, topology_text: str) -> tuple[str, ...]:
-    """Create the network and the containers, and return their ids. Only the gateway and the DNS server are started."""
-    containers.create_network(lab.client, lab.layout)
+    """Create the networks and the containers, and return their ids. Only the gateway and the DNS server are started."""
+    containers.create_networks(lab.client, lab.layout)
     state.save_topology(lab.name, topology_text)
     shutil.rmtree(lab.folder / SITE, ignore_errors=True)
     secrets = lab.secrets

@@ -1,4 +1,4 @@
-"""Create, find and remove a lab's Docker network and containers. All of them carry the lab's label."""
+"""Create, find and remove a lab's Docker networks and containers. All of them carry the lab's label."""
 
 from __future__ import annotations
 
@@ -24,6 +24,8 @@ IMAGE_TAG_LABEL = "quorate.layer"
 """Container label for what cannot be updated in place: the image layer below the agents, and the configuration."""
 
 BOOT = "/usr/lib/quorate-lab/boot"
+INTERFACES_VARIABLE = "QUORATE_LAB_INTERFACES"
+"""Tells :data:`BOOT` how to name the further interfaces, as ADDRESS=NAME for each."""
 GATEWAY_SECRET = "/etc/quorate/gateway.secret"
 GATEWAY_PROGRAM = "/usr/lib/quorate-lab/gateway.py"
 ACCEPT_QUEUE = 4096
@@ -88,27 +90,47 @@ def remove(client: docker.DockerClient, name: str) -> int:
 
 
 def check_range(client: docker.DockerClient, layout: Layout) -> None:
-    """Raise Problem if the lab's subnet overlaps another Docker network or a host route."""
-    taken = overlapping(layout.subnet, _used_subnets(client, layout.name))
-    if taken:
-        raise Problem(
-            f"the subnet {layout.subnet} of the lab {layout.name!r} is taken by {taken}: "
-            "choose another with --subnet, or remove the other network"
+    """Raise Problem if one of the lab's subnets overlaps another Docker network or a host route."""
+    used = _used_subnets(client, layout.name)
+    for subnet in (layout.subnet, *(network.subnet for network in layout.further_networks)):
+        if taken := overlapping(subnet, used):
+            raise Problem(
+                f"the subnet {subnet} of the lab {layout.name!r} is taken by {taken}: "
+                "choose another with --subnet, or remove the other network"
+            )
+
+
+def create_networks(client: docker.DockerClient, layout: Layout) -> None:
+    """Create the lab's bridge networks. Call :func:`check_range` first."""
+    _create_network(client, layout, layout.network, subnet=layout.subnet, bridge=layout.bridge)
+    for network in layout.further_networks:
+        _create_network(
+            client,
+            layout,
+            layout.network_name(network),
+            subnet=network.subnet,
+            bridge=network.bridge,
+            # Otherwise Docker could put the default route here.
+            internal=True,
+            # Before version 28, Docker numbers a container's interfaces in a random order at each start. With another
+            # prefix here, the service network is always eth0. The node's boot script renames the others.
+            options={"com.docker.network.container_iface_prefix": "unnamed"},
         )
 
 
-def create_network(client: docker.DockerClient, layout: Layout) -> None:
-    """Create the lab's bridge network. Call :func:`check_range` first."""
-    pool = docker.types.IPAMPool(subnet=layout.subnet, gateway=layout.bridge)
+def _create_network(
+    client: docker.DockerClient, layout: Layout, name: str, *, subnet: str, bridge: str, **options: Any
+) -> None:
     try:
         client.networks.create(
-            layout.network,
+            name,
             driver="bridge",
-            ipam=docker.types.IPAMConfig(pool_configs=[pool]),
+            ipam=docker.types.IPAMConfig(pool_configs=[docker.types.IPAMPool(subnet=subnet, gateway=bridge)]),
             labels={engine.LAB_LABEL: layout.name, engine.STATE_LABEL: str(paths.state())},
+            **options,
         )
     except docker.errors.APIError as error:
-        raise Failed(f"Docker could not create the network {layout.network}: {error.explanation}") from error
+        raise Failed(f"Docker could not create the network {name}: {error.explanation}") from error
 
 
 def _used_subnets(client: docker.DockerClient, name: str) -> list[tuple[str, str]]:
@@ -135,7 +157,10 @@ def create_node(
         # One volume for all nodes stands in for Ceph or NFS.
         labels = {engine.LAB_LABEL: layout.name}
         mounts.append(docker.types.Mount(IMAGE_STORE, layout.container("images"), labels=labels))
-    return _create(
+    options = systemd.container_options() if with_systemd else dict(_WITHOUT_SYSTEMD)
+    names = [f"{network.addresses[node.name]}={network.interface}" for network in layout.further_networks]
+    options["environment"] = {**options.get("environment", {}), INTERFACES_VARIABLE: " ".join(names)}
+    container = _create(
         client,
         layout,
         image,
@@ -148,8 +173,14 @@ def create_node(
         sysctls={"net.core.somaxconn": str(ACCEPT_QUEUE)},
         volumes=disks.volumes(layout, node.name),
         mounts=mounts,
-        **(systemd.container_options() if with_systemd else _WITHOUT_SYSTEMD),
+        **options,
     )
+    with engine.errors(f"cannot connect node {node.name} to its networks"):
+        for network in layout.further_networks:
+            client.networks.get(layout.network_name(network)).connect(
+                container, ipv4_address=network.addresses[node.name]
+            )
+    return container
 
 
 def create_gateway(client: docker.DockerClient, layout: Layout, image: str, layer: str) -> Container:

@@ -23,7 +23,7 @@ import docker.errors
 from docker.models.containers import Container
 
 from quorate.lab.docker import engine
-from quorate.lab.docker.disk_guard import FITHAW
+from quorate.lab.docker.fault_guard import FITHAW
 from quorate.lab.layout import Layout, state_dir
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed

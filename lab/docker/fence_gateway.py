@@ -34,7 +34,8 @@ OUTLETS = Path("/run/outlets")
 NORMAL, HELD, UNPLUGGED = "normal", "held", "unplugged"
 """A node that is held can be fenced, but does not boot. If it is unplugged, its BMC does not answer either."""
 CABLE = "cable"
-"""The role of the container that takes a node's link down."""
+"""The role of the container that takes a node's links down."""
+_LINKS_DOWN = 'for link in $(ip -brief link show type veth | cut -d @ -f 1); do ip link set dev "$link" down; done'
 
 
 class Refused(Exception):
@@ -66,13 +67,13 @@ def call_engine(method: str, path: str, request: object = None) -> tuple[int, An
 
 
 def cable_cutter(lab: str, container: str, image: str) -> dict[str, Any]:
-    """Return the Docker API's description of a container that takes down the link of *container*, and exits.
+    """Return the Docker API's description of a container that takes down the links of *container*, and exits.
 
-    Unlike a command in the node itself, this also works if the node is frozen. The next boot has a new link.
+    Unlike a command in the node itself, this also works if the node is frozen. The next boot has new links.
     """
     return {
         "Image": image,
-        "Cmd": ["ip", "link", "set", "eth0", "down"],
+        "Cmd": ["sh", "-ec", _LINKS_DOWN],
         "Labels": {"quorate.lab": lab, "quorate.role": CABLE},
         "HostConfig": {"NetworkMode": f"container:{container}", "CapAdd": ["NET_ADMIN"]},
     }

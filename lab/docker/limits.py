@@ -1,4 +1,4 @@
-"""Deny a node its disk or its memory, from the host. This needs root and a local Docker engine.
+"""Deny a node its disk, memory, CPU time or network, from the host. This needs root and a local Docker engine.
 
 See the kernel's ``admin-guide/cgroup-v1/{blkio-controller,memory}`` and ``admin-guide/cgroup-v2``.
 """
@@ -12,10 +12,10 @@ import subprocess
 import sys
 import time
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 
-from quorate.lab.docker import disk_guard
+from quorate.lab.docker import fault_guard
 from quorate.lab.docker.disks import Disk
 from quorate.lib.errors import Failed
 
@@ -51,24 +51,48 @@ def throttle_file(init: int, container_id: str) -> Path | None:
     return next((file for file in files if container_id in str(file) and os.access(file, os.W_OK)), None)
 
 
-@contextmanager
-def throttled(disk: Disk, init: int, file: Path, writes: int, seconds: float) -> Iterator[None]:
+def throttled(disk: Disk, init: int, file: Path, writes: int, seconds: float) -> AbstractContextManager[None]:
     """Allow *writes* per second to *disk*, through the :func:`throttle_file` *file*. It ends like :func:`frozen`."""
     with disk.opened() as descriptor:
         number = os.fstat(descriptor).st_dev
     limits = (f"wiops={writes}", "wiops=max") if file.name == "io.max" else (str(writes), "0")
     rules = (f"{os.major(number)}:{os.minor(number)} {limit}" for limit in limits)
-    guard = _start_guard(init, seconds, "write", str(file), *rules)
+    return guarded(init, seconds, "write", str(file), *rules)
+
+
+def process_cgroup(init: int, container_id: str) -> Path | None:
+    """Return a cgroup that has all processes of the container, or None unless we are root on its host."""
+    folders = (_container_cgroup(init, container_id, controller) for controller in ("pids", ""))
+    usable = (folder for folder in folders if container_id in str(folder) and folder.is_dir())
+    return next(usable, None) if os.geteuid() == 0 else None
+
+
+def cpu_cgroup(init: int, container_id: str) -> Path | None:
+    """Return the container's cgroup that has the CPU controller, or None if there is none that we can use.
+
+    In version 2, the limits go to the cgroups of systemd's units, so the node must boot systemd.
+    """
+    version_1, version_2 = (_container_cgroup(init, container_id, controller) for controller in ("cpu", ""))
+    if container_id in str(version_1):
+        return version_1 if os.access(version_1 / "cpu.cfs_quota_us", os.W_OK) else None
+    is_usable = os.access(version_2 / "cpu.max", os.W_OK) and (version_2 / "system.slice").is_dir()
+    return version_2 if container_id in str(version_2) and is_usable else None
+
+
+@contextmanager
+def guarded(init: int, seconds: float, *arguments: str) -> Iterator[None]:
+    """Hold the fault of :mod:`quorate.lab.docker.fault_guard` that *arguments* name. Raises Failed."""
+    guard = _start_guard(init, seconds, *arguments)
     try:
         yield
     finally:
         if not _end_guard(guard):
-            raise Failed(f"{disk.mount_point} may still be throttled: see {file}")
+            raise Failed(f"the fault `{' '.join(arguments)}` may still be in effect: run `quorate lab down`")
 
 
 def _start_guard(init: int, seconds: float, *arguments: str, pass_fds: tuple[int, ...] = ()) -> subprocess.Popen[str]:
     guard = subprocess.Popen(
-        [sys.executable, "-I", "-S", disk_guard.__file__, str(init), str(seconds), *arguments],
+        [sys.executable, "-I", "-S", fault_guard.__file__, str(init), str(seconds), *arguments],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -81,11 +105,11 @@ def _start_guard(init: int, seconds: float, *arguments: str, pass_fds: tuple[int
     if not select.select([guard.stdout], [], [], _GUARD_TIMEOUT)[0]:
         # It then ends the fault as soon as it has caused it. It must never be killed.
         guard.stdin.close()
-        raise Failed(f"the disk fault did not take effect within {_GUARD_TIMEOUT:.0f} s")
-    if (first := guard.stdout.readline()).strip() != disk_guard.HELD:
+        raise Failed(f"the fault did not take effect within {_GUARD_TIMEOUT:.0f} s")
+    if (first := guard.stdout.readline()).strip() != fault_guard.HELD:
         with guard:
             lines = [first, *guard.stdout]
-        raise Failed(f"cannot cause the disk fault: {lines[-1].strip()}")
+        raise Failed(f"cannot cause the fault: {lines[-1].strip()}")
     return guard
 
 
@@ -160,6 +184,6 @@ def _container_cgroup(init: int, container_id: str, controller: str) -> Path:
         for line in Path(f"/proc/{init}/cgroup").read_text().splitlines():
             _, controllers, path = line.split(":", 2)
             # systemd moves itself to a cgroup below the container's.
-            if controllers == controller and (match := re.match(rf"/(.*{container_id}[^/]*)", path)):
+            if controller in controllers.split(",") and (match := re.match(rf"/(.*{container_id}[^/]*)", path)):
                 return CGROUPS / controller / match[1]
     return CGROUPS

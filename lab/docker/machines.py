@@ -30,6 +30,8 @@ _OUTLET_LIFETIME = 1800
 _KILLED = 137
 """The exit code after SIGKILL."""
 _NO_THROTTLE = "a slow disk requires root, a local Docker engine, and the cgroup controller blkio or io"
+_NO_HOST_ACCESS = "this requires root and a local Docker engine"
+_NO_CPU_LIMIT = "a CPU limit requires root, a local Docker engine, and with cgroup version 2 nodes that boot systemd"
 _NO_MEMORY_LIMIT = "an OOM kill requires root, a local Docker engine, and the memory controller of cgroup version 1"
 
 
@@ -177,6 +179,34 @@ class DockerMachines:
 
     def missing_memory_limit_reason(self, node: str) -> str:
         return "" if limits.memory_cgroup(*self._identify(node)) else _NO_MEMORY_LIMIT
+
+    def hang(self, node: str, *, seconds: float) -> AbstractContextManager[None]:
+        return self._guarded(node, seconds, "hang")
+
+    def break_cable(
+        self, node: str, address: str, *, keeps_carrier: bool, seconds: float
+    ) -> AbstractContextManager[None]:
+        return self._guarded(node, seconds, "cable", address, "drop" if keeps_carrier else "pull")
+
+    def _guarded(self, node: str, seconds: float, kind: str, *arguments: str) -> AbstractContextManager[None]:
+        init, container_id = self._identify(node)
+        if not (cgroup := limits.process_cgroup(init, container_id)):
+            raise Failed(_NO_HOST_ACCESS)
+        return limits.guarded(init, seconds, kind, str(cgroup), *arguments)
+
+    def missing_host_access_reason(self, node: str) -> str:
+        return "" if limits.process_cgroup(*self._identify(node)) else _NO_HOST_ACCESS
+
+    def limit_cpu(
+        self, node: str, commands: Collection[str], *, share: float, seconds: float
+    ) -> AbstractContextManager[None]:
+        init, container_id = self._identify(node)
+        if not (cgroup := limits.cpu_cgroup(init, container_id)):
+            raise Failed(_NO_CPU_LIMIT)
+        return limits.guarded(init, seconds, "cpu", str(cgroup), str(share), *commands)
+
+    def missing_cpu_limit_reason(self, node: str) -> str:
+        return "" if limits.cpu_cgroup(*self._identify(node)) else _NO_CPU_LIMIT
 
     def _identify(self, node: str) -> tuple[int, str]:
         """Return the host's pid of the first process of *node*, and its container's id. Raises Failed if it is off."""

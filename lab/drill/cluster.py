@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 
 from quorate.admin.node.rabbitmq.ctl import Ctl, Row
 from quorate.admin.workstation import bundle, cluster_health, node_files
+from quorate.admin.workstation.deploy.accounts import sql
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK
 from quorate.agents.rabbitmq.server import cluster_status
 from quorate.cib.formats.safe_xml import parse_xml
@@ -43,6 +44,9 @@ from quorate.lib.untrusted import decode_json, printable
 
 _CATALOG = {"catalog": [{"type": str, "endpoints": [{"url": str, "interface": str, "region": (str, type(None))}]}]}
 DATABASES = ("galera", "ndb-sql")
+# It does not matter which proxy has chosen the server. Health checks select no database, or use the Unix socket.
+_SESSIONS = """SELECT COUNT(IF(time < 30, 1, NULL)), COUNT(*) FROM information_schema.processlist
+WHERE db IS NOT NULL AND host LIKE '%:%';"""
 
 
 class RealCluster(ClusterUnderTest):
@@ -68,7 +72,8 @@ class RealCluster(ClusterUnderTest):
         self.view = read_cib(parse_xml(text))
         cmap = run_checked(remote, first, ["corosync-cmapctl"], timeout=30).out
         topology = discovery.topology_of(self.view, cmap)
-        self.has_second_link = bool(re.search(r"\.ring[1-7]_addr ", cmap))
+        knows_second_link = all(node.ring1_address for node in topology.nodes)
+        self.has_unknown_link = bool(re.search(rf"\.ring[{2 if knows_second_link else 1}-7]_addr ", cmap))
         self.votes = discovery.votes(cmap, len(topology.nodes))
         self.floating_addresses = discovery.floating_addresses(self.view)
         self.switches = FencingPower(remote, [node.name for node in topology.nodes], self.view.properties)
@@ -193,6 +198,22 @@ class RealCluster(ClusterUnderTest):
         ]
         nodes = (instance.node for instance in working if instance.role != "Unpromoted" and instance.node in self.nodes)
         return min(nodes, default="") or self.any_node()
+
+    @cached_property
+    def client_address(self) -> str:
+        """The floating address to which Keystone's URL leads, or else the first one."""
+        floating = list(self.floating_addresses.values())
+        host = urlsplit(self.url("keystone")).hostname
+        return min(addresses_of(host).intersection(floating) if host else (), default=next(iter(floating), ""))
+
+    def writer(self) -> str:
+        """The active database server is the one with the most sessions in use."""
+        if not self.services.keys() & DATABASES:
+            return self.nodes[0]
+        return max(self.nodes, key=self._sessions)
+
+    def _sessions(self, node: str) -> list[int]:
+        return [int(count) for count in sql(self, node, _SESSIONS).split() if count.isdecimal()]
 
     def ctl(self) -> Ctl:
         """Return rabbitmqctl on a node whose broker runs."""

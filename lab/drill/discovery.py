@@ -135,7 +135,15 @@ def topology_of(cib: CibView, cmap: str) -> Topology:
         if not is_plain_name(name):
             raise Failed(f"the CIB has a node or a resource with the invalid name {name[:80]!r}")
     addresses = dict(re.findall(r"^runtime\.members\.(\d+)\.ip \(str\) = r\(\d+\) ip\(([\w.:]+)\)", cmap, re.MULTILINE))
-    nodes = tuple(Node(name, addresses.get(cib.node_by_name[name].id, name)) for name in sorted(cib.members))
+    # Only on IPv4, because these addresses go into the rules for iptables.
+    second_link = dict(
+        re.findall(r"^runtime\.members\.(\d+)\.ip \(str\) = r\(0\) \S+ r\(1\) ip\(([\d.]+)\)", cmap, re.MULTILINE)
+    )
+    ids = {name: cib.node_by_name[name].id for name in sorted(cib.members)}
+    nodes = tuple(
+        Node(name, addresses.get(node_id, name), ring1_address=second_link.get(node_id, ""))
+        for name, node_id in ids.items()
+    )
     everywhere = clones_on_all_nodes(cib)
     services = tuple(
         Service(name, name, clone, (), (), (), (), (), "", notify=False)

@@ -14,7 +14,7 @@ from quorate.cib.query.resources import Operation, Primitive
 from quorate.cib.query.values import number
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import workloads
-from quorate.lab.chaos.scenario import MIRRORED, SERVER_WORKLOADS, Scenario
+from quorate.lab.chaos.scenario import MIRRORED, SERVER_WORKLOADS, Scenario, without_relays
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
 from quorate.lab.drill import discovery
 from quorate.lab.drill.cluster import RealCluster
@@ -22,10 +22,11 @@ from quorate.lab.faults import helpers, partitions
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.network import Loss, Partition
-from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart
+from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart, Standby
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Processes, Signal
-from quorate.lab.services import service
+from quorate.lab.faults.sick import BrokerAlarm, LockedTable
+from quorate.lab.services import BASE_SERVICES, service
 from quorate.lab.workloads.rpc import RPC, STOCK_RPC
 
 POWER, OUTAGE = "--allow-power", "--allow-outage"
@@ -39,19 +40,18 @@ _WITHOUT_POWER_ON = ("sbd", "watchdog", "scsi", "mpath", "kdump", "ssh", "suicid
 
 def permissions(fault: Fault) -> frozenset[str] | None:
     """Return the options that *fault* needs, or None if it never runs on a real cluster."""
-    if isinstance(fault, Signal | Ban):
-        return frozenset(() if _is_one(fault.which) else (OUTAGE,))
+    if isinstance(fault, Signal | Ban | Standby):
+        return frozenset(() if helpers.is_one_node(fault.which) else (OUTAGE,))
     if isinstance(fault, PowerFault | KillDaemon):
         return frozenset((POWER,))
+    if isinstance(fault, BrokerAlarm | LockedTable):
+        # An alarm blocks the publishers on all brokers, and a blocked applier the writes on all members.
+        return frozenset((OUTAGE,))
     if isinstance(fault, Partition):
         power = () if fault.spares_corosync else (POWER,)
         return frozenset((*power, *(() if fault.shape in partitions.ONE_NODE else (OUTAGE,))))
     known = {Loss: (POWER, OUTAGE), Restart: (OUTAGE,), RollingRestart: (), Move: (), Maintenance: ()}
     return next((frozenset(options) for kind, options in known.items() if isinstance(fault, kind)), None)
-
-
-def _is_one(which: helpers.NodeSelection) -> bool:
-    return which == 1 or (isinstance(which, tuple) and len(which) == 1)
 
 
 def select(
@@ -64,7 +64,7 @@ def select(
     skipped = {}
     for scenario in scenarios:
         needed = permissions(scenario.fault)
-        loads = tuple(name for name in scenario.workloads if _has_workload(cluster, name))
+        loads = tuple(name for name in without_relays(scenario).workloads if _has_workload(cluster, name))
         recovery = max(RECOVERY_TIMEOUT, scenario.max_recovery or 0)
         adapted = replace(scenario, workloads=loads, recovery=recovery, hold=_hold(scenario, cluster))
         reason = _refusal(scenario.fault, needed) or adapted.unavailable_reason(cluster)
@@ -72,7 +72,7 @@ def select(
             reason = f"{' and '.join(map(_EFFECTS.__getitem__, missing))}, which needs {' and '.join(missing)}"
         if not reason and OUTAGE not in allowed and (cause := _missing_redundancy(scenario.fault, cluster)):
             reason = f"{cause}, so it needs {OUTAGE}"
-        if not reason and not loads:
+        if not reason and not _is_measured(scenario.fault, loads):
             reason = f"none of its workloads can run here{'' if cluster.cloud else ' without --clouds'}"
         if not reason and isinstance(scenario.fault, Signal):
             reason = _lasting_effect(scenario.fault, cluster, allowed, runs)
@@ -81,6 +81,15 @@ def select(
         else:
             runs.append(adapted)
     return runs, skipped
+
+
+def _is_measured(fault: Fault, loads: Sequence[str]) -> bool:
+    """Return whether one of the workloads *loads* would notice *fault*. The SQL clients say nothing about an API."""
+    if isinstance(fault, Signal):
+        target = service(fault.service)
+        if target.is_http or target not in BASE_SERVICES:
+            return any(workloads.make(name).service == target.name for name in loads)
+    return bool(loads)
 
 
 def _missing_redundancy(fault: Fault, cluster: RealCluster) -> str:
@@ -151,14 +160,14 @@ def _refusal(fault: Fault, needed: frozenset[str] | None) -> str:
         return NEEDS_MACHINES
     if isinstance(fault, Refresh):
         return "it would clear the failure history"
-    if isinstance(fault, PowerFault) and not _is_one(fault.which):
+    if isinstance(fault, PowerFault) and not helpers.is_one_node(fault.which):
         return "the cluster's own fencing can switch only one node off and on again"
     return "it changes files or settings in a way that is safe only in the lab" if needed is None else ""
 
 
 def _has_workload(cluster: RealCluster, name: str) -> bool:
     target = workloads.make(name).service
-    if name in (*SERVER_WORKLOADS, "sql-proxy", STOCK_RPC):
+    if name in (*SERVER_WORKLOADS, STOCK_RPC):
         return False
     if name == RPC:
         return target in cluster.services and bool(cluster.rpc_projects)
@@ -215,6 +224,6 @@ def _fencing_obstacle(fault: Fault, cluster: RealCluster) -> str:
     actions = [value(device.primitive.parameters, "pcmk_reboot_action") for device in view.devices]
     if {"off", "poweroff"} & {value(view.properties, "stonith-action", "fencing-action"), *actions}:
         return "the cluster's fencing leaves a node off"
-    if isinstance(fault, Partition | Loss) and cluster.has_second_link:
-        return "it would cut only one of Corosync's links"
+    if isinstance(fault, Partition | Loss) and cluster.has_unknown_link:
+        return "it can cut only Corosync's first two links, and only on IPv4"
     return ""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from quorate.admin.workstation.deploy.accounts import sql
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.chaos.suite import Aim
 from quorate.lab.drill.cluster import DATABASES, RealCluster
@@ -17,15 +16,12 @@ from quorate.lab.report.formatting import listed
 from quorate.lib.errors import Failed
 
 _DATABASE, _DC = "database", "dc"
-# It does not matter which proxy has chosen the server. Health checks select no database, or use the Unix socket.
-_SESSIONS = """SELECT COUNT(IF(time < 30, 1, NULL)), COUNT(*) FROM information_schema.processlist
-WHERE db IS NOT NULL AND host LIKE '%:%';"""
 
 
 def holders(cluster: RealCluster) -> dict[str, str]:
     """Map each role to the node that has it now. A role is ``address-RESOURCE``, ``database`` or ``dc``.
 
-    The active database server is the one with the most sessions in use. Raises Failed.
+    Raises Failed.
     """
     status = cluster.health()
     roles = {
@@ -34,12 +30,8 @@ def holders(cluster: RealCluster) -> dict[str, str]:
         if instance.resource in cluster.floating_addresses and instance.node in cluster.nodes
     }
     if cluster.services.keys() & DATABASES:
-        roles[_DATABASE] = max(cluster.nodes, key=lambda node: _sessions(cluster, node))
+        roles[_DATABASE] = cluster.writer()
     return roles | {_DC: status.dc}
-
-
-def _sessions(cluster: RealCluster, node: str) -> list[int]:
-    return [int(count) for count in sql(cluster, node, _SESSIONS).split() if count.isdecimal()]
 
 
 class Targets(Aim):

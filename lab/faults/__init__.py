@@ -9,10 +9,11 @@ from quorate.lab.faults.firewall import Port
 from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Loss, Partition
-from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart
+from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart, Standby
 from quorate.lab.faults.partitions import BRIDGE, HALVES, INBOUND, ISOLATE, OUTBOUND, TOTAL
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
+from quorate.lab.faults.roles import Role
 from quorate.lab.faults.unready import READ_LOCK, READ_ONLY
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
@@ -32,6 +33,7 @@ FAULTS: tuple[Fault, ...] = (
     Signal("KILL", "ndb-data", 2),
     Signal("KILL", "ndb-data", ALL),
     PowerFault("pull-plug"),
+    PowerFault("pull-plug", (Role.HOLDER,)),
     PowerFault("power-off"),
     PowerFault("power-off", 2),
     PowerFault("power-off", ALL),
@@ -76,6 +78,7 @@ FAULTS: tuple[Fault, ...] = (
     KillDaemon("pacemaker-schedulerd", dc=True),
     KillDaemon("pacemaker-controld"),
     RollingRestart(),
+    Standby((Role.HOLDER,)),
     Move("galera"),
     Ban("rabbitmq"),
     Refresh("galera"),

@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
 from quorate.lib.errors import Failed
@@ -65,6 +65,14 @@ class Fault(Protocol):
         Raises :class:`NotInjected` if the fault cannot be confirmed. Healing always runs, and continues if a step
         fails.
         """
+
+
+@runtime_checkable
+class Prepared(Protocol):
+    """A fault that needs the cluster in a certain state, which must not disturb the clients that are measured."""
+
+    def prepare(self, cluster: ClusterUnderTest) -> None:
+        """Bring the healthy *cluster* into that state, before the clients start. Raises Failed."""
 
 
 def unavailable_reason(fault: Fault, cluster: ClusterUnderTest) -> str:

@@ -55,8 +55,8 @@ class Drops:
     port: Port | None = None
     share: float = 1.0
 
-    def rules(self, node: str, addresses: Mapping[str, str]) -> tuple[str, ...]:
-        """Return the iptables rules for *node*."""
+    def rules(self, node: str, addresses: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
+        """Return the iptables rules for *node*. *addresses* has those of each node, on all links of Corosync."""
         ports = (
             [f"-p {self.port.protocol} --{end} {self.port.number} " for end in ("dport", "sport")]
             if self.port
@@ -65,7 +65,10 @@ class Drops:
         sampling = f"-m statistic --mode random --probability {self.share} " if self.share < 1 else ""
         sources = sorted(source for source, destination in self.pairs if destination == node)
         return tuple(
-            f"-A {CHAIN} -s {addresses[source]}/32 {port}{sampling}-j DROP" for source in sources for port in ports
+            f"-A {CHAIN} -s {address}/32 {port}{sampling}-j DROP"
+            for source in sources
+            for address in addresses[source]
+            for port in ports
         )
 
     def disconnects(self, node: str, other: str) -> bool:
@@ -102,6 +105,10 @@ class PacketFilter:
         self._cluster = cluster
         self._drops = drops
         self._addresses = {node: cluster.address(node) for node in cluster.nodes}
+        self._links = {
+            node.name: [*filter(None, (self._addresses[node.name], node.ring1_address))]
+            for node in cluster.topology.nodes
+        }
         self._boots: dict[str, BootState] = {}
         self._ended = threading.Event()
         self._reboot_watcher = threading.Thread(target=self._reapply_after_reboots, daemon=True, name="packet-filter")
@@ -139,7 +146,7 @@ class PacketFilter:
             list(pool.map(action, self._cluster.nodes))
 
     def _apply(self, node: str) -> None:
-        rules = self._drops.rules(node, self._addresses)
+        rules = self._drops.rules(node, self._links)
         if rules:
             self._cluster.exec(node, ["sh", "-s"], stdin=install_script(rules), timeout=_COMMAND_TIMEOUT)
 

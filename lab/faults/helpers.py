@@ -3,35 +3,37 @@
 from __future__ import annotations
 
 import random
-import re
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING
 from quorate.lab.faults.base import NotInjected
+from quorate.lab.faults.roles import TITLES, Role, node_in_role
 from quorate.lab.healing import HEALING_TIMEOUT, retry
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
-NodeSelection = int | tuple[int, ...]
-"""A number of randomly chosen nodes, or a tuple of 1-based positions in ``cluster.nodes``."""
+Position = int | Role
+"""One node, by its 1-based position in ``cluster.nodes`` or by its role when the fault begins."""
+NodeSelection = int | tuple[Position, ...]
+"""A number of randomly chosen nodes, or a tuple of certain ones."""
 ALL = 0
 """Selects every node."""
-WRITER = 0
-"""The position of the node whose database server the proxies use when the fault begins."""
-_SHOW_SERVERS = ["sh", "-c", "echo show stat | socat - /run/haproxy/admin.sock | cut -d, -f1,2,19"]
+WRITER = Role.WRITER
 _SUFFIX = {1: "", 2: "-on-two", ALL: "-on-all"}
 _DESCRIPTIONS = {1: "one node", 2: "two nodes", ALL: "all nodes"}
 
 
+def is_one_node(which: NodeSelection) -> bool:
+    """Return whether the selection has exactly one node."""
+    return which == 1 if isinstance(which, int) else len(which) == 1
+
+
 def suffix(which: NodeSelection) -> str:
-    """Return the suffix of a fault's name for this selection, such as ``-on-two`` or ``-on-1-3``."""
-    if which == (WRITER,):
-        return "-on-writer"
+    """Return the suffix of a fault's name for this selection, such as ``-on-two``, ``-on-1-3`` or ``-on-writer``."""
     return _SUFFIX[which] if isinstance(which, int) else f"-on-{'-'.join(map(str, which))}"
 
 
@@ -39,33 +41,24 @@ def describe_nodes(which: NodeSelection) -> str:
     """Describe the selection, for example "two nodes"."""
     if isinstance(which, int):
         return _DESCRIPTIONS[which]
-    if which == (WRITER,):
-        return "the node of the active database server"
+    if isinstance(which[0], Role):
+        return TITLES[which[0]]
     *others, last = map(str, which)
     return f"nodes {', '.join(others)} and {last}" if others else f"node {last}"
 
 
 def node_count_problem(cluster: ClusterUnderTest, which: NodeSelection) -> str:
     """Return a message if *cluster* has too few nodes for the selection, or an empty string."""
-    required = which if isinstance(which, int) else max(which)
-    return (
-        f"requires {required} nodes, but the {cluster.kind} has {len(cluster.nodes)}"
-        if required > len(cluster.nodes)
-        else ""
-    )
+    numbers = [which] if isinstance(which, int) else [position for position in which if isinstance(position, int)]
+    required = max(numbers, default=1)
+    if required > len(cluster.nodes):
+        return f"requires {required} nodes, but the {cluster.kind} has {len(cluster.nodes)}"
+    return ""
 
 
-def node_at(cluster: ClusterUnderTest, position: int) -> str:
-    """Return the node at *position*, counted from 1. WRITER is the first node unless a proxy prefers another one."""
-    if position != WRITER:
-        return cluster.nodes[position - 1]
-    for node in cluster.nodes:
-        with suppress(Failed):
-            weights = cluster.exec(node, _SHOW_SERVERS, timeout=10, check=False).out
-            for name in re.findall(r"-writer,(.+),1$", weights, re.MULTILINE):
-                if name in cluster.nodes:
-                    return str(name)
-    return cluster.nodes[0]
+def node_at(cluster: ClusterUnderTest, position: Position) -> str:
+    """Return the node at *position*. Raises Failed if no node has that role."""
+    return node_in_role(cluster, position) if isinstance(position, Role) else cluster.nodes[position - 1]
 
 
 def choose(cluster: ClusterUnderTest, rng: random.Random, which: NodeSelection) -> tuple[str, ...]:

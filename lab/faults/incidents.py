@@ -32,19 +32,20 @@ class Incident:
     """Run the shell script *cause* on one node, and *correction* when the fault is healed.
 
     Attributes:
-        position: The node's position in the topology, counted from 1, or ``helpers.WRITER``.
+        position: The node's position in the topology, counted from 1, or its role.
         crash: The nodes on which *service* is killed after *cause*, if any.
         expectation: A script that runs after the correction. If the cluster has not behaved as it should, it fails
             and says why in its last line on standard error. What it prints becomes :attr:`Injected.set_aside`.
         corrected_on: The position of the node that runs *correction*, if that is another one.
         ends_with_boot: Whether a power-off ends the fault too. Such a fault may overlap with others.
+        is_shared: Whether the cause affects all nodes alike, so that there is no healthy one to fail over to.
         restarts_nothing: Whether every service on every node must still have the same process after the correction.
     """
 
     name: str
     description: str
     service: str
-    position: int
+    position: helpers.Position
     cause: str
     correction: str = ""
     crash: helpers.NodeSelection | None = None
@@ -52,6 +53,7 @@ class Incident:
     corrected_on: int = 0
     ends_with_boot: bool = False
     restarts_nothing: bool = False
+    is_shared: bool = False
     needs_machines = False
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
@@ -369,6 +371,7 @@ ROOT_PASSWORD = Incident(
     1,
     "mariadb -e \"ALTER USER root@localhost IDENTIFIED BY 'incident'\"",
     "MYSQL_PWD=incident mariadb -e 'ALTER USER root@localhost IDENTIFIED VIA unix_socket'",
+    is_shared=True,
 )
 LOGIN_OVERLOAD = Incident(
     "login-overload",
@@ -377,6 +380,7 @@ LOGIN_OVERLOAD = Incident(
     1,
     f"{command_for('flood_logins.py')} $(crm_node --partition) >/dev/null 2>&1 & echo $! >/run/logins.pid",
     "pkill --pidfile /run/logins.pid",
+    is_shared=True,
 )
 INCIDENTS = (
     MISSPELLED_OPTION,

@@ -126,6 +126,37 @@ def _describe_restarts(durations: dict[str, float]) -> str:
 
 
 @dataclass(frozen=True)
+class Standby:
+    """Put one node in standby until the fault is healed."""
+
+    which: helpers.NodeSelection = 1
+    needs_machines = False
+
+    @property
+    def name(self) -> str:
+        return f"standby{helpers.suffix(self.which)}"
+
+    @property
+    def description(self) -> str:
+        return f"put {helpers.describe_nodes(self.which)} in standby"
+
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return helpers.node_count_problem(cluster, self.which)
+
+    @contextmanager
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        (node,) = helpers.choose(cluster, rng, self.which)
+        leave = _standby(cluster, node, "--delete")
+        with _undo_timer(cluster, leave), healed_by(partial(retry, partial(run_on_any_node, cluster, leave))):
+            run_on_any_node(cluster, _standby(cluster, node, "--update", "on"))
+            await_state(
+                f"node {node} in standby",
+                lambda: any(state.name == node and state.standby for state in cluster.health().nodes),
+            )
+            yield Injected((node,), f"{node} is in standby")
+
+
+@dataclass(frozen=True)
 class Move:
     """Run `crm_resource --move` on the clone of *service*. It already runs on the target, so nothing should stop."""
 

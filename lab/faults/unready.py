@@ -98,6 +98,7 @@ COPYING_ALTER = Incident(
     # This waits for the ALTER TABLE.
     "mariadb -e 'DROP DATABASE IF EXISTS chaos_alter'",
     restarts_nothing=True,
+    is_shared=True,
 )
 LOCKED_CHECK_ACCOUNT = Incident(
     "locked-check-account",

@@ -19,7 +19,10 @@ _NOISE = {SECONDS: 0.5, COUNT: 0.5, LATENCY: 0.01}
 
 @dataclass(frozen=True)
 class Metric:
-    """The values of one metric in reports A and B; None where it is missing. *unit* selects the format."""
+    """The values of one metric in reports A and B; None where it is missing. *unit* selects the format.
+
+    A failover time is infinite if the requests did not become good again.
+    """
 
     name: str
     a: float | None
@@ -28,21 +31,30 @@ class Metric:
 
     @property
     def ratio(self) -> float | None:
-        """B divided by A, or None if either is missing or A is zero."""
-        return self.b / self.a if self.a and self.b is not None else None
+        """B divided by A, or None if either is missing or infinite, or if A is zero."""
+        if not self.a or self.b is None or math.inf in (self.a, self.b):
+            return None
+        return self.b / self.a
+
+    @property
+    def largest(self) -> float:
+        """The greater of the finite values, and never zero, as the scale of a bar."""
+        return max([0.1, *(value for value in (self.a, self.b) if value is not None and math.isfinite(value))])
 
     @property
     def trend(self) -> int:
         """-1 if B is significantly lower (better), 1 if it is significantly higher, otherwise 0."""
-        if self.a is None or self.b is None:
+        if self.a is None or self.b is None or self.a == self.b:
             return 0
-        significant = abs(self.b - self.a) > max(_NOISE[self.unit], 0.15 * max(self.a, self.b))
+        significant = abs(self.b - self.a) > max(_NOISE[self.unit], 0.15 * self.largest)
         return 0 if not significant else -1 if self.b < self.a else 1
 
     def format(self, value: float | None) -> str:
         """Format *value* in this metric's unit."""
         if value is not None and self.unit == COUNT:
             return f"{value:,.0f}"
+        if value == math.inf:
+            return formatting.duration(value)
         return formatting.latency(value) if self.unit == LATENCY else formatting.seconds(value)
 
     def format_ratio(self) -> str:
@@ -71,14 +83,14 @@ class Pair:
         return self.metric("all recovered")
 
     @property
-    def longest_gap(self) -> Metric:
-        """The longest time without a success in any workload."""
-        return self.metric("longest gap")
+    def failover_time(self) -> Metric:
+        """The time until the requests of all workloads were good again."""
+        return self.metric("failover time")
 
     @property
-    def total_errors(self) -> Metric:
-        """The failed and indeterminate requests of all workloads."""
-        return self.metric("errors")
+    def bad_requests(self) -> Metric:
+        """The requests of all workloads that failed or missed their deadline."""
+        return self.metric("bad requests")
 
 
 @dataclass(frozen=True)
@@ -158,22 +170,23 @@ def _total(values: Sequence[float | None]) -> float | None:
 def _median(values: Sequence[float | None]) -> float | None:
     """A missing value counts as the worst, because a round that never recovered must not improve the result."""
     median = statistics.median(math.inf if value is None else value for value in values)
-    return median if math.isfinite(median) else None
+    return median if math.isfinite(median) or math.inf in values else None
 
 
 def _measurements(entry: Entry) -> Iterator[tuple[str, str, float | None]]:
     """Yield the name, the unit and the value of each metric."""
-    yield "errors", COUNT, _total([stats.errors for stats in entry.workloads])
-    yield "longest gap", SECONDS, max((stats.gap for stats in entry.workloads), default=None)
+    yield "failover time", SECONDS, entry.failover_time
+    yield "return time", SECONDS, entry.return_time
+    yield "bad requests", COUNT, _total([stats.bad for stats in entry.judged])
     yield "lost", COUNT, entry.lost
     yield "duplicated", COUNT, entry.duplicated
     yield "detected", SECONDS, entry.detected_s
     yield "first recovered", SECONDS, entry.first_recovered_s
     yield "all recovered", SECONDS, entry.all_recovered_s
     for stats in entry.workloads:
-        yield f"{stats.workload}: errors", COUNT, stats.errors
-        yield f"{stats.workload}: first to last error", SECONDS, stats.downtime
-        yield f"{stats.workload}: longest gap", SECONDS, stats.gap
+        yield f"{stats.workload}: failover time", SECONDS, stats.failover_time if stats.judged else None
+        yield f"{stats.workload}: return time", SECONDS, stats.return_time if stats.judged else None
+        yield f"{stats.workload}: bad requests", COUNT, stats.bad
         yield f"{stats.workload}: p95 before", LATENCY, stats.before.p95
         yield f"{stats.workload}: p95 during", LATENCY, stats.during.p95
         yield f"{stats.workload}: p99 during", LATENCY, stats.during.p99

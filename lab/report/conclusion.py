@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import math
+from collections.abc import Iterator, Mapping, Sequence
 
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
+from quorate.lab.checkers.failover import GOAL
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.logs.events import FAILED, FENCING
-from quorate.lab.report.formatting import count, listed, seconds
+from quorate.lab.report.formatting import count, duration, listed, seconds
 from quorate.lab.report.model import PLACEMENT, Entry, Report, Weakness
 from quorate.lab.workloads.rpc import STOCK_RPC
 
@@ -28,10 +30,14 @@ def conclusion(report: Report) -> str:
     """Return a few lines: whether the cluster passed, why not, and the worst that its clients saw."""
     entries = report.entries
     reasons = []
-    if failed := [
+    failed = [
         entry.name for entry in entries if not entry.expected and (entry.value == INVALID or _failed_fencing(entry))
-    ]:
-        reasons.append(f"It failed {listed(failed)}.")
+    ]
+    known = [entry.name for entry in entries if entry.known_failure]
+    if new := [name for name in failed if name not in known]:
+        reasons.append(f"It failed {listed(new)}.")
+    if known:
+        reasons.append(f"It has {count(len(known), 'known failure')}: {listed(known)}.")
     if unproven := [entry.name for entry in entries if not entry.expected and entry.name not in failed]:
         reasons.append(f"Nothing was proved by {listed(unproven)}.")
     if report.weaknesses:
@@ -46,15 +52,57 @@ def conclusion(report: Report) -> str:
     checked = count(sum(entry.written for entry in entries if entry.value != UNKNOWN), "acknowledged write")
     if any(entry.lost is not None and entry.value != UNKNOWN for entry in entries):
         sentences.append(f"Of {checked} that were checked, it lost {sum(entry.lost or 0 for entry in entries):,}.")
-    gaps = [(stats.gap, stats.workload, entry.name) for entry in entries for stats in entry.workloads]
-    if judged := [(gap, workload, name) for gap, workload, name in gaps if workload != STOCK_RPC]:
-        gap, workload, name = max(judged)
-        sentences.append(f"Clients went without a success for at most {seconds(gap)} ({workload} during {name}).")
-    if stock := [gap for gap, workload, _ in gaps if workload == STOCK_RPC]:
-        sentences.append(f"RPC clients with stock settings went without one for up to {seconds(max(stock))}.")
+    sentences += _failover_times(entries)
     if report.skipped:
         sentences.append(f"This does not cover the {count(len(report.skipped), 'skipped scenario')}.")
     return "\n".join(sentences)
+
+
+def _failover_times(entries: Sequence[Entry]) -> Iterator[str]:
+    """Yield a line for the scenarios of each limit, and then those about the goal, the returns and stray errors."""
+    measured = [entry for entry in entries if entry.judged]
+    for limit in sorted({entry.limit for entry in measured}, key=lambda limit: limit or math.inf):
+        yield _within_limit([entry for entry in measured if entry.limit == limit], limit)
+    if above := [f"{entry.name} ({duration(entry.failover_time)})" for entry in measured if entry.misses_goal]:
+        yield f"Within the limit, but above the goal of {GOAL:g} s: {listed(above)}."
+    workloads = [(stats, entry) for entry in measured for stats in entry.judged]
+    if returns := [(stats.return_time, stats.workload, entry.name) for stats, entry in workloads if stats.return_time]:
+        longest, workload, name = max(returns)
+        if math.isinf(longest):
+            yield f"Requests were still bad at the end of {name} ({workload})."
+        else:
+            yield f"The longest return time was {duration(longest)} ({workload} after {name})."
+    elif workloads:
+        yield "No return of a node or an instance interrupted the clients."
+    if strays := sum(stats.stray for stats, _ in workloads):
+        yield f"It had {count(strays, 'stray error')}."
+    stock = [stats for entry in entries for stats in entry.workloads if stats.workload == STOCK_RPC and stats.judged]
+    if stock:
+        longest = max(stats.failover_time for stats in stock)
+        result = "did not fail over" if math.isinf(longest) else f"needed up to {duration(longest)}"
+        yield f"RPC clients with stock settings {result}."
+
+
+def _within_limit(entries: Sequence[Entry], limit: float | None) -> str:
+    """Describe the failover times of *entries*, which have the same *limit* in seconds."""
+    sentences = []
+    if never := [entry.name for entry in entries if entry.failover_time == math.inf]:
+        sentences.append(f"Clients did not fail over in {listed(never)}.")
+    times = [
+        (stats.failover_time, stats.workload, entry.name)
+        for entry in entries
+        if entry.name not in never
+        for stats in entry.judged
+    ]
+    if times:
+        longest, workload, name = max(times)
+        where = f" ({workload} during {name})" if longest else ""
+        sentences.append(f"The longest {'other ' if never else ''}failover time was {duration(longest)}{where}.")
+    if limit is None:
+        sentences.append(f"That is for {count(len(entries), 'fault')} without a limit.")
+    else:
+        sentences.append(f"The limit is {limit:g} s.")
+    return " ".join(sentences)
 
 
 def _recoveries(entries: Sequence[Entry]) -> str:
@@ -93,6 +141,8 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
         subjects.add(PLACEMENT)
     if known := [weakness.message for weakness in weaknesses if weakness.subject in subjects]:
         return " ".join(known)
+    if entry.known_failure:
+        return entry.known_failure
     if guesses := [_VIOLATIONS[name] for name in dict.fromkeys(violated) if name in _VIOLATIONS]:
         return " ".join(guesses)
     if Recovery().name in invalid and entry.all_recovered_s is None:

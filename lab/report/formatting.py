@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -18,6 +19,15 @@ def seconds(value: float | None) -> str:
     if abs(value) < 10:
         return f"{value:.2f} s"
     return f"{value:.1f} s" if abs(value) < 100 else f"{value:.0f} s"
+
+
+def duration(value: float | None) -> str:
+    """Format a failover time or a return time, which is infinite if the requests did not become good again."""
+    if value is None:
+        return NONE
+    if math.isinf(value):
+        return "never"
+    return f"{value:.1f} s" if 0 < value < 100 else f"{value:.0f} s"
 
 
 def latency(value: float | None) -> str:

@@ -11,10 +11,12 @@ import jinja2
 
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import MAX_QUOTED
+from quorate.lab.checkers.failover import SLOW
 from quorate.lab.history import History
 from quorate.lab.report import conclusion, formatting, summary
 from quorate.lab.report.comparison import Comparison
 from quorate.lab.report.model import Entry, Report
+from quorate.lab.report.overview import overview
 from quorate.lab.report.timeline import timeline
 
 _FORBIDDEN = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]")
@@ -31,6 +33,8 @@ def render_report(report: Report, history_of: Callable[[Entry], History | None])
         "report.html",
         report=report,
         history_of=history_of,
+        overview=overview,
+        slow=SLOW,
         timeline=timeline,
         summary=summary,
         conclusion=conclusion,
@@ -60,6 +64,7 @@ def _environment() -> jinja2.Environment:
     )
     environment.filters.update(
         seconds=formatting.seconds,
+        duration=formatting.duration,
         latency=formatting.latency,
         since=formatting.since,
         counted=formatting.count,

@@ -29,7 +29,8 @@ def junit(report: Report) -> str:
         result = "" if entry.expected else "error" if entry.value == UNKNOWN else "failure"
         cause = f"Likely cause: {conclusion.likely_cause(entry, report.weaknesses)}"
         seconds = max(entry.marks.values(), default=0)
-        case("scenario", entry.name, result, summary.describe_checks(entry), cause, seconds)
+        known = "Known failure: " if entry.known_failure else ""
+        case("scenario", entry.name, result, known + summary.describe_checks(entry), cause, seconds)
     for name in report.unfinished:
         case("scenario", name, "error", "the run ended before this scenario")
     for name, reason in report.skipped.items():

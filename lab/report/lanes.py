@@ -1,4 +1,4 @@
-"""A workload's lane in the timeline: successes above the baseline, errors below, latency and the longest gap."""
+"""A workload's lane in the timeline: successes above the baseline, errors below, latency and the failover time."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from statistics import median
 from quorate.lab.history import FAIL, OK, Op
 from quorate.lab.report import svg
 from quorate.lab.report.axis import Axis
-from quorate.lab.report.formatting import latency, seconds, since
+from quorate.lab.report.formatting import duration, latency, since
 from quorate.lab.report.model import WorkloadStats
 from quorate.lab.report.svg import Shape, num
 
@@ -21,8 +21,6 @@ HEIGHT = UP + DOWN + 14.0
 _MIN_BUCKET_WIDTH = 4.0
 _MIN_ERROR_HEIGHT = 3.0
 """Pixels, so that a single error is visible."""
-_MIN_MARKED_GAP = 0.75
-"""Shorter gaps (s) are not marked."""
 _FASTEST, _SLOWEST = 0.001, 30.0
 """Range of the logarithmic latency scale in seconds."""
 
@@ -66,8 +64,8 @@ def _bucketize(ops: Sequence[Op], axis: Axis) -> list[Bucket]:
     return buckets
 
 
-def lane(stats: WorkloadStats, ops: Sequence[Op], axis: Axis, top: float) -> Iterator[Shape]:
-    """Draw the lane of one workload, starting *top* px from the top of the chart."""
+def lane(stats: WorkloadStats, ops: Sequence[Op], axis: Axis, top: float, *, fault_at: float) -> Iterator[Shape]:
+    """Draw the lane of one workload, starting *top* px from the top. The fault took effect at run time *fault_at*."""
     base = top + UP + 4
     buckets = _bucketize(ops, axis)
     busy = [bucket.ok + bucket.errors for bucket in buckets if bucket.ok + bucket.errors]
@@ -80,7 +78,7 @@ def lane(stats: WorkloadStats, ops: Sequence[Op], axis: Axis, top: float) -> Ite
     yield svg.path("base", f"M{num(axis.left)} {num(base)}H{num(axis.right)}")
     yield from _bars(buckets, axis, base, scale)
     yield from _latency(buckets, axis, base)
-    yield from _longest_gap(stats, axis, base)
+    yield from _failover(stats, fault_at, axis, base)
     for burst in _error_bursts(buckets):
         left, right = axis.x(burst[0].start) - 1, axis.x(burst[-1].end) + 1
         yield svg.rect("tip", left, base - UP, right - left, UP + DOWN + 2, _describe_burst(burst, axis.zero))
@@ -93,23 +91,19 @@ def _bars(buckets: Sequence[Bucket], axis: Axis, base: float, scale: float) -> I
         width = max(right - left - 0.6, 0.8)
         if bucket.ok:
             height = min(bucket.ok * scale, UP)
-            ok.append(_bar(left, base - height, width, height))
+            ok.append(svg.bar(left, base - height, width, height))
         if bucket.errors:
             height = min(
                 max(bucket.errors * scale, _MIN_ERROR_HEIGHT * ((bucket.failed > 0) + (bucket.unknown > 0))), DOWN
             )
             share = height * bucket.failed / bucket.errors
             if bucket.failed:
-                failed.append(_bar(left, base + 1, width, share))
+                failed.append(svg.bar(left, base + 1, width, share))
             if bucket.unknown:
-                unknown.append(_bar(left, base + 1 + share, width, height - share))
+                unknown.append(svg.bar(left, base + 1 + share, width, height - share))
     for style, parts in (("ok", ok), ("failed", failed), ("unknown", unknown)):
         if parts:
             yield svg.path(style, "".join(parts))
-
-
-def _bar(x: float, y: float, width: float, height: float) -> str:
-    return f"M{num(x)} {num(y)}h{num(width)}v{num(height)}h-{num(width)}z"
 
 
 def _latency(buckets: Sequence[Bucket], axis: Axis, base: float) -> Iterator[Shape]:
@@ -132,14 +126,14 @@ def _latency(buckets: Sequence[Bucket], axis: Axis, base: float) -> Iterator[Sha
         yield svg.text("side", latency(slowest), axis.right + 6, base + 2)
 
 
-def _longest_gap(stats: WorkloadStats, axis: Axis, base: float) -> Iterator[Shape]:
-    """Draw a labelled bracket over the longest time without a success."""
-    left, right = axis.x(stats.gap_at), axis.x(stats.gap_at + stats.gap)
-    if stats.gap < _MIN_MARKED_GAP or right - left < 3:
+def _failover(stats: WorkloadStats, fault_at: float, axis: Axis, base: float) -> Iterator[Shape]:
+    """Draw a labelled bracket over the failover time."""
+    left, right = axis.x(fault_at), axis.x(fault_at + stats.failover_time)
+    if not stats.judged or right - left < 3:
         return
     y = base - UP - 1
     yield svg.path("bracket", f"M{num(left)} {num(y + 4)}v-4H{num(right)}v4")
-    label = f"{seconds(stats.gap)} without success"
+    label = f"failover {duration(stats.failover_time)}"
     width = 6.2 * len(label)
     if right - left > width + 8:
         yield svg.text("gap middle", label, (left + right) / 2, y + 11)

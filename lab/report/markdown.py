@@ -5,15 +5,17 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from quorate.lab.report.formatting import NONE, seconds
+from quorate.lab.report.formatting import NONE, duration
 from quorate.lab.report.model import Entry, Header, Report
 
 MARKDOWN = "report.md"
 _COLUMNS = (
     ("scenario", "---"),
     ("verdict", "---"),
-    ("errors / requests", "--:"),
-    ("longest time without a success", "--:"),
+    ("failover time", "--:"),
+    ("limit", "--:"),
+    ("return time", "--:"),
+    ("bad / requests", "--:"),
     ("all recovered (s)", "--:"),
     ("lost / duplicated", "--:"),
 )
@@ -46,12 +48,17 @@ def _table(entries: Iterable[Entry]) -> Iterator[str]:
 
 
 def _cells(entry: Entry) -> Iterator[str]:
-    worst = max(entry.workloads, key=lambda stats: stats.gap, default=None)
     yield _escape(entry.name)
-    yield entry.value if entry.expected else f"**{entry.value}** ({entry.expect} was expected)"
-    requests = sum(stats.requests for stats in entry.workloads)
-    yield f"{sum(stats.errors for stats in entry.workloads):,} / {requests:,}" if requests else NONE
-    yield f"{seconds(worst.gap)} ({_escape(worst.workload)})" if worst else NONE
+    if entry.known_failure:
+        yield "**known failure**"
+    else:
+        yield entry.value if entry.expected else f"**{entry.value}** ({entry.expect} was expected)"
+    worst = entry.slowest_failover
+    yield duration(entry.failover_time) + (f" ({_escape(worst.workload)})" if worst and worst.failover_time else "")
+    yield NONE if entry.limit is None else f"{entry.limit:g} s"
+    yield duration(entry.return_time)
+    requests = sum(stats.judged for stats in entry.judged)
+    yield f"{sum(stats.bad for stats in entry.judged):,} / {requests:,}" if requests else NONE
     yield NONE if entry.all_recovered_s is None else f"{entry.all_recovered_s:.1f}"
     yield f"{_count(entry.lost)} / {_count(entry.duplicated)}"
 

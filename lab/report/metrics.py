@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from quorate.lab.checkers.availability import Availability
+from quorate.lab.checkers.availability import FAILOVER_TIME, RETURN_TIME, Availability
 from quorate.lab.checkers.base import Verdict, run_checker
 from quorate.lab.checkers.recovery import Recovery
 from quorate.lab.history import END, EVENT, FAULT, FINAL, HEALED, HEALING, INJECTED, OK, RECOVERED, History
 from quorate.lab.report.model import ClusterEvent, Latencies, WorkloadStats
+from quorate.lab.workloads import PER_NODE
 
 PHASES = (FAULT, INJECTED, HEALING, HEALED, RECOVERED, FINAL, END)
 
@@ -22,7 +23,7 @@ def marks(history: History) -> dict[str, float]:
 
 def workload_stats(history: History, workload: str, verdicts: Sequence[Verdict] = ()) -> WorkloadStats:
     """Return the :class:`Availability` metrics of *workload*, from *verdicts* if they include them."""
-    checker = Availability(workload)
+    checker = Availability(workload, per_node=workload in PER_NODE)
     verdict = next((candidate for candidate in verdicts if candidate.checker == checker.name), None) or run_checker(
         checker, history
     )
@@ -36,9 +37,12 @@ def workload_stats(history: History, workload: str, verdicts: Sequence[Verdict] 
         failed=int(metrics.get("failed", 0)) - indeterminate,
         unknown=indeterminate,
         failed_before_fault=sum(op.outcome != OK and (fault is None or op.ended < fault.t) for op in ops),
-        downtime=float(metrics.get("downtime (s)", 0.0)),
-        gap=float(metrics.get("longest gap (s)", 0.0)),
-        gap_at=(fault.t if fault else 0.0) + float(metrics.get("longest gap from fault (s)", 0.0)),
+        judged=int(metrics.get("judged", 0)),
+        slow=int(metrics.get("slow", 0)),
+        bad=int(metrics.get("bad", 0)),
+        stray=int(metrics.get("stray", 0)),
+        failover_s=metrics.get(FAILOVER_TIME),
+        return_s=metrics.get(RETURN_TIME),
         before=_latencies(metrics, "before"),
         during=_latencies(metrics, "during"),
         after=_latencies(metrics, "after"),

@@ -6,17 +6,19 @@ import json
 import os
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
-from math import isfinite
+from math import inf, isfinite
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 import msgspec
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, worst
+from quorate.lab.checkers.failover import DEADLINE, GOAL
+from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lib.errors import Failed, Problem
 
-FORMAT = 1
-"""The file format version. Increase it when an older reader would misread new files."""
+FORMAT = 2
+"""The file format version. Increase it when the meaning of a field changes."""
 FILE = "report.json"
 PLACEMENT = "placement of resources"
 """The subject of a weakness that can interrupt any service."""
@@ -81,9 +83,12 @@ class Latencies:
 class WorkloadStats:
     """The availability of one workload.
 
-    *requests* covers the entire run; *failed* and *unknown* (indeterminate) count from the fault. *downtime* is the
-    seconds from the first error to the last. *gap* is the longest time (s) without a success, starting at run time
-    *gap_at*.
+    Attributes:
+        requests: All operations of the run.
+        failed, unknown: The operations since the fault that failed, and that are indeterminate.
+        judged: The requests since the fault on which the failover time rests. Without any, nothing was measured.
+        slow, bad, stray: Those of them that were slow, that were bad, and that were bad but are tolerated.
+        failover_s, return_s: The times of the worst client. None if its requests did not become good again.
     """
 
     workload: str
@@ -91,9 +96,12 @@ class WorkloadStats:
     failed: int
     unknown: int
     failed_before_fault: int
-    downtime: float
-    gap: float
-    gap_at: float
+    judged: int
+    slow: int
+    bad: int
+    stray: int
+    failover_s: float | None
+    return_s: float | None
     before: Latencies
     during: Latencies
     after: Latencies
@@ -102,6 +110,16 @@ class WorkloadStats:
     def errors(self) -> int:
         """Failed and indeterminate requests since the fault."""
         return self.failed + self.unknown
+
+    @property
+    def failover_time(self) -> float:
+        """*failover_s*, or infinity, which JSON cannot hold."""
+        return inf if self.failover_s is None else self.failover_s
+
+    @property
+    def return_time(self) -> float:
+        """*return_s*, or infinity."""
+        return inf if self.return_s is None else self.return_s
 
 
 @dataclass(frozen=True)
@@ -128,6 +146,10 @@ class Entry:
         detected_s, first_recovered_s, all_recovered_s: Seconds from the fault until the cluster detected it, until the
             first affected instance recovered, and until all had. None if that never happened.
         lab_rebuilt_reason: Why the lab was rebuilt before this scenario, if it was.
+        fault_at: When the fault took effect, in seconds since *began*. The failover time counts from here.
+        limit: The limit in seconds for the failover time and the return time, or None.
+        deadline, everywhere: As in the scenario.
+        known_failure: What is known about this failure, if it is a known one.
     """
 
     name: str
@@ -149,6 +171,11 @@ class Entry:
     workloads: tuple[WorkloadStats, ...]
     events: tuple[ClusterEvent, ...]
     lab_rebuilt_reason: str = ""
+    fault_at: float | None = None
+    limit: float | None = None
+    deadline: float = DEADLINE
+    everywhere: bool = False
+    known_failure: str = ""
 
     def __post_init__(self) -> None:
         folder = PurePosixPath(self.folder)
@@ -161,6 +188,31 @@ class Entry:
     @property
     def expected(self) -> bool:
         return self.value == self.expect
+
+    @property
+    def judged(self) -> tuple[WorkloadStats, ...]:
+        """The workloads that were measured, without the one that runs only for comparison."""
+        return tuple(stats for stats in self.workloads if stats.judged and stats.workload != STOCK_RPC)
+
+    @property
+    def slowest_failover(self) -> WorkloadStats | None:
+        """The workload with the longest failover time, or None if none was measured."""
+        return max(self.judged, key=lambda stats: (stats.failover_time, stats.bad), default=None)
+
+    @property
+    def failover_time(self) -> float | None:
+        """The seconds until the requests of all workloads were good again, infinity, or None if none was measured."""
+        return max((stats.failover_time for stats in self.judged), default=None)
+
+    @property
+    def return_time(self) -> float | None:
+        """The longest return time of any workload in seconds, infinity, or None if none was measured."""
+        return max((stats.return_time for stats in self.judged), default=None)
+
+    @property
+    def misses_goal(self) -> bool:
+        """Whether the failover time is within the limit, but above the goal."""
+        return self.limit is not None and GOAL < (self.failover_time or 0) <= self.limit
 
     @property
     def lost(self) -> int | None:
@@ -265,6 +317,11 @@ def read_report(folder: Path) -> Report:
         version = msgspec.convert(document, _Version).format
         if version > FORMAT:
             raise Problem(f"{path}: format {version} is newer than this version of quorate, which reads up to {FORMAT}")
+        if version < FORMAT:
+            raise Problem(
+                f"{path}: format {version} has no failover times. Run the scenarios again, or use the version of "
+                "quorate that wrote it"
+            )
         return msgspec.convert(document, Report)
     except msgspec.ValidationError as error:
         raise Problem(f"{path}: {error}") from None

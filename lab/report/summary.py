@@ -5,8 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.lab.checkers.base import VALID
-from quorate.lab.report.formatting import count, listed, seconds
+from quorate.lab.report.formatting import count, duration, listed, seconds
 from quorate.lab.report.model import Entry, WorkloadStats
+
+KNOWN_FAILURE = "known failure"
+
+
+def verdict_of(entry: Entry) -> str:
+    """Return the verdict as it is shown: valid, invalid, unknown or known failure."""
+    return KNOWN_FAILURE if entry.known_failure else entry.value
 
 
 def headline(entries: Sequence[Entry]) -> str:
@@ -15,12 +22,16 @@ def headline(entries: Sequence[Entry]) -> str:
         return "No scenario has run."
     if len(entries) == 1:
         (entry,) = entries
+        if entry.known_failure:
+            return f"{entry.name} is a {KNOWN_FAILURE}."
         return f"{entry.name} is {entry.value}, {'as expected' if entry.expected else f'{entry.expect} was expected'}."
-    values = [entry.value for entry in entries]
-    text = listed([f"{values.count(value)} {value}" for value in ("valid", "invalid", "unknown") if value in values])
+    values = [verdict_of(entry) for entry in entries]
+    parts = [f"{values.count(value)} {value}" for value in ("valid", "invalid", "unknown") if value in values]
+    if KNOWN_FAILURE in values:
+        parts.append(count(values.count(KNOWN_FAILURE), KNOWN_FAILURE))
     unexpected = sum(not entry.expected for entry in entries)
-    expected = "all as expected" if not unexpected else f"{unexpected} not as expected"
-    return f"{count(len(entries), 'scenario')}: {text}; {expected}."
+    expected = "all as expected" if not unexpected else f"{unexpected} did not pass"
+    return f"{count(len(entries), 'scenario')}: {listed(parts)}; {expected}."
 
 
 def describe_fault(entry: Entry) -> str:
@@ -50,17 +61,13 @@ def describe_recovery(entry: Entry) -> str:
 
 
 def describe_clients(entry: Entry) -> list[tuple[str, str]]:
-    """Return ``(workloads, description)`` pairs, starting with the workload that had the longest gap."""
+    """Return ``(workloads, description)`` pairs, starting with the workload that had the longest failover time."""
     affected = sorted(
-        (stats for stats in entry.workloads if stats.errors), key=lambda stats: (-stats.gap, stats.workload)
+        (stats for stats in entry.workloads if stats.bad), key=lambda stats: (-stats.failover_time, stats.workload)
     )
-    unaffected = [stats for stats in entry.workloads if not stats.errors]
-    lines = [(stats.workload, _describe_errors(stats)) for stats in affected]
-    if unaffected:
-        longest = max(unaffected, key=lambda stats: stats.gap)
-        where = f" ({longest.workload})" if len(unaffected) > 1 else ""
-        message = f"no request failed, the longest time without a success was {seconds(longest.gap)}{where}"
-        lines.append((listed([stats.workload for stats in unaffected]) if affected else "all", message))
+    lines = [(stats.workload, _describe_bad_requests(stats)) for stats in affected]
+    if unaffected := [stats.workload for stats in entry.workloads if stats.judged and not stats.bad]:
+        lines.append((listed(unaffected) if affected else "all", "no request was bad"))
     if failed_before_fault := sum(stats.failed_before_fault for stats in entry.workloads):
         lines.append(("before the fault", f"{count(failed_before_fault, 'request')} failed"))
     return lines or [("none", "there were no clients")]
@@ -78,15 +85,12 @@ def describe_checks(entry: Entry) -> str:
     return f"{count(entry.lost or 0, 'item')} lost, {entry.duplicated or 0} duplicated; all checks passed."
 
 
-def _describe_errors(stats: WorkloadStats) -> str:
-    outcomes = [
-        f"{number:,} {label}"
-        for number, label in ((stats.failed, "failed"), (stats.unknown, "indeterminate"))
-        if number
-    ]
+def _describe_bad_requests(stats: WorkloadStats) -> str:
+    failover = "no failover" if stats.failover_s is None else f"failover time {duration(stats.failover_s)}"
+    stray = f", {stats.stray:,} of them stray" if stats.stray else ""
     return (
-        f"{listed(outcomes)} of {stats.requests:,} requests, {seconds(stats.downtime)} from first to last error, "
-        f"{seconds(stats.gap)} without a success"
+        f"{failover}, return time {duration(stats.return_time)}; "
+        f"{stats.bad:,} of {count(stats.judged, 'request')} were bad{stray}"
     )
 
 

@@ -27,6 +27,11 @@ def rect(style: str, x: float, y: float, width: float, height: float, tooltip: s
     return Shape("rect", style, {"x": num(x), "y": num(y), "width": num(width), "height": num(height)}, tooltip=tooltip)
 
 
+def bar(x: float, y: float, width: float, height: float) -> str:
+    """Return a rectangle as path data. Many of them make one element, which keeps a page small."""
+    return f"M{num(x)} {num(y)}h{num(width)}v{num(height)}h-{num(width)}z"
+
+
 def num(value: float) -> str:
     """Format a coordinate with at most one decimal."""
     return f"{value:z.1f}".removesuffix(".0")

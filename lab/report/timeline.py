@@ -41,7 +41,7 @@ def timeline(entry: Entry, history: History) -> Chart | None:
     body: list[Shape] = []
     for stats in entry.workloads:
         ops = [op for op in history.of(stats.workload) if not op.final]
-        body.extend(lanes.lane(stats, ops, axis, y))
+        body.extend(lanes.lane(stats, ops, axis, y, fault_at=entry.fault_at or axis.zero))
         y += lanes.HEIGHT
     y += 8
     nodes = [str(node) for node in history.header.get("nodes", ())] or sorted({*entry.nodes})

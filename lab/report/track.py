@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby
 
 from quorate.lab.report import svg
@@ -56,14 +57,27 @@ def tracks(events: Sequence[ClusterEvent], nodes: Sequence[str]) -> list[str]:
 def track(node: str, events: Sequence[ClusterEvent], axis: Axis, top: float) -> tuple[list[Shape], float]:
     """Draw the track of *node*, starting *top* px from the top of the chart. Return its shapes and its height."""
     y = top + 12
-    visible = [event for event in events if axis.start <= event.t <= axis.end]
-    shapes = [
-        svg.text("name", node or "cluster", axis.left - 10, y + 4),
-        svg.path("rail", f"M{num(axis.left)} {num(y)}H{num(axis.right)}"),
+    shapes, height = _events(events, axis, y, rows=_ROWS)
+    name = svg.text("name", node or "cluster", axis.left - 10, y + 4)
+    return [name, svg.path("rail", f"M{num(axis.left)} {num(y)}H{num(axis.right)}"), *shapes], height
+
+
+def action_track(events: Sequence[ClusterEvent], axis: Axis, top: float) -> tuple[list[Shape], float]:
+    """Like :func:`track`, for what the cluster did on all nodes, with one row of labels."""
+    actions = [
+        replace(event, text=f"{event.text} on {event.node}") if event.kind in _KIND_NOT_IN_TEXT else event
+        for event in events
+        if _SYMBOLS.get(event.kind, _OTHER)[2] < _TOOLTIP_ONLY
     ]
+    return _events(actions, axis, top + 10, rows=1)
+
+
+def _events(events: Sequence[ClusterEvent], axis: Axis, y: float, *, rows: int) -> tuple[list[Shape], float]:
+    visible = [event for event in events if axis.start <= event.t <= axis.end]
+    shapes = []
     for start, end in offline_periods(events, axis.end):
         shapes.append(svg.rect("offline", axis.x(start), y - 5, axis.x(end) - axis.x(start), 10, "node offline"))
-    occupied: list[list[tuple[float, float]]] = [[] for _ in range(_ROWS)]
+    occupied: list[list[tuple[float, float]]] = [[] for _ in range(rows)]
     labels: list[tuple[int, float, str, str]] = []
     for kind, group in _merge_overlapping(visible, axis):
         style, path, priority = _SYMBOLS.get(kind, _OTHER)

@@ -9,6 +9,7 @@ from pathlib import Path
 from types import TracebackType
 
 from quorate.lab.chaos.runner import Outcome
+from quorate.lab.checkers.failover import fault_period
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.history import INJECTED, History, read_history
 from quorate.lab.report import header, junit, metrics, model
@@ -106,6 +107,7 @@ def build_entry(outcome: Outcome, folder: Path) -> Entry:
     injected = history.mark(INJECTED)
     detail = injected.detail if injected else {}
     detected_s, first_recovered_s, all_recovered_s = metrics.recovery(history)
+    period = fault_period(history)
     return Entry(
         name=scenario.name,
         description=scenario.description,
@@ -126,6 +128,11 @@ def build_entry(outcome: Outcome, folder: Path) -> Entry:
         workloads=tuple(metrics.workload_stats(history, name, outcome.verdicts) for name in history.workloads),
         events=metrics.cluster_events(history),
         lab_rebuilt_reason=outcome.lab_rebuilt_reason,
+        fault_at=period.start if period else None,
+        limit=scenario.max_failover,
+        deadline=scenario.deadline,
+        everywhere=scenario.everywhere,
+        known_failure=outcome.known_failure,
     )
 
 

@@ -1,4 +1,5 @@
-# The default lab (lab/topology.yaml) behind one virtual IP instead of DNS aliases. The HTTP clients use only that address.
+# The default lab (lab/topology.yaml) with virtual IPs instead of DNS aliases, and three networks as in a data centre:
+# one for the services, one for Corosync's second link, and a public one. The HTTP clients use only the public address.
 cluster:
   name: quorate
   options:
@@ -9,9 +10,9 @@ cluster:
     load-threshold: 9000%
 
 nodes:
-  - {name: n1, address: 172.30.77.11}
-  - {name: n2, address: 172.30.77.12}
-  - {name: n3, address: 172.30.77.13}
+  - {name: n1, address: 172.30.77.11, ring1-address: 172.28.77.11}
+  - {name: n2, address: 172.30.77.12, ring1-address: 172.28.77.12}
+  - {name: n3, address: 172.30.77.13, ring1-address: 172.28.77.13}
 
 fencing:
   - name: power
@@ -36,5 +37,7 @@ resources:
 
 frontend:
   kind: virtual-ip
-  addresses: {vip: 172.30.77.250/24}
+  addresses:
+    internal: {address: 172.30.77.250/24, interface: eth0}
+    public: {address: 172.29.77.250/24, interface: eth1}
   ports: {keystone: 5000, nova-api: 8774, dashboard: 80}

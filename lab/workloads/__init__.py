@@ -11,7 +11,7 @@ from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.ping import PING_WORKLOADS
 from quorate.lab.workloads.queue import queue_mirrored, queue_quorum
-from quorate.lab.workloads.rpc import Rpc
+from quorate.lab.workloads.rpc import RPC, STOCK_RPC, Rpc
 from quorate.lab.workloads.servers import Servers
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lab.workloads.sql_set import ProxiedSqlSet, SqlSet
@@ -32,6 +32,8 @@ WORKLOADS: tuple[Callable[[], Workload], ...] = (
     partial(Servers, strict=True),
     *PING_WORKLOADS,
 )
+PER_NODE = frozenset({RPC, STOCK_RPC, ProxiedSqlSet.name})
+"""The workloads whose clients run on several machines. The node of an operation is the machine that has sent it."""
 
 
 def make(name: str) -> Workload:

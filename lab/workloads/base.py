@@ -6,6 +6,7 @@ Recording is left to :mod:`quorate.lab.chaos.recorder`.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
 
 CONNECT_TIMEOUT = 1.0
 """Seconds to wait for a TCP connection before trying the next node."""
+_MAX_IN_FLIGHT = 128
+"""Each client has connections of its own, and those of all workloads must fit the servers' limits."""
 
 
 class Refused(Exception):
@@ -57,15 +60,25 @@ class Call:
 
 @dataclass(frozen=True)
 class LoadProfile:
-    """A total of *rate* operations per second (0: unlimited), shared by *workers* threads.
+    """How many operations start, and how long a client waits for each.
 
-    *deadline* is the timeout of one operation in seconds. A *fixed* rate is not lowered on a busy host.
+    Attributes:
+        rate: Operations per second. At 0, each starts as soon as a client is free.
+        workers: The most operations in flight. By default, that is enough for each to wait until its timeout.
+        timeout: Seconds after which a client gives up. An operation is bad long before, but its outcome still counts
+            for the checks of the data.
+        fixed: Whether the rate stays as it is on a busy host.
     """
 
     rate: float
-    workers: int = 6
-    deadline: float = 10.0
+    workers: int | None = None
+    timeout: float = 10.0
     fixed: bool = False
+
+    @property
+    def max_in_flight(self) -> int:
+        """The number of operations in flight at which no further one can start."""
+        return self.workers or min(_MAX_IN_FLIGHT, max(1, math.ceil(self.rate * (self.timeout + 1))))
 
 
 class Session(Protocol):

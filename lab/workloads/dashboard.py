@@ -43,7 +43,7 @@ class Dashboard:
     description = "log in, open a protected page and log out"
     service = "dashboard"
     pure = frozenset({"login"})
-    profile = LoadProfile(rate=0.7, workers=3)
+    profile = LoadProfile(rate=0.7)
 
     def __init__(self) -> None:
         self._login = Login({}, "", {})

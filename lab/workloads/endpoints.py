@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster.clients import Endpoint
+from quorate.lab.networks import client_addresses
 from quorate.lab.services import client_port, service
 from quorate.lib.probes.dns import address_records
 from quorate.lib.probes.tcp import HealthCheckError
@@ -26,7 +27,7 @@ def resolver(topology: Topology, name: str, ca_file: str = "") -> Resolver | Non
     Workloads use the service's own port, so the front end counts only if HAProxy offers the service on that port.
     """
     frontend, port = topology.frontend, client_port(service(name).port, ca_file)
-    shared = frontend.addresses
+    shared = client_addresses(topology).items()
     if shared and frontend.proxy_port(name, port) != port:
         return None
     # A round-robin address is named after its node.

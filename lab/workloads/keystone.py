@@ -37,7 +37,7 @@ class Keystone:
     # Operations that have no effect if they fail: nobody can use a token that the client never received.
     pure = frozenset({"issue", "validate"})
     # Password hashing makes each token cost about 0.3 s of CPU time.
-    profile = LoadProfile(rate=3, workers=4)
+    profile = LoadProfile(rate=3)
 
     def __init__(self) -> None:
         self._random = random.Random()

@@ -73,7 +73,7 @@ class NovaApi:
     description = "create, list and delete key pairs and flavors; none may be lost, duplicated or reappear"
     service = "nova-api"
     pure = frozenset({"list-keypairs", "list-flavors"})
-    profile = LoadProfile(rate=3, workers=4)
+    profile = LoadProfile(rate=3)
 
     def __init__(self) -> None:
         self._nodes: tuple[str, ...] = ()

@@ -42,8 +42,7 @@ class Rpc:
 
     service = "rabbitmq"
     pure = frozenset({RECEIVED})
-    # With this many workers, a host that waits for a dead broker does not hold up the others.
-    profile = LoadProfile(rate=6, workers=64, fixed=True)
+    profile = LoadProfile(rate=6, fixed=True)
 
     def __init__(self, *, stock: bool = False) -> None:
         self.name = STOCK_RPC if stock else RPC

@@ -38,7 +38,7 @@ class Servers:
 
     service = "nova-api"
     pure = frozenset({LIST, ALLOCATIONS})
-    profile = LoadProfile(rate=0.5, workers=2, deadline=30)
+    profile = LoadProfile(rate=0.5, timeout=30)
 
     def __init__(self, *, strict: bool = False) -> None:
         self.name = "servers-strict" if strict else "servers"
@@ -124,7 +124,7 @@ class Servers:
             auth={"endpoint": url, "token": self._token},
             compute_endpoint_override=url,
             cacert=endpoint.ca_file or None,
-            api_timeout=self.profile.deadline,
+            api_timeout=self.profile.timeout,
         )
         connection.session.session.trust_env = False
         return connection

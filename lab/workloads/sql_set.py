@@ -73,8 +73,7 @@ class ProxiedSqlSet(SqlSet):
 
     name = "sql-proxy"
     description = "insert unique rows through each node's HAProxy; every acknowledged row must end up on every node"
-    # With this many workers, the clients of a hung HAProxy do not hold up those of the other nodes.
-    profile = LoadProfile(rate=9, workers=12, fixed=True)
+    profile = LoadProfile(rate=9, fixed=True)
     database = PROXIED_TABLE.partition(".")[0]
 
     def prepare(self, cluster: ClusterUnderTest) -> None:

@@ -205,6 +205,10 @@ heartbeat:
 address:
   - test_floating_address.py
   - test_pulled_plug.py
+  - test_sick.py
+
+sick:
+  - test_sick.py::test_clients_fail_over
 
 khepri:
   - test_khepri.py

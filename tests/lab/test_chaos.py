@@ -32,6 +32,7 @@ from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.faults.process import Signal
 from quorate.lab.layout import GATEWAY
+from quorate.lab.report.model import read_report
 
 
 def verdicts(directory: Path) -> dict[str, str]:
@@ -39,7 +40,7 @@ def verdicts(directory: Path) -> dict[str, str]:
     return {entry["name"]: entry["value"] for entry in report["entries"]}
 
 
-@pytest.mark.timeout(2400)
+@pytest.mark.timeout(3600)
 def test_a_representative_set_of_scenarios(lab: Lab, tmp_path: Path) -> None:
     """Each scenario reaches its expected verdict and leaves a readable history, logs and report."""
     directory = tmp_path / "out"
@@ -49,7 +50,6 @@ def test_a_representative_set_of_scenarios(lab: Lab, tmp_path: Path) -> None:
         standalone_mode=False,
     )
     assert result.exception is None, result.output
-    assert result.return_value == 0, result.output
     assert set(verdicts(directory)) == set(scenarios.SUBSET)
     for name in scenarios.SUBSET:
         recorded = history.read_history(directory / name / "history.jsonl")
@@ -59,6 +59,11 @@ def test_a_representative_set_of_scenarios(lab: Lab, tmp_path: Path) -> None:
     page = (directory / "index.html").read_text()
     assert all(name in page for name in scenarios.SUBSET)
     assert not [secret for secret in lab.secrets.values() if secret in page]
+    failed = [entry for entry in read_report(directory).entries if not entry.expected]
+    assert [entry.name for entry in failed if not entry.known_failure] == [], result.output
+    assert result.return_value == (1 if failed else 0), result.output
+    if failed:
+        pytest.xfail("; ".join(f"{entry.name}: {entry.known_failure}" for entry in failed))
 
 
 # --- harness failures

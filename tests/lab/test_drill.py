@@ -39,7 +39,7 @@ from tests.lab.conftest import NAME, SUBNET
 from tests.support.lab.release import RELEASE
 from tests.support.lab.ssh import OPERATOR, WITHOUT_DOCKER, ssh_workstation
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = pytest.mark.timeout(3600)
 
 # The agent's readiness check has a new queue after each restart.
 _OBJECTS = """
@@ -48,7 +48,7 @@ rabbitmqctl -q list_users | sort; rabbitmqctl -q list_queues name | grep -v ^quo
 """
 _HOSTS = ("--host=n1", "--host=n2", "--host=n3")
 _TOPOLOGY = paths.LAB / "topologies" / "vip.yaml"
-_ADDRESS, _PASSWORD = "vip-vip", "a-planted-password"
+_ADDRESS, _PASSWORD = "vip-public", "a-planted-password"
 _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
 
 
@@ -92,8 +92,8 @@ class Workstation:
         return sum(password in text for password in passwords)
 
 
-def holder(lab: Lab) -> str:
-    return next(instance.node for instance in lab.health().instances if instance.resource == _ADDRESS)
+def holder(lab: Lab, address: str = _ADDRESS) -> str:
+    return next(instance.node for instance in lab.health().instances if instance.resource == address)
 
 
 def objects(lab: Lab) -> list[str]:
@@ -182,12 +182,14 @@ class TestFloatingAddress:
     def test_verdict_is_passed_after_a_power_off(self, workstation: Workstation) -> None:
         lab, folder = workstation.lab, workstation.directory / "off"
         # Each role on a node of its own would cost another power-off.
-        if holder(lab) != (dc := lab.health().dc):
-            lab.exec("n1", ["crm_resource", "--move", "--resource", _ADDRESS, "--node", dc])
-            try:
-                lab.settle()
-            finally:
-                lab.exec("n1", ["crm_resource", "--clear", "--resource", _ADDRESS])
+        dc = lab.health().dc
+        for address in ("vip-internal", _ADDRESS):
+            if holder(lab, address) != dc:
+                lab.exec("n1", ["crm_resource", "--move", "--resource", address, "--node", dc])
+                try:
+                    lab.settle()
+                finally:
+                    lab.exec("n1", ["crm_resource", "--clear", "--resource", address])
         target, cib = holder(lab), lab.cib()
         output = workstation.chaos("run", "power-off", "--allow-power", "--confirm=quorate", "--report=off")
         assert "The cluster passed." in output

@@ -61,9 +61,11 @@ def expect(description: str, condition: Callable[[], bool], since: float, limit:
 def test_clients_end_up_at_the_majority(fault: Callable[[Lab, str], AbstractContextManager[object]]) -> None:
     lab = open_lab(NAME, engine.connect())
     assert lab.topology.frontend.addresses, "run: quorate lab up --topology lab/topologies/vip.yaml"
-    address = lab.topology.frontend.addresses[0][1]
+    address = lab.client_address
+    (public,) = (network for network in lab.layout.further_networks if network.contains(address))
     lab.wait_healthy(180)
-    macs = {node: lab.exec(node, ["cat", "/sys/class/net/eth0/address"]).out.strip() for node in lab.nodes}
+    mac_file = f"/sys/class/net/{public.interface}/address"
+    macs = {node: lab.exec(node, ["cat", mac_file]).out.strip() for node in lab.nodes}
 
     def holders() -> list[str]:
         return [node for node in lab.nodes if lab.exec(node, ["ip", "-o", "address", "show", "to", address]).out]

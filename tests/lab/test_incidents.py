@@ -21,7 +21,7 @@ from quorate.admin.node.status.command import collect as collect_status
 from quorate.admin.node.status.model import Report, Row, Verdict
 from quorate.admin.node.status.observation import Evidence
 from quorate.lab.chaos import runner, scenarios
-from quorate.lab.checkers.base import INVALID, VALID
+from quorate.lab.checkers.base import INVALID
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import incidents
@@ -30,6 +30,7 @@ from quorate.lab.faults.process import Processes
 from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 from tests.support.lab import queues
+from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import wait_until
 
 # Longer than the start timeout.
@@ -306,21 +307,21 @@ def test_working_instances_are_not_restarted(lab: Lab, fault: Incident, reason: 
     assert pids() == before
 
 
-def failed_checks(lab: Lab, folder: Path, name: str, *workloads: str) -> dict[str, str]:
+def run_scenario(lab: Lab, folder: Path, name: str, *workloads: str) -> runner.Outcome:
     scenario = scenarios.find(name)
     outcome = runner.run(replace(scenario, workloads=workloads or scenario.workloads), lab, folder)
     print(*(f"{each.checker}: {each.message}" for each in outcome.verdicts), sep="\n")
     assert outcome.error == ""
-    return {each.checker: each.value for each in outcome.verdicts if each.value != VALID}
+    return outcome
 
 
 @pytest.mark.parametrize("name", [each.name for each in scenarios.REGRESSIONS])
 def test_bugs_found_by_random_faults(lab: Lab, tmp_path: Path, name: str) -> None:
-    assert failed_checks(lab, tmp_path, name) == {}
+    assert_valid(run_scenario(lab, tmp_path, name))
 
 
 def test_power_loss_loses_nothing(lab: Lab, tmp_path: Path) -> None:
-    assert failed_checks(lab, tmp_path, "power-loss-on-all") == {}
+    assert_valid(run_scenario(lab, tmp_path, "power-loss-on-all"))
 
 
 def test_power_loss_catches_unsynced_commits(lab: Lab, tmp_path: Path) -> None:
@@ -329,4 +330,4 @@ def test_power_loss_catches_unsynced_commits(lab: Lab, tmp_path: Path) -> None:
     settings = "innodb_flush_log_at_trx_commit=2, innodb_log_file_buffering=ON, innodb_flush_log_at_timeout=60"
     for node in lab.nodes:
         lab.exec(node, ["mariadb", "-e", f"SET GLOBAL {settings}"])
-    assert INVALID in failed_checks(lab, tmp_path, "power-loss-on-all", "sql-set").values()
+    assert run_scenario(lab, tmp_path, "power-loss-on-all", "sql-set").value == INVALID

@@ -11,11 +11,11 @@ import pytest
 from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import adapt_to_topology
-from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lib.version import version_tuple
+from tests.support.lab.outcomes import assert_valid
 
 pytestmark = pytest.mark.timeout(1800)
 
@@ -56,5 +56,4 @@ def test_no_confirmed_message_is_lost(brokers: Lab, tmp_path: Path, name: str) -
     brokers.cleanup()
     outcome = runner.run(scenario, brokers, tmp_path / "run", seed=1)
     print(*(f"{each.checker}: {each.message}" for each in outcome.verdicts), sep="\n")
-    assert outcome.error == ""
-    assert {each.checker: (each.message, each.offending) for each in outcome.verdicts if each.value != VALID} == {}
+    assert_valid(outcome)

@@ -17,7 +17,6 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.runner import parse
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker.lab import Lab
@@ -26,6 +25,7 @@ from quorate.lab.history import OK, Op
 from quorate.lab.services import service
 from quorate.lab.workloads.base import LoadProfile
 from tests.support.lab import migration_guide as guide
+from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.pacemaker_shell import PacemakerShell
 
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
@@ -117,5 +117,5 @@ def test_migration_and_back_under_load(heartbeat_lab: Lab, tmp_path: Path) -> No
                 f"{step} ({ended - began:.0f} s), {workload}: {len(failed)} of {len(ops)} failed, "
                 f"longest gap {longest_gap(ops):.2f} s"
             )
-    assert {each.checker: each.message for each in outcome.verdicts if each.value != VALID} == {}
     assert failures == []
+    assert_valid(outcome)

@@ -30,7 +30,6 @@ from quorate.cib.topology.model import Topology
 from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import failover
-from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import health, ndb
 from quorate.lab.cluster.secrets import SITE
 from quorate.lab.docker import bringup, engine
@@ -45,6 +44,7 @@ from tests.support import schemas
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
 from tests.support.lab.damage import advised_rebuild, assert_rejoins
+from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.sandbox import open_sandbox
 from tests.support.lab.tables import prepare_database
@@ -104,8 +104,7 @@ def test_a_partly_loaded_database_is_not_taken_for_complete(cluster: Lab) -> Non
 @pytest.mark.parametrize("name", ["kill-ndb-data", "kill-ndb-sql", "power-loss-on-all"])
 def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -> None:
     outcome = runner.run(scenarios.find(name), cluster, tmp_path / name, seed=1)
-    assert outcome.error == ""
-    assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value != VALID} == {}
+    assert_valid(outcome)
 
 
 @pytest.mark.timeout(1800)
@@ -113,9 +112,8 @@ def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -
 def test_a_silent_node_costs_clients_less_than_ten_seconds(cluster: Lab, tmp_path: Path, name: str) -> None:
     scenario = scenarios.find(name)
     scenario = replace(scenario, fault=replace(scenario.fault, which=(WRITER,)), workloads=("sql-proxy",), recovery=400)
-    outcome = runner.run(failover(scenario, limit=10), cluster, tmp_path / name, seed=1)
-    assert outcome.error == ""
-    assert {verdict.checker: verdict.message for verdict in outcome.verdicts if verdict.value != VALID} == {}
+    outcome = runner.run(failover(scenario, limit=10, clients=()), cluster, tmp_path / name, seed=1)
+    assert_valid(outcome)
 
 
 def deploy_while_writing(lab: Lab, topology: Topology) -> None:

@@ -9,9 +9,9 @@ import pytest
 from quorate.admin.workstation.progress import Progress
 from quorate.lab import layout
 from quorate.lab.chaos import runner, scenarios
-from quorate.lab.checkers.base import VALID
 from quorate.lab.docker import bringup, engine, systemd
 from quorate.lab.docker.lab import Lab, open_lab
+from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
 UNITS = {"mariadb": "mariadbd", "rabbitmq-server": "beam.smp", "apache2": "apache2", "haproxy": "haproxy"}
@@ -58,7 +58,6 @@ def test_lab_falls_back_to_direct_supervision(tmp_path: Path) -> None:
         assert any("permission denied" in note for note in notes)
         assert lab.exec("n1", ["cat", "/proc/1/comm"]).out.strip() != "systemd"
         outcome = runner.run(scenarios.find("kill-galera"), lab, tmp_path / "run", seed=1)
-        assert outcome.error == ""
-        assert {verdict.value for verdict in outcome.verdicts} == {VALID}
+        assert_valid(outcome)
     finally:
         bringup.down(lab.name, lab.client)

@@ -8,12 +8,12 @@ import pytest
 
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.checkers.base import VALID
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import open_lab
 from quorate.lab.report.metrics import workload_stats
 from quorate.lab.workloads.rpc import STOCK_RPC, Rpc
 from tests.lab.conftest import NAME
+from tests.support.lab.outcomes import assert_valid
 
 
 def test_each_rpc_host_prefers_another_broker() -> None:
@@ -28,5 +28,6 @@ def test_each_rpc_host_prefers_another_broker() -> None:
 @pytest.mark.parametrize("scenario", scenarios.PLUGS, ids=lambda scenario: scenario.name)
 def test_clients_fail_over(scenario: Scenario, tmp_path: Path) -> None:
     outcome = runner.run(scenario, open_lab(NAME, engine.connect()), tmp_path)
-    print(f"Stock RPC clients waited {workload_stats(outcome.history, STOCK_RPC, outcome.verdicts).gap:.0f} s")
-    assert outcome.value == VALID, (outcome.error, [verdict for verdict in outcome.verdicts if verdict.value != VALID])
+    stock = workload_stats(outcome.history, STOCK_RPC, outcome.verdicts)
+    print(f"The failover time of stock RPC clients is {stock.failover_time:.0f} s")
+    assert_valid(outcome)

@@ -19,7 +19,6 @@ from quorate.admin.workstation.deploy.change import Change, Intent
 from quorate.admin.workstation.deploy.restart import Restart
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster.secrets import SITE
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import archive
@@ -29,6 +28,7 @@ from quorate.lab.images.layers import PACKAGE_FILE
 from quorate.lab.logs import events
 from quorate.lab.workloads.base import LoadProfile
 from tests.support.lab import sentinels
+from tests.support.lab.outcomes import assert_valid
 from tests.support.releases import NEXT_VERSION, next_release
 
 WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
@@ -61,8 +61,8 @@ def under_load(lab: Lab, directory: Path, perform: Callable[[], None], uninterru
     scenario = Scenario(procedure.name, "", procedure, WORKLOADS, profiles=profiles, uninterrupted=uninterrupted)
     outcome = runner.run(scenario, lab, directory / "run")
     assert not outcome.error, outcome.error
-    assert not [verdict for verdict in outcome.verdicts if verdict.value != VALID]
     assert not [event for event in events.cluster_events(lab, began) if event.kind in (events.FAILED, events.FENCED)]
+    assert_valid(outcome)
 
 
 @pytest.fixture(autouse=True)

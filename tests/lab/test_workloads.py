@@ -96,7 +96,7 @@ def frozen(lab: Lab, node: str) -> Iterator[None]:
         lab.exec(node, ["pkill", "-CONT", "-x", names])
 
 
-def test_operations_on_hung_services_end_at_their_deadline(maintenance: Lab, tmp_path: Path) -> None:
+def test_operations_on_hung_services_end_at_their_timeout(maintenance: Lab, tmp_path: Path) -> None:
     """Covers established connections, and new ones that are accepted but get no response."""
     lab = maintenance
     loads = [workloads.make(name) for name in NAMES]
@@ -104,7 +104,7 @@ def test_operations_on_hung_services_end_at_their_deadline(maintenance: Lab, tmp
         load.prepare(lab)
     node = lab.nodes[1]
     with HistoryLog(tmp_path / "history.jsonl", {}) as log:
-        short = LoadProfile(rate=4, workers=2, deadline=1.0)
+        short = LoadProfile(rate=4, workers=2, timeout=1.0)
         recorders = [Recorder(log, load, [Endpoint(node, lab.address(node))], short) for load in loads]
         for recorder in recorders:
             recorder.start()
@@ -124,4 +124,4 @@ def test_operations_on_hung_services_end_at_their_deadline(maintenance: Lab, tmp
         assert stuck, load.name
         # Allow 0.5 s for requests that were answered just before the SIGSTOP and recorded after it.
         assert not [op for op in stuck if op.outcome == OK and began + 0.5 < op.began and op.ended < ended], load.name
-        assert max(op.seconds for op in ops) < short.deadline + 2.0, load.name
+        assert max(op.seconds for op in ops) < short.timeout + 2.0, load.name

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from quorate.lab.chaos.runner import Outcome
-from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.chaos.runner import Outcome, availability
+from quorate.lab.chaos.scenario import Scenario, failover
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.faults.base import Injected
 from quorate.lab.history import AUDIT, EVENT, FAIL, INFO, OK, History, Mark, Op, read_history
@@ -133,6 +133,16 @@ POWER = Plan(
         (48.0, "started", "n2", "nova-api"),
     ),
 )
+SICK = Plan(
+    "sick-node",
+    "one node cannot do its work",
+    "n2 is sick",
+    {"nova-api": 45.0},
+    hold=45.0,
+    all_recovered_s=50.0,
+    rate=4.0,
+)
+"""A fault that is held for long enough, and from which one workload does not fail over."""
 
 
 def history(plan: Plan, seed: int = 7) -> History:
@@ -143,10 +153,9 @@ def history(plan: Plan, seed: int = 7) -> History:
     ops: list[Op] = []
     for workload, typical_latency in LOADS.items():
         outage = (fault, fault + plan.outages.get(workload, 0.0))
-        t, number, busy = 0.3, 0, [0.0] * 6
+        t, number = 0.3, 0
         while t < end:
-            worker = min(range(6), key=busy.__getitem__)
-            began = max(t, busy[worker])
+            began = t
             took = typical_latency * rng.lognormvariate(0.0, 0.35) * (3 if fault < began < fault + 9 else 1)
             outcome, error, node = OK, "", NODES[number % 3]
             if outage[0] < began + took < outage[1]:
@@ -157,13 +166,11 @@ def history(plan: Plan, seed: int = 7) -> History:
                     outcome, error, took = INFO, "OperationalError: (2013, 'Lost connection')", rng.random()
                 else:
                     took = outage[1] - began + rng.random() / 3
-            if began > end:
-                break
             ops.append(
                 Op(
                     0,
                     workload,
-                    worker + 1,
+                    number % 6 + 1,
                     "insert",
                     number,
                     began,
@@ -175,7 +182,6 @@ def history(plan: Plan, seed: int = 7) -> History:
                     WALL + began,
                 )
             )
-            busy[worker] = began + took
             number += 1
             t += 1 / plan.rate
     ops.sort(key=lambda op: op.began)
@@ -231,6 +237,14 @@ def outcome(plan: Plan, folder: Path, seed: int = 7, *, subfolder: str = "") -> 
     )
     scenario = Scenario(plan.name, plan.description, FakeFault(plan.name), tuple(LOADS), plan.hold, expect=plan.expect)  # type: ignore[arg-type]
     return Outcome(scenario, seed, directory, recorded, verdicts, plan.run_error)
+
+
+def judged(plan: Plan, folder: Path) -> Outcome:
+    """Like :func:`outcome`, for a fault of one controller, with the real verdicts on the failover time."""
+    typical = outcome(plan, folder)
+    scenario = failover(typical.scenario, clients=())
+    verdicts = (availability(scenario, workload).check(typical.history) for workload in LOADS)
+    return replace(typical, scenario=scenario, verdicts=(*typical.verdicts, *verdicts))
 
 
 def save(folder: Path, outcomes: Sequence[Outcome], header: Header = HEADER) -> Report:

@@ -36,11 +36,14 @@ class HistoryBuilder:
         node: str = "n1",
         final: bool = False,
         error: str = "",
+        direct_to: str = "",
     ) -> HistoryBuilder:
         began = self.now if at is None else at
         ended = began + took
         index, wall = len(self.ops) + 1, 1e9 - 7 * began
-        self.ops.append(Op(index, self.workload, 1, f, value, began, ended, outcome, node, result, error, wall, final))
+        self.ops.append(
+            Op(index, self.workload, 1, f, value, began, ended, outcome, node, result, error, wall, final, direct_to)
+        )
         if at is None:
             self.now = ended + 0.01
         return self
@@ -90,7 +93,7 @@ class HistoryBuilder:
             shared = {"i": op.index}
             invoke = {"w": op.workload, "p": op.worker, "f": op.f, "v": op.value, "t": op.began, "wall": op.wall}
             timed.append((op.began, {"type": "invoke", **shared, **invoke, **({"final": True} if op.final else {})}))
-            more = {"n": op.node, "e": op.error, **({} if op.result is None else {"r": op.result})}
+            more = {"n": op.node, "e": op.error, "d": op.direct_to, **({} if op.result is None else {"r": op.result})}
             timed.append((op.ended, {"type": op.outcome, **shared, "t": op.ended, **more}))
         for mark in self.marks:
             line = {"type": "mark", "name": mark.name, "t": mark.t, "wall": mark.wall, "detail": dict(mark.detail)}

@@ -140,7 +140,7 @@ def create_surroundings(machines: Machines) -> None:
     (directory / "ssh_config").write_text(f"{settings}KexAlgorithms curve25519-sha256\n{hosts}")
     bringup.down(lab.name, client)
     containers.check_range(client, lab.layout)
-    containers.create_network(client, lab.layout)
+    containers.create_networks(client, lab.layout)
     # The gateway needs Python, which a minimal machine lacks.
     gateway = containers.create_gateway(client, lab.layout, layers.ensure_stock(client), machines.image)
     files = bringup.gateway_files(lab.secrets, Path(fence_gateway.__file__).read_bytes())

@@ -15,12 +15,12 @@ import pytest
 from quorate.admin.workstation.cluster import File
 from quorate.lab import layout
 from quorate.lab.chaos import runner, scenarios
-from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster import cloud
 from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.operations import active_nodes, await_state
 from tests.support.browser import check_horizon
+from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.sandbox import Sandbox
 
 # The first test also creates the lab.
@@ -180,5 +180,4 @@ def test_servers_boot_during_a_fault(lab: Lab, tmp_path: Path, scenario: runner.
     lab.cleanup()
     outcome = runner.run(scenario, lab, tmp_path / "run", seed=1)
     print(*(f"{each.checker}: {each.message} {each.metrics}" for each in outcome.verdicts), sep="\n")
-    assert outcome.error == ""
-    assert {each.checker: (each.message, each.offending) for each in outcome.verdicts if each.value != VALID} == {}
+    assert_valid(outcome)

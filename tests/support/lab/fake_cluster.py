@@ -91,15 +91,17 @@ def fake_cluster(
     address: str = "",
     folder: Path = Path("/nonexistent"),
     machines: Machines | None = None,
+    topology: Topology | None = None,
 ) -> ClusterUnderTest:
     """Return the cluster ``fake`` with the lab's default topology, on the nodes of *remote* and a :class:`FakePower`.
 
     With *address*, all nodes have that address. A test that takes a lock must give a *folder*.
+    A *topology* replaces the default one, and is used with its own nodes.
     """
     remote = remote or answer_healthy(FakeRemote())
     nodes = tuple(Node(name, address or f"172.30.77.{host}") for host, name in enumerate(remote.nodes, 11))
     return ClusterUnderTest(
-        replace(_topology(), nodes=nodes),
+        topology or replace(_topology(), nodes=nodes),
         remote,
         "fake",
         power=FakePower(remote),

@@ -13,7 +13,7 @@ from click.testing import CliRunner
 from quorate.cli import chaos
 from quorate.cli.main import quorate_command
 from quorate.lab import faults, paths, workloads
-from quorate.lab.chaos import scenarios, suite
+from quorate.lab.chaos import runner, scenarios, suite
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.docker import state
@@ -103,6 +103,28 @@ def test_the_page_is_written_once_however_the_run_ends(
         assert isinstance(result.exception, KeyboardInterrupt | click.Abort | SystemExit)
     assert pages == [2]
     assert (folder / "index.html").exists()
+
+
+def test_a_known_failure_fails_the_command_and_limits_reach_the_scenario(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    limits = []
+
+    def fake(selected: list[Scenario], lab: object, into: Path, restorer: object, **_: object) -> Iterator[Outcome]:
+        limits.extend((scenario.max_failover, scenario.deadline) for scenario in selected)
+        yield runs.judged(replace(runs.SICK, name="hang-galera"), into)
+
+    monkeypatch.setattr(runner, "KNOWN_FAILURES", {"hang-galera": "Every third request fails."})
+    monkeypatch.setattr(suite, "run_all", fake)
+    monkeypatch.setattr(chaos, "_bring_up", lambda *_: fake_cluster(FakeRemote()))
+    monkeypatch.setattr(header, "header", lambda lab, outcomes: runs.HEADER)
+    options = ["--report", str(tmp_path / "out"), "--max-failover", "12", "--deadline", "3"]
+    result = CliRunner().invoke(quorate_command, ["chaos", "run", "hang-galera", *options], standalone_mode=False)
+    assert result.exception is None, result.output
+    assert result.return_value == 1
+    assert limits == [(12, 3)]
+    assert "hang-galera is a known failure." in result.output
+    assert "The cluster did not pass." in result.output
 
 
 @pytest.mark.parametrize(

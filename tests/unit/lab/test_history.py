@@ -19,7 +19,7 @@ from tests.support.histories import LOAD, NODES, HistoryBuilder
 
 
 def complete() -> HistoryBuilder:
-    builder = HistoryBuilder().warm().ok("insert", 1).info("insert", 2, error="reset").fault()
+    builder = HistoryBuilder().warm().ok("insert", 1, direct_to="n2").info("insert", 2, error="reset").fault()
     for node in NODES:
         builder.ok("read", [0, 10], [1], node=node, final=True)
     return builder
@@ -40,7 +40,7 @@ def test_writer_round_trip(tmp_path: Path) -> None:
     with HistoryLog(path, {"workloads": ["a"], "nodes": ["n1"]}) as log:
         one = log.invoke("a", 1, "put", [1, "ü"])
         two = log.invoke("b", 2, "get", None, final=True)
-        log.complete(two, OK, "n1", result={"x": 1})
+        log.complete(two, OK, "n1", result={"x": 1}, direct_to="n2")
         at = log.mark(FAULT, fault="kill", name="a detail of that name")
         log.complete(one, INFO, error="reset")
         log.mark(AUDIT, at=0.0, message="early")
@@ -55,6 +55,7 @@ def test_writer_round_trip(tmp_path: Path) -> None:
         "reset",
     )
     assert (second.node, second.result, second.final, first.final) == ("n1", {"x": 1}, True, False)
+    assert (first.direct_to, second.direct_to) == ("", "n2")
     assert first.began <= second.began <= second.ended <= first.ended
     assert [mark.name for mark in history.marks] == [AUDIT, FAULT]
     fault = history.mark(FAULT)

@@ -7,6 +7,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -16,7 +17,7 @@ from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.checkers.base import Checker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker.lab import Lab
-from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, OK, History, HistoryLog, Op, read_history
+from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, MISSED, OK, History, HistoryLog, Op, read_history
 from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Session, Uncertain
 from tests.support.simulated_time import SimulatedTime
 
@@ -25,11 +26,31 @@ Handler = Callable[[Call, Endpoint], Any]
 CLOCK = SimulatedTime()
 
 
+class SimulatedSemaphore:
+    """A semaphore that waits on :data:`CLOCK`. Only one thread may acquire it."""
+
+    def __init__(self, value: int) -> None:
+        self._real = threading.BoundedSemaphore(value)
+        self._free = [None] * value
+
+    def acquire(self, timeout: float) -> bool:
+        if not CLOCK.wait_for(lambda: bool(self._free), timeout):
+            return False
+        self._free.pop()
+        return self._real.acquire(blocking=False)
+
+    def release(self) -> None:
+        """Raises ValueError if the slot was already free."""
+        self._real.release()
+        self._free.append(None)
+
+
 @pytest.fixture(autouse=True)
 def _simulated_time(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setattr("quorate.lab.history.time", CLOCK)
     monkeypatch.setattr("quorate.lab.chaos.recorder.time", CLOCK)
-    monkeypatch.setattr("quorate.lab.chaos.recorder.threading", CLOCK.threading)
+    simulated = SimpleNamespace(**{**vars(CLOCK.threading), "Semaphore": SimulatedSemaphore})
+    monkeypatch.setattr("quorate.lab.chaos.recorder.threading", simulated)
     yield
     # Let the abandoned workers end.
     CLOCK.sleep(60)
@@ -108,9 +129,9 @@ class InterruptibleWorkload(FakeWorkload):
         return InterruptibleSession(self)
 
 
-def drive(load: FakeWorkload, folder: Path, seconds: float) -> History:
+def drive(load: FakeWorkload, folder: Path, seconds: float, **options: Any) -> History:
     with HistoryLog(folder / "history.jsonl", {"workloads": [load.name]}) as log:
-        recorder = Recorder(log, load, ENDPOINTS)
+        recorder = Recorder(log, load, ENDPOINTS, **options)
         recorder.start()
         CLOCK.sleep(seconds)
         recorder.stop()
@@ -218,23 +239,23 @@ def test_exceptions_map_to_outcomes(
     assert all(op.result == result and op.node for op in history.ops)
 
 
-def test_overdue_call_is_interrupted_and_its_worker_is_reused(tmp_path: Path) -> None:
+def test_overdue_call_is_interrupted_and_its_session_is_reused(tmp_path: Path) -> None:
     load = InterruptibleWorkload(
-        lambda call, endpoint: "hang" if endpoint.node == "a" else "", LoadProfile(rate=20, deadline=0.4)
+        lambda call, endpoint: "hang" if endpoint.node == "a" else "", LoadProfile(rate=20, timeout=0.4)
     )
     history = drive(load, tmp_path, 2.0)
     late = [op for op in history.ops if op.outcome == INFO]
     assert len(late) >= 3
     assert all(0.4 <= op.seconds <= 0.7 and op.node == "a" for op in late)
     assert {op.error for op in late} == {"no answer within 0.4 s: ConnectionResetError: reset"}
-    assert load.opened == load.profile.workers
+    assert load.opened < len(late)
 
 
 def test_blocked_worker_is_abandoned_and_replaced(tmp_path: Path) -> None:
     """If the worker returns later, it closes its session and records nothing."""
     release = CLOCK.threading.Event()
     load = FakeWorkload(
-        lambda call, endpoint: release.wait(30) if endpoint.node == "a" else None, LoadProfile(rate=20, deadline=0.4)
+        lambda call, endpoint: release.wait(30) if endpoint.node == "a" else None, LoadProfile(rate=20, timeout=0.4)
     )
     history = drive(load, tmp_path, 2.5)
     late = [op for op in history.ops if op.outcome == INFO]
@@ -242,7 +263,8 @@ def test_blocked_worker_is_abandoned_and_replaced(tmp_path: Path) -> None:
     assert all(0.4 <= op.seconds <= 1.2 and op.node == "a" for op in late)
     assert {op.error for op in late} == {"no answer within 0.4 s"}
     assert max(op.ended for op in history.ops if op.outcome == OK) > min(op.ended for op in late)
-    assert load.opened > load.profile.workers
+    assert load.opened > len(late)
+    assert not history.all(MISSED)
     release.set()
     deadline = CLOCK.monotonic() + 5
     while load.closed < load.opened and CLOCK.monotonic() < deadline:
@@ -253,15 +275,15 @@ def test_blocked_worker_is_abandoned_and_replaced(tmp_path: Path) -> None:
 def test_abandoned_pure_call_is_indeterminate(tmp_path: Path) -> None:
     """A blocked consumer may still acknowledge a message that is then missing from the history."""
     calls = (Call("read") for _ in itertools.count())
-    load = FakeWorkload(lambda call, endpoint: CLOCK.sleep(3), LoadProfile(rate=5, workers=1, deadline=0.2), calls)
+    load = FakeWorkload(lambda call, endpoint: CLOCK.sleep(3), LoadProfile(rate=5, workers=1, timeout=0.2), calls)
     history = drive(load, tmp_path, 0.9)
     assert outcomes(history) == {INFO}
 
 
-def test_stop_waits_for_operations_in_flight_until_their_deadline(tmp_path: Path) -> None:
+def test_stop_waits_for_operations_in_flight_until_their_timeout(tmp_path: Path) -> None:
     slow = FakeWorkload(lambda call, endpoint: CLOCK.sleep(0.6), LoadProfile(rate=10, workers=2))
     assert outcomes(drive(slow, tmp_path, 0.3)) == {OK}
-    stuck = FakeWorkload(lambda call, endpoint: CLOCK.sleep(20), LoadProfile(rate=10, workers=2, deadline=0.5))
+    stuck = FakeWorkload(lambda call, endpoint: CLOCK.sleep(20), LoadProfile(rate=10, workers=2, timeout=0.5))
     began = CLOCK.monotonic()
     assert outcomes(drive(stuck, tmp_path, 0.3)) == {INFO}
     assert CLOCK.monotonic() - began < 2
@@ -288,12 +310,59 @@ def test_backlog_is_dropped_after_a_stall(tmp_path: Path) -> None:
     began = CLOCK.monotonic()
     load = FakeWorkload(
         lambda call, endpoint: CLOCK.sleep(max(0.0, began + 2.0 - CLOCK.monotonic())),
-        LoadProfile(rate=50, workers=2, deadline=5),
+        LoadProfile(rate=50, workers=2, timeout=5),
     )
     history = drive(load, tmp_path, 3.0)
     # Without the two-second stall there would be 50 operations per second throughout.
     span = max(op.began for op in history.ops) - min(op.began for op in history.ops)
     assert 20 <= len(history.ops) <= 50 * (span - 1.0) + 5
+
+
+def test_operations_start_on_schedule_while_earlier_ones_hang(tmp_path: Path) -> None:
+    """The default number in flight must also cover the time from the timeout until an operation is abandoned."""
+    history = drive(FakeWorkload(lambda call, endpoint: CLOCK.sleep(20), LoadProfile(rate=4, timeout=2)), tmp_path, 5.9)
+    assert [op.began for op in history.ops] == pytest.approx([number / 4 for number in range(24)], abs=0.001)
+    assert outcomes(history) == {INFO}
+    assert not history.all(MISSED)
+
+
+def test_operations_that_cannot_start_are_recorded_as_missed(tmp_path: Path) -> None:
+    load = FakeWorkload(lambda call, endpoint: CLOCK.sleep(1.1), LoadProfile(rate=4, workers=2))
+    history = drive(load, tmp_path, 1.9)
+    assert [op.began for op in history.ops] == pytest.approx([0, 0.25, 1.25, 1.5], abs=0.001)
+    assert [mark.t for mark in history.all(MISSED)] == pytest.approx([0.5, 0.75, 1.0, 1.75], abs=0.001)
+    assert {mark.detail["workload"] for mark in history.all(MISSED)} == {load.name}
+    assert [op.value for op in history.ops] == [0, 1, 2, 3], "a missed operation takes no call from the workload"
+
+
+def test_a_late_result_does_not_free_a_second_slot(tmp_path: Path) -> None:
+    load = FakeWorkload(lambda call, endpoint: CLOCK.sleep(1.3), LoadProfile(rate=10, workers=1, timeout=0.2))
+    history = drive(load, tmp_path, 4)
+    assert len(history.ops) >= 4
+    assert all(earlier.ended <= later.began for earlier, later in itertools.pairwise(history.ops))
+
+
+def test_sessions_that_a_stall_needed_are_closed_afterwards(tmp_path: Path) -> None:
+    load = FakeWorkload(lambda call, endpoint: CLOCK.sleep(2 if call.value < 8 else 0.01), LoadProfile(rate=4))
+    with HistoryLog(tmp_path / "history.jsonl", {}) as log:
+        recorder = Recorder(log, load, ENDPOINTS)
+        recorder.start()
+        CLOCK.sleep(12)
+        still_open = load.opened - load.closed
+        recorder.stop()
+    assert load.opened >= 8
+    assert still_open == 1
+
+
+@pytest.mark.parametrize(
+    ("node", "is_front_end", "direct_to"), [("", True, {""}), ("a", True, {"a"}), ("", False, {"a", "b", "c"})]
+)
+def test_the_node_that_a_client_chose_itself_is_recorded(
+    tmp_path: Path, node: str, is_front_end: bool, direct_to: set[str]
+) -> None:
+    load = FakeWorkload(refuse("a"), LoadProfile(rate=20), itertools.repeat(Call("write", node=node)))
+    history = drive(load, tmp_path, 0.3, is_front_end=is_front_end)
+    assert {op.direct_to for op in history.ops} == direct_to
 
 
 def test_a_follower_learns_how_each_operation_ended(tmp_path: Path) -> None:
@@ -313,7 +382,7 @@ def test_workload_bug_is_recorded_as_a_harness_error(tmp_path: Path) -> None:
 
     history = drive(FakeWorkload(lambda call, endpoint: None, LoadProfile(rate=50, workers=1), calls()), tmp_path, 0.3)
     assert [mark.detail["message"] for mark in history.all(HARNESS_ERROR)] == [
-        "script: client 1 died: KeyError: 'gone'"
+        "script: a client died: KeyError: 'gone'"
     ]
 
 
@@ -340,7 +409,7 @@ def test_final_reads_are_retried_until_they_succeed(tmp_path: Path) -> None:
     assert [op.result for op in load.received] == [[1, "c"], [2, "c"], [3, "c"]]
 
 
-def test_a_final_read_that_hangs_ends_at_its_deadline(tmp_path: Path) -> None:
+def test_a_final_read_that_hangs_ends_at_its_timeout(tmp_path: Path) -> None:
     hung = []
 
     def handler(call: Call, endpoint: Endpoint) -> None:
@@ -348,7 +417,7 @@ def test_a_final_read_that_hangs_ends_at_its_deadline(tmp_path: Path) -> None:
             hung.append(True)
             CLOCK.sleep(20)
 
-    load = FakeWorkload(handler, LoadProfile(rate=1, deadline=0.3))
+    load = FakeWorkload(handler, LoadProfile(rate=1, timeout=0.3))
     load.finals = [Call("drain", 1)]
     began = CLOCK.monotonic()
     done, history = run_final_reads(load, tmp_path)

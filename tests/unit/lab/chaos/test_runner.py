@@ -14,6 +14,7 @@ import pytest
 from quorate.lab.chaos import runner
 from quorate.lab.cluster import health
 from quorate.lab.faults.base import Injected
+from quorate.lab.workloads.base import LoadProfile
 from quorate.lib.errors import Failed
 
 TIMEOUT = 400
@@ -67,7 +68,8 @@ def test_hosts_start_while_the_other_workloads_are_prepared() -> None:
     def workload(name: str, **methods: Any) -> Any:
         return SimpleNamespace(name=name, service=name, ops=Mock(), prepare=lambda _: both.wait(), **methods)
 
-    loads = [workload("rpc", hosts=lambda _: nullcontext(())), workload("sql")]
-    run = runner._Run(Mock(endpoints=lambda _: ()), Mock(), 1, Mock(), Mock(), Mock())
+    loads = [workload("rpc", hosts=lambda _: nullcontext(())), workload("galera")]
+    scenario = Mock(profiles={load.name: LoadProfile(rate=1) for load in loads})
+    run = runner._Run(Mock(endpoints=lambda _: ()), scenario, 1, Mock(), Mock(), Mock())
     with ExitStack() as hosts:
         assert [recorder.workload for recorder in run._prepare_all(loads, hosts)] == loads

@@ -48,13 +48,13 @@ def test_faults_and_workloads_follow_the_topology(topology: Path, database: list
     assert [scenario.name for scenario in selected] == [*kills, "smoke-power-off"]
     for scenario in selected:
         loads = adapt_to_topology(scenario, lab.topology).workloads
-        assert "sql-set" in loads
+        assert {"sql-set", "sql-proxy"} & set(loads)
         assert ("queue-mirrored" in loads) == scenario.name.endswith(("rabbitmq", "power-off"))
 
 
 def test_a_saturated_host_excuses_a_timeout_but_not_a_lost_row() -> None:
     api, rows = (HistoryBuilder(name).warm().fault() for name in ("ping-nova-api", "sql-set"))
-    api.op(FAIL, "ping")
+    api.op(FAIL, "ping").ok("ping")
     rows.op(OK, "insert", 7)
     for node in ("n1", "n2", "n3"):
         rows.op(OK, "read", [0, 100], result=[], node=node, final=True)
@@ -79,7 +79,7 @@ def test_api_requests_that_start_after_a_kill_must_succeed(
     scenario: str, workload: str, outcome: str, started: float, expected: str
 ) -> None:
     builder = HistoryBuilder(workload).warm().mark(FAULT, at=2.0).mark(INJECTED, at=2.1, nodes=["n1"])
-    builder.op(outcome, "ping", at=started, took=0.3)
+    builder.op(outcome, "ping", at=started, took=0.3).ok("ping", at=3.0)
     assert verdicts(scenario, builder)[f"availability of {workload}"] == expected
 
 

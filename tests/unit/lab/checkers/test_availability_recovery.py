@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.checkers.availability import Availability
+from quorate.lab.checkers.availability import FAILOVER_TIME, Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.checkers.recovery import Recovery
 from quorate.lab.history import FAULT, GAVE_UP, HARNESS_ERROR, HEALED, HEALING, INJECTED, RECOVERED
@@ -35,54 +35,45 @@ def test_nothing_failed() -> None:
     verdict = available(steady())
     assert (verdict.value, verdict.offending) == (VALID, ())
     metrics = verdict.metrics
-    assert (metrics["operations"], metrics["failed"], metrics["downtime (s)"]) == (200, 0, 0.0)
-    assert metrics["longest gap (s)"] == pytest.approx(0.1)
+    assert (metrics["operations"], metrics["failed"], metrics[FAILOVER_TIME]) == (200, 0, 0.0)
     assert metrics["rate (/s)"] == pytest.approx(10, rel=0.02)
     assert (metrics["ok before"], metrics["ok during"], metrics["ok after"]) == (50, 70, 80)
 
 
-def test_downtime_is_from_the_first_error_to_the_last() -> None:
+def test_failures_are_counted_by_kind_and_node() -> None:
     builder = without(steady(), 5.1, 8.0).fail("get", at=5.1, took=0.05, node="n1")
     builder.info("get", at=5.15, took=1.0, node="n2").ok("get", at=6.5).fail("get", at=7.5, took=0.25, node="n1")
     verdict = available(builder)
     metrics = verdict.metrics
     assert (verdict.value, metrics["failed"], metrics["indeterminate"]) == (VALID, 3, 1)
-    assert metrics["downtime (s)"] == pytest.approx(2.65)
+    assert metrics[FAILOVER_TIME] == pytest.approx(2.9)
     assert (metrics["failed in flight"], metrics["failed late"]) == (2, 1)
     assert (metrics["failed at n1"], metrics["failed at n2"]) == (2, 1)
-    # Without a success: from 5.02 to 6.51, from there to 8.02.
-    assert metrics["longest gap (s)"] == pytest.approx(1.51)
-    assert metrics["longest gap from fault (s)"] == pytest.approx(1.51)
-    # Late failures are quoted in preference to those in flight.
-    assert [text.split(" at ")[1] for text in verdict.offending] == ["n1, 7.500-7.750 s: fail"]
+    assert len(verdict.offending) == 3
+    assert verdict.offending[-1].endswith("at n1, 7.500-7.750 s: fail")
 
 
 def test_a_failure_that_overlaps_the_fault_counts_and_one_before_it_does_not() -> None:
     builder = steady().fail("get", at=1.0).fail("get", at=4.9, took=0.2)
     metrics = available(builder).metrics
     assert (metrics["failed"], metrics["failed before the fault"]) == (1, 1)
-    assert metrics["downtime (s)"] == pytest.approx(0.2)
+    assert metrics["bad"] == 1
 
 
-def test_gap_before_the_fault_is_ignored() -> None:
-    assert available(without(steady(), 1.0, 3.0)).metrics["longest gap (s)"] == pytest.approx(0.1)
-
-
-def test_gap_may_start_before_the_fault_and_last_until_the_end() -> None:
-    metrics = available(without(steady(), 4.9, 9.0)).metrics
-    assert metrics["longest gap (s)"] == pytest.approx(4.2)
+def test_requests_that_fail_until_the_end_have_no_failover_time() -> None:
     dead = without(steady(), 5.0, 99)
     for tick in range(50, 200):
         dead.fail("get", at=tick / 10, took=0.01)
     metrics = available(dead).metrics
-    assert metrics["longest gap (s)"] == pytest.approx(19.9 - 4.92)
-    assert metrics["downtime (s)"] == pytest.approx(14.91)
+    assert metrics[FAILOVER_TIME] is None
     assert (metrics["ok during"], metrics["ok after"]) == (0, 0)
     assert "p50 during (s)" not in metrics
 
 
-def test_operation_that_hangs_after_the_load_adds_no_gap() -> None:
-    assert available(steady().info("get", at=19.95, took=10.0)).metrics["longest gap (s)"] == pytest.approx(0.1)
+def test_last_operation_that_hangs_is_a_stray_error() -> None:
+    verdict = available(steady().info("get", at=19.95, took=10.0), max_failover=1)
+    assert verdict.value == VALID
+    assert verdict.metrics["stray"] == 1
 
 
 def test_latencies_are_those_of_successes_in_their_phase() -> None:
@@ -111,17 +102,18 @@ def test_final_reads_are_ignored() -> None:
     builder = steady().ok("get", at=60.0, final=True).fail("get", at=61.0, final=True)
     metrics = available(builder).metrics
     assert (metrics["operations"], metrics["failed"]) == (200, 0)
-    assert metrics["longest gap (s)"] == pytest.approx(0.1)
+    assert metrics["bad"] == 0
 
 
 def test_limits() -> None:
     builder = without(steady(), 6.0, 8.0).fail("get", at=6.0).fail("get", at=7.0)
-    assert available(builder, max_gap=2.2, max_failed=2).value == VALID
-    verdict = available(builder, max_gap=2.0)
-    assert (verdict.value, "longest gap is above 2 s" in verdict.message) == (INVALID, True)
+    assert available(builder, max_failover=2.9, max_failed=2).value == VALID
+    verdict = available(builder, max_failover=2.0)
+    assert verdict.value == INVALID
+    assert "the failover time of 2.8 s is above the limit of 2 s" in verdict.message
     verdict = available(builder, max_failed=1)
     assert (verdict.value, "more than 1 operations failed" in verdict.message) == (INVALID, True)
-    assert available(steady(), max_gap=0.2, max_failed=0).value == VALID
+    assert available(steady(), max_failover=0.2, max_failed=0).value == VALID
 
 
 def test_too_little_traffic() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.lab import workloads
 from quorate.lab.chaos import runner, scenarios
-from quorate.lab.chaos.scenario import NODE_CLIENTS, with_limits
+from quorate.lab.checkers.availability import FAILOVER_TIME
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.checkers.rpc import RpcChecker
 from quorate.lab.history import HEALING
@@ -34,18 +34,10 @@ def test_clients_must_return_in_time_and_before_the_healing(outage: int, hold: i
 def test_working_host_does_not_hide_a_stranded_one(workload: str, stranded: str, value: str) -> None:
     history = HistoryBuilder(workload).warm().fault()
     for _ in range(20):
-        history.ok("exchange", node="hv1").info("exchange", node=stranded).wait(1)
+        history.ok("exchange", node="hv1").info("exchange", node=stranded, direct_to=stranded).wait(1)
     verdict = availability(history.mark(HEALING))
     assert verdict.value == value
-    assert (verdict.metrics["longest gap (s)"] > 19) == (stranded == "hv2")
-
-
-@pytest.mark.parametrize("name", ["power-off", "pull-plug", "pause", "partition-inbound", "kill-pacemakerd"])
-def test_node_fault_has_api_and_rpc_clients_and_outlasts_its_limit(name: str) -> None:
-    scenario = with_limits(scenarios.find(name), max_gap=40)
-    assert set(NODE_CLIENTS) <= set(scenario.workloads)
-    assert scenario.max_gap == 40
-    assert scenario.hold > 40
+    assert (verdict.metrics[FAILOVER_TIME] is None) == (stranded == "hv2")
 
 
 @pytest.mark.parametrize(
@@ -66,17 +58,9 @@ def test_confirmed_casts_and_later_fanouts_must_arrive(received: object, value: 
     assert RpcChecker("rpc").check(history.history).value == value
 
 
-@pytest.mark.parametrize(
-    ("name", "outage", "value"),
-    [
-        ("disk-full-rabbitmq", 30, VALID),
-        ("disk-full-galera", 30, INVALID),
-        ("partition-isolate-tcp-25672", 19, VALID),
-        ("partition-isolate-tcp-25672", 30, INVALID),
-        ("partition-isolate-tcp-4567", 19, INVALID),
-    ],
-)
-def test_limits_allow_for_rabbitmqs_alarm_and_net_tick(name: str, outage: int, value: str) -> None:
+@pytest.mark.parametrize(("outage", "value"), [(10, VALID), (19, INVALID)])
+@pytest.mark.parametrize("name", ["disk-full-rabbitmq", "disk-full-galera", "partition-isolate-tcp-25672"])
+def test_rabbitmqs_alarm_and_net_tick_are_no_excuse(name: str, outage: int, value: str) -> None:
     history = HistoryBuilder("keystone").warm().fault()
     for second in range(30):
         (history.fail if second < outage else history.ok)("issue").wait(1)

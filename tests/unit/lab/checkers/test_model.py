@@ -463,8 +463,6 @@ def test_availability_counts_failures(seed: int) -> None:
     metrics = strict.check(builder.history).metrics
     assert_valid(strict, builder)
     assert metrics["failed"] == len(failed)
-    first, last = min(op.began for op in failed), max(op.ended for op in failed)
-    assert abs(metrics["downtime (s)"] - (last - first)) < 0.001
     assert sum(metrics[f"ok {phase}"] for phase in ("before", "during", "after")) == len(builder.ops) - len(failed)
     alter(builder, pick(rng, [op for op in builder.ops if op.outcome == OK and op.began > fault.t]), outcome=FAIL)
     assert_invalid(strict, builder)

@@ -129,7 +129,8 @@ def test_debian_13_defaults_to_quorum_queues() -> None:
 def test_quorum_topology_drops_the_mirrored_queue_workload() -> None:
     (scenario,) = scenarios.select(["kill-rabbitmq"])
     assert adapt_to_topology(scenario, layout.read_topology(paths.DEFAULT_TOPOLOGY)) is scenario
-    assert adapt_to_topology(scenario, layout.read_topology(paths.QUORUM_TOPOLOGY)).workloads == ("queue-quorum", "rpc")
+    adapted = adapt_to_topology(scenario, layout.read_topology(paths.QUORUM_TOPOLOGY))
+    assert set(scenario.workloads) - set(adapted.workloads) == {"queue-mirrored"}
 
 
 @pytest.mark.parametrize(("path", "standard"), [(paths.DEFAULT_TOPOLOGY, "ocf"), (paths.HEARTBEAT_TOPOLOGY, "systemd")])

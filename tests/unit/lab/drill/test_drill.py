@@ -91,7 +91,7 @@ class Remote(FakeRemote):
         return [endpoint]
 
 
-def real(cib: str = FOREIGN, *, cloud: bool = True) -> tuple[RealCluster, Remote]:
+def real(cib: str = FOREIGN, *, cloud: bool = True, cmap: str = CMAP) -> tuple[RealCluster, Remote]:
     """A healthy cluster without OpenStack's configuration files, on which every process exists."""
 
     def python(call: Call) -> str:
@@ -100,7 +100,7 @@ def real(cib: str = FOREIGN, *, cloud: bool = True) -> tuple[RealCluster, Remote
     remote: Any = Remote(default="")
     clones = discovery.clones_on_all_nodes(view(cib))
     status = crm_mon_xml(NODES, [(clone, node) for clone in clones for node in NODES])
-    remote.on("cibadmin", cib).on("corosync-cmapctl", CMAP).on("/usr/bin/python3", python)
+    remote.on("cibadmin", cib).on("corosync-cmapctl", cmap).on("/usr/bin/python3", python)
     remote.on("crm_mon", status.replace('id="ms_db" role="Started"', 'id="p_db" role="Promoted"'))
     remote.on("rabbitmqctl version", "4.0.5\n").on("mariadb", "3306\tNULL\n")
     cluster = RealCluster(
@@ -164,7 +164,8 @@ def select(
 def test_the_default_drill_leaves_out_power_faults_and_absent_services() -> None:
     runs, skipped = select(["drill"])
     assert list(runs) == ["kill-keystone", "kill-rabbitmq", "kill-galera", "hang-keystone"]
-    assert (runs["kill-keystone"], runs["kill-rabbitmq"]) == (("keystone", "nova-api"), ("queue-quorum",))
+    assert runs["kill-keystone"] == ("keystone", "nova-api", "ping-keystone", "sql-set")
+    assert runs["kill-rabbitmq"] == ("queue-quorum", "ping-keystone", "nova-api", "sql-set")
     assert [name for name, reason in skipped.items() if plan.POWER in reason] == ["power-off", "partition-isolate"]
     assert select(["drill"], plan.POWER)[0].keys() - runs.keys() == {"power-off", "partition-isolate"}
 
@@ -181,6 +182,57 @@ def test_no_option_allows_damage_or_faults_that_cannot_be_undone() -> None:
     runs, skipped = select(names, plan.POWER, plan.OUTAGE)
     assert runs == {}
     assert skipped["pause"] == NEEDS_MACHINES
+
+
+def test_an_api_is_not_killed_if_no_client_would_notice() -> None:
+    runs, skipped = select(["kill-keystone", "hang-keystone"], cluster=real(cloud=False)[0])
+    assert runs == {}
+    assert "without --clouds" in skipped["kill-keystone"]
+
+
+def test_only_the_sick_faults_that_a_timer_can_undo_are_offered() -> None:
+    offered = ["disk-alarm-on-other", "memory-alarm-on-other", "locked-table-on-other"]
+    runs, skipped = select(["sick"], plan.POWER, plan.OUTAGE)
+    assert list(runs) == offered
+    assert set(skipped.values()) == {NEEDS_MACHINES}
+    runs, skipped = select(["sick"], plan.POWER)
+    assert runs == {}
+    assert [name for name, reason in skipped.items() if plan.OUTAGE in reason] == offered
+
+
+def test_a_standby_needs_no_option() -> None:
+    assert list(select(["standby-on-holder"])[0]) == ["standby-on-holder"]
+
+
+def cmap_with_links(*prefixes: str) -> str:
+    """Return Corosync's keys for nodes that have one link for each of *prefixes*, which lack the host part."""
+    lines = []
+    for index, node_id in enumerate((1, 3, 5)):
+        addresses = list(enumerate(f"{prefix}1{node_id}" for prefix in prefixes))
+        lines += [f"nodelist.node.{index}.ring{link}_addr (str) = {address}\n" for link, address in addresses]
+        links = "".join(f"r({link}) ip({address}) " for link, address in addresses)
+        lines.append(f"runtime.members.{node_id}.ip (str) = {links}\n")
+    return "".join(lines)
+
+
+def test_the_second_link_is_found_and_can_be_cut() -> None:
+    cmap = cmap_with_links("172.30.77.", "172.28.77.")
+    assert "runtime.members.1.ip (str) = r(0) ip(172.30.77.11) r(1) ip(172.28.77.11) \n" in cmap
+    cluster, _ = real(cmap=cmap)
+    assert [node.address for node in cluster.topology.nodes] == ["172.30.77.11", "172.30.77.13", "172.30.77.15"]
+    assert [node.ring1_address for node in cluster.topology.nodes] == ["172.28.77.11", "172.28.77.13", "172.28.77.15"]
+    assert select(["partition-isolate"], plan.POWER, cluster=cluster)[1] == {}
+
+
+@pytest.mark.parametrize("further", [("fd00::",), ("172.28.77.", "172.27.77.")], ids=["ipv6", "third-link"])
+def test_a_partition_that_would_miss_a_link_is_skipped(further: tuple[str, ...]) -> None:
+    cluster, _ = real(cmap=cmap_with_links("172.30.77.", *further))
+    assert "first two links" in select(["partition-isolate"], plan.POWER, cluster=cluster)[1]["partition-isolate"]
+
+
+def test_a_second_link_on_ipv6_does_not_reach_iptables() -> None:
+    cluster, _ = real(cmap=cmap_with_links("172.30.77.", "fd00::"))
+    assert [node.ring1_address for node in cluster.topology.nodes] == ["", "", ""]
 
 
 def test_a_scenario_is_skipped_if_the_cluster_lacks_what_it_needs() -> None:
@@ -448,7 +500,7 @@ def test_closing_a_timer_acts_at_once_and_cancelling_does_not(here: FakeRemote, 
     [
         ("smoke", 3, "the lab needs the Python package docker"),
         ("--host n1 --ssh false", 1, "cannot log in"),
-        ("--host n1 --max-gap nan", 2, "--max-gap must be a number"),
+        ("--host n1 --max-failover nan", 2, "--max-failover must be a number"),
         pytest.param("smoke --allow-power", 2, "--allow-power needs --host", marks=pytest.mark.slow),
         pytest.param("--host n1 --db ndb", 2, "--db applies only to the lab", marks=pytest.mark.slow),
     ],

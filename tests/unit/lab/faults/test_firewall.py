@@ -4,18 +4,33 @@ from __future__ import annotations
 
 from itertools import permutations
 
+import pytest
+
+from quorate.lab import layout, paths
 from quorate.lab.faults import firewall
 from quorate.lab.faults.firewall import Drops, Port, dropped_packets, install_script
 from quorate.lab.faults.partitions import all_pairs, isolate
+from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.remote import FakeRemote
 
 NODES = ("n1", "n2", "n3")
-ADDRESSES = {"n1": "10.0.0.11", "n2": "10.0.0.12", "n3": "10.0.0.13"}
+ADDRESSES = {"n1": ["10.0.0.11"], "n2": ["10.0.0.12"], "n3": ["10.0.0.13"]}
 
 
 def test_packets_are_dropped_on_the_receiving_node() -> None:
     drops = Drops(frozenset({("n1", "n2")}))
     assert drops.rules("n2", ADDRESSES) == ("-A QUORATE-CHAOS -s 10.0.0.11/32 -j DROP",)
     assert drops.rules("n1", ADDRESSES) == drops.rules("n3", ADDRESSES) == ()
+
+
+def test_a_partition_cuts_both_links_of_corosync(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(firewall.PacketFilter, "_verify", lambda _: "")
+    remote = FakeRemote(default="")
+    cluster = fake_cluster(remote, topology=layout.read_topology(paths.LAB / "topologies" / "vip.yaml"))
+    with firewall.dropping(cluster, Drops(frozenset({("n1", "n2")}))):
+        scripts = {call.node: call.stdin for call in remote.calls}
+    rules = ("-A QUORATE-CHAOS -s 172.30.77.11/32 -j DROP", "-A QUORATE-CHAOS -s 172.28.77.11/32 -j DROP")
+    assert scripts == {"n2": install_script(rules).encode()}
 
 
 def test_every_pair_has_its_rule() -> None:

@@ -46,12 +46,12 @@ def test_metrics_have_both_values_and_a_ratio(comparison: Comparison) -> None:
     assert (recovery.a, recovery.b, recovery.ratio, recovery.trend) == (14.3, 28.6, 2.0, 1)
     assert (kill.metric("lost").a, kill.metric("lost").b) == (0, 12)
     assert {metric.trend for metric in power.metrics} == {0}
-    assert [metric.name for metric in kill.metrics][7:13] == [
+    assert [metric.name for metric in kill.metrics][8:14] == [
         f"keystone: {name}"
-        for name in ("errors", "first to last error", "longest gap", "p95 before", "p95 during", "p99 during")
+        for name in ("failover time", "return time", "bad requests", "p95 before", "p95 during", "p99 during")
     ]
-    gaps = [metric.a for metric in kill.metrics if metric.name.endswith(": longest gap") and metric.a is not None]
-    assert kill.longest_gap.a == max(gaps)
+    times = [metric.a for metric in kill.metrics if metric.name.endswith(": failover time") and metric.a is not None]
+    assert kill.failover_time.a == max(times)
     assert kill.metric("no such metric").a is None
 
 
@@ -123,8 +123,9 @@ def test_error_names_the_invalid_report(tmp_path: Path, which: int) -> None:
     for text, message in (
         (None, "bad: not a report directory: report.json is missing"),
         ("{", "bad/report.json:1: not JSON: "),
-        ('{"format": 99}', "bad/report.json: format 99 is newer than this version of quorate, which reads up to 1"),
-        ('{"format": 1}', "bad/report.json: Object missing required field `header`"),
+        ('{"format": 99}', "bad/report.json: format 99 is newer than this version of quorate, which reads up to 2"),
+        ('{"format": 1}', "bad/report.json: format 1 has no failover times. Run the scenarios again"),
+        ('{"format": 2}', "bad/report.json: Object missing required field `header`"),
     ):
         if text is not None:
             (tmp_path / "bad" / "report.json").write_text(text)
@@ -148,7 +149,8 @@ def printed(show: object, width: int = 110) -> str:
 def test_the_comparison_on_a_terminal(comparison: Comparison) -> None:
     text = printed(lambda console: chaos_report.print_comparison(console, comparison))
     (line,) = (line for line in text.splitlines() if line.split()[:1] == ["kill-galera"])
-    assert line.split()[1:9] == ["\u2713", "valid", "\u2717", "invalid", "14.3", "s", "28.6", "s"]
+    assert line.split()[1:5] == ["\u2713", "valid", "\u2717", "invalid"]
+    assert "14.3 s 28.6 s" in " ".join(line.split())
     assert "(ocf:heartbeat; " in text
     assert "only in A: only-in-a" in text
 
@@ -162,7 +164,7 @@ def test_summary_explains_unexpected_verdicts(tmp_path: Path) -> None:
     assert "48.7" in lines["power-off"] or "power-off:" in lines
     assert "power-off: queue-quorum is invalid: 12 acknowledged messages lost" in text
     assert "power-off: [bold]unhealthy[/bold]" in text
-    assert text.splitlines()[-1] == "2 scenarios: 1 valid and 1 invalid; 1 not as expected."
+    assert text.splitlines()[-1] == "2 scenarios: 1 valid and 1 invalid; 1 did not pass."
     assert "\u2026" not in text
 
 

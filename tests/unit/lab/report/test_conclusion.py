@@ -33,9 +33,9 @@ def failed(entry: Entry, verdict: Verdict) -> Entry:
 @pytest.mark.parametrize(
     ("limits", "invalid"),
     [
-        ({"max_gap": None}, set()),
-        ({"max_gap": 60, "max_failed": 1000, "max_recovery": 60}, set()),
-        ({"max_gap": 3}, {"availability of sql-set"}),
+        ({"max_failover": None}, set()),
+        ({"max_failover": 60, "max_failed": 1000, "max_recovery": 60}, set()),
+        ({"max_failover": 3}, {"availability of sql-set"}),
         ({"max_failed": 0}, {"availability of sql-set"}),
         ({"max_recovery": 5}, {"recovery"}),
     ],
@@ -48,7 +48,7 @@ def test_limits_decide_the_verdict(limits: dict[str, float | None], invalid: set
 
 def test_a_limit_does_not_relax_a_scenario() -> None:
     strict = scenarios.find("hang-galera-without-outage")
-    assert [with_limits(strict, max_gap=limit).max_gap for limit in (1, 99)] == [1, strict.max_gap]
+    assert [with_limits(strict, max_failover=limit).max_failover for limit in (1, 99)] == [1, strict.max_failover]
 
 
 def test_only_a_complete_run_without_weak_points_passes(entry: Entry) -> None:

@@ -63,7 +63,7 @@ def test_page_is_well_formed_and_has_every_scenario(hostile: str) -> None:
     targets = {str(each.get("id")) for each in tree.iter() if each.get("id")}
     links = [str(link.get("href")) for link in tree.iter("a")]
     assert {link[1:] for link in links if link.startswith("#")} <= targets
-    assert len(tree.findall(".//figure")) == 2
+    assert len(tree.findall(".//section//figure")) == 2
 
 
 def test_recorded_text_is_escaped(hostile: str) -> None:
@@ -165,7 +165,7 @@ def test_the_axis_counts_from_the_fault_and_leaves_the_warm_up_out(tmp_path: Pat
 
 
 def test_timeline_has_a_lane_per_workload_and_a_track_per_node(tmp_path: Path) -> None:
-    (tree,) = parsed(page(tmp_path, runs.outcome(POWER, tmp_path))).find_class("timeline")
+    (tree,) = parsed(page(tmp_path, runs.outcome(POWER, tmp_path))).find(".//section").find_class("timeline")
     names = [text.text for text in tree.iter("text") if text.get("class") == "name"]
     assert names == [*runs.LOADS, *runs.NODES]
     phases = " ".join(text.text or "" for text in tree.iter("text") if text.get("class") == "phase")

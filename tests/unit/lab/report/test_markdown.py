@@ -33,26 +33,29 @@ def test_a_row_for_each_scenario(tmp_path: Path) -> None:
     assert head == [
         "scenario",
         "verdict",
-        "errors / requests",
-        "longest time without a success",
+        "failover time",
+        "limit",
+        "return time",
+        "bad / requests",
         "all recovered (s)",
         "lost / duplicated",
     ]
-    assert rule == ["---", "---", "--:", "--:", "--:", "--:"]
-    errors, requests = sum(load.errors for load in power.workloads), sum(load.requests for load in power.workloads)
-    gap = max(load.gap for load in power.workloads)
-    assert errors > 0
+    assert rule == ["---", "---", *["--:"] * 6]
+    bad, requests = sum(load.bad for load in power.workloads), sum(load.judged for load in power.workloads)
+    assert bad > 0
     assert table[1] == [
         "power-off",
         "valid",
-        f"{errors:,} / {requests:,}",
-        f"{gap:.2f} s (queue-quorum)",
+        f"{power.failover_time:.1f} s (queue-quorum)",
+        "\u2013",
+        f"{power.return_time:.1f} s",
+        f"{bad:,} / {requests:,}",
         "48.7",
         "0 / 1",
     ]
     assert [row[0] for row in table] == ["kill-galera", "power-off", "lost"]
     assert table[2][1] == "**invalid** (valid was expected)"
-    assert table[2][4:] == ["\u2013", "12 / 4"]
+    assert table[2][6:] == ["\u2013", "12 / 4"]
 
 
 def test_header_describes_the_environment_on_one_line() -> None:
@@ -82,7 +85,7 @@ def test_a_run_without_clients_has_a_row(tmp_path: Path) -> None:
         value=UNKNOWN,
     )
     (*_, row) = rows(markdown(Report(runs.HEADER, (no_clients,))))
-    assert row[2:] == ["\u2013", "\u2013", "\u2013", "\u2013 / \u2013"]
+    assert row[2:] == [*["\u2013"] * 5, "\u2013 / \u2013"]
 
 
 def test_recorded_text_is_escaped(tmp_path: Path) -> None:

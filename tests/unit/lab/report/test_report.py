@@ -53,7 +53,7 @@ def test_entry_has_the_metrics_of_the_checkers(tmp_path: Path) -> None:
     workloads = {load.workload: load for load in entry.workloads}
     assert tuple(workloads) == tuple(runs.LOADS)
     assert workloads["dashboard"].errors == 0
-    assert workloads["queue-quorum"].gap == pytest.approx(7.4, abs=0.6)
+    assert workloads["queue-quorum"].failover_time == pytest.approx(7.4, abs=0.6)
     assert len(entry.events) == len(runs.POWER.events)
 
 
@@ -118,8 +118,13 @@ def test_broken_json(tmp_path: Path) -> None:
 
 
 def test_a_newer_format(tmp_path: Path) -> None:
-    message = read_error(tmp_path, '{"format": 2, "anything": "else"}')
-    assert message == "report.json: format 2 is newer than this version of quorate, which reads up to 1"
+    message = read_error(tmp_path, '{"format": 3, "anything": "else"}')
+    assert message == "report.json: format 3 is newer than this version of quorate, which reads up to 2"
+
+
+def test_an_older_format_is_refused_with_advice(tmp_path: Path) -> None:
+    message = read_error(tmp_path, '{"format": 1, "anything": "else"}')
+    assert message.startswith("report.json: format 1 has no failover times. Run the scenarios again")
 
 
 @pytest.mark.parametrize(
@@ -132,7 +137,7 @@ def test_a_newer_format(tmp_path: Path) -> None:
         (("entries", 1, "value"), "fine", "A verdict must be valid, invalid or unknown, got 'fine'", "entries[1]"),
         (("entries", 0, "marks", "fault"), "x", "Expected `float`", "entries[0].marks[...]"),
         (("entries", 0, "all_recovered_s"), float("inf"), "Expected `float", "entries[0].all_recovered_s"),
-        (("entries", 0, "workloads", 2, "gap"), [], "Expected `float`", "entries[0].workloads[2].gap"),
+        (("entries", 0, "workloads", 2, "bad"), [], "Expected `int`", "entries[0].workloads[2].bad"),
         (("entries", 0, "workloads", 2, "during", "p95"), "", "Expected `float", "entries[0].workloads[2].during.p95"),
         (("entries", 0, "verdicts", 0, "offending"), [1], "Expected `str`", "entries[0].verdicts[0].offending[0]"),
         (("entries", 0, "folder"), "../..", "`folder` must be inside the report directory", "entries[0]"),
@@ -176,7 +181,7 @@ def test_errors_before_the_fault_are_counted_separately() -> None:
     load = metrics.workload_stats(History({}, tuple(ops), (Mark(FAULT, 3.0, 3.0),)), "sql-set")
     assert (load.requests, load.failed_before_fault, load.failed, load.unknown, load.errors) == (31, 1, 0, 1, 1)
     assert (load.before.ok, load.during.ok) == (29, 0)
-    assert load.downtime == pytest.approx(0.85)
+    assert (load.judged, load.bad, load.failover_s) == (1, 1, None)
 
 
 def test_empty_history_has_empty_metrics() -> None:

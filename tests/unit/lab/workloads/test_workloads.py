@@ -48,10 +48,16 @@ def test_make_creates_a_new_instance_of_each_workload() -> None:
         assert load is not workloads.make(name)
         assert load.description
         assert load.service in {service.name for service in SERVICES}
-        # openstacksdk enforces the deadline itself.
+        # openstacksdk enforces the timeout itself.
         if name not in SERVER_WORKLOADS:
-            assert 0 < load.profile.deadline <= 10
+            assert 0 < load.profile.timeout <= 10
             assert isinstance(load.open(), Interruptible)
+
+
+@pytest.mark.parametrize("name", sorted(workloads.PER_NODE))
+def test_a_hung_client_machine_cannot_hold_up_the_others(name: str) -> None:
+    profile = workloads.make(name).profile
+    assert profile.max_in_flight > profile.rate * profile.timeout
 
 
 def test_unknown_workload_is_rejected() -> None:
@@ -215,14 +221,14 @@ def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
 
 @pytest.mark.parametrize("drip", [pytest.param(False, marks=pytest.mark.slow), True], ids=["silent", "dripping"])
 @pytest.mark.parametrize("name", NAMES)
-def test_operations_end_at_their_deadline_and_leak_no_threads(
+def test_operations_end_at_their_timeout_and_leak_no_threads(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, drip: bool
 ) -> None:
     with server(PARTIAL_RESPONSES[protocol(workloads.make(name))], drip) as port:
         load = prepared(name, port, monkeypatch)
         with HistoryLog(tmp_path / "history.jsonl", {}) as log:
             recorder = Recorder(
-                log, load, [Endpoint("here", "127.0.0.1")], LoadProfile(rate=20, workers=2, deadline=0.3)
+                log, load, [Endpoint("here", "127.0.0.1")], LoadProfile(rate=20, workers=2, timeout=0.3)
             )
             recorder.start()
             time.sleep(0.5)

@@ -1,0 +1,12 @@
+"""The scenarios that are known to miss their limit with Quorate's own agents.
+
+An entry changes only how a failure is shown. The scenario keeps its limit and its verdict, and the run does not pass.
+Lost data, or a cluster that does not recover, is never a known failure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+KNOWN_FAILURES: Mapping[str, str] = {}
+"""What the clients see, by the scenario's name."""
