@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from quorate.lab.checkers import failover
@@ -90,7 +90,9 @@ class Availability:
             **_latencies(_phases(history, ops, fault.t)),
             **_per_node(failed),
         }
-        counts = f"{len(bad)} of {len(judged)} requests since the fault were bad, {strays} of them stray"
+        counts = f"{len(bad)} of {len(judged)} requests since the fault were bad"
+        if strays:
+            counts += f", {strays} of them stray"
         offending = quote([request.op for request in bad if request.op] or late or failed)
         observed = ops[-1].began - period.start
         # An interrupted run ends its load at any time.
@@ -125,16 +127,19 @@ class Availability:
         limit = self.max_failover
         if limit is None:
             return
-        for client, seconds in failover_times.items():
-            where = f" on {client}" if client else ""
-            if math.isinf(seconds):
-                yield f"no failover{where}: the requests did not become good again while the fault lasted"
-            elif seconds > limit:
-                yield f"the failover time{where} of {seconds:.1f} s is above the limit of {limit:g} s"
+        if never := [client for client, seconds in failover_times.items() if math.isinf(seconds)]:
+            yield f"no failover{_on(never)}: the requests did not become good again while the fault lasted"
+        if slow := {client: seconds for client, seconds in failover_times.items() if limit < seconds < math.inf}:
+            yield f"the failover time{_on(slow)} of {max(slow.values()):.1f} s is above the limit of {limit:g} s"
         if math.isinf(return_time):
             yield "the requests were still bad at the end of the run"
         elif return_time > limit:
             yield f"the return time of {return_time:.1f} s is above the limit of {limit:g} s"
+
+
+def _on(clients: Iterable[str]) -> str:
+    machines = ", ".join(filter(None, clients))
+    return f" on {machines}" if machines else ""
 
 
 def _rounded(seconds: float) -> float | None:

@@ -49,25 +49,34 @@ def node_in_role(cluster: ClusterUnderTest, role: Role) -> str:
 
 
 def vacate_one_node(cluster: ClusterUnderTest) -> None:
-    """Move the address to the writer if otherwise every node has a role. Raises Failed.
+    """Move the floating addresses away from a node that is neither the writer nor the DC. Raises Failed.
 
     This interrupts the clients for a moment, so it leaves a real cluster alone.
     """
+    if not cluster.disposable:
+        return
     taken = _taken_roles(cluster)
-    if not cluster.disposable or set(cluster.nodes) - set(taken.values()):
-        return
     writer = taken[Role.WRITER]
-    if taken[Role.HOLDER] == writer:
+    candidates = [node for node in reversed(cluster.nodes) if node not in (writer, taken[Role.DC])]
+    if not candidates:
         return
-    resource = next(
-        resource.name
-        for resource in cluster.topology.resources
-        if any(("ip", cluster.client_address) in primitive.parameters for primitive in resource.primitives)
-    )
+    node = min(candidates, key=lambda candidate: candidate == taken[Role.HOLDER])
+    for resource in cluster.topology.resources:
+        address = dict(resource.primitives[0].parameters).get("ip", "")
+        # A round-robin address would only return to its own node.
+        is_virtual_ip = address in dict(cluster.topology.frontend.addresses).values() and not resource.fails_back
+        if is_virtual_ip and node in _holders(cluster, address):
+            _move(cluster, resource.name, address, destination=writer)
+
+
+def _move(cluster: ClusterUnderTest, resource: str, address: str, *, destination: str) -> None:
+    def problems() -> tuple[str, ...]:
+        return () if _holders(cluster, address) == [destination] else (f"{resource} has not moved to {destination}",)
+
     command = ["crm_resource", "--resource", resource]
-    with healed_by(lambda: cluster.exec(writer, [*command, "--clear"])):
-        cluster.exec(writer, [*command, "--move", "--node", writer])
-        cluster.wait_for(lambda: () if _holders(cluster) == [writer] else (f"{resource} has not moved",), _MOVE_TIMEOUT)
+    with healed_by(lambda: cluster.exec(destination, [*command, "--clear"])):
+        cluster.exec(destination, [*command, "--move", "--node", destination])
+        cluster.wait_for(problems, _MOVE_TIMEOUT)
 
 
 def _taken_roles(cluster: ClusterUnderTest) -> Mapping[Role, str]:
@@ -78,13 +87,13 @@ def _taken_roles(cluster: ClusterUnderTest) -> Mapping[Role, str]:
 def _holder(cluster: ClusterUnderTest) -> str:
     if not cluster.client_address:
         return cluster.writer()
-    holders = _holders(cluster)
+    holders = _holders(cluster, cluster.client_address)
     if len(holders) != 1:
         raise Failed(f"{len(holders)} nodes have the address {cluster.client_address}, instead of one")
     return holders[0]
 
 
-def _holders(cluster: ClusterUnderTest) -> list[str]:
-    argv = ["ip", "-oneline", "address", "show", "to", cluster.client_address]
+def _holders(cluster: ClusterUnderTest, address: str) -> list[str]:
+    argv = ["ip", "-oneline", "address", "show", "to", address]
     outputs = call_each(lambda node: cluster.exec(node, argv, timeout=20).out, cluster.nodes)
     return [node for node, output in outputs.items() if output.strip()]

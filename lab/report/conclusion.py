@@ -153,9 +153,11 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
             )
         return "Pacemaker logged no failed action. A resource may lack a monitor, or a node does not rejoin at boot."
     if interrupted or Recovery().name in invalid:
-        noticed = "never" if entry.detected_s is None else f"after {seconds(entry.detected_s)}"
+        noticed = "did not notice the fault"
+        if entry.detected_s is not None:
+            noticed = f"noticed the fault after {seconds(entry.detected_s)}"
         cause = (
-            f"The failover is slower than the limit allows. Pacemaker noticed the fault {noticed}. Check the "
+            f"The failover is slower than the limit allows. Pacemaker {noticed}. Check the "
             "intervals and timeouts of the resource's monitor and of the load balancer's health checks."
         )
         if failing := [stats.workload for stats in unavailable if stats.failed_before_fault]:

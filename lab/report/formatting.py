@@ -30,6 +30,11 @@ def duration(value: float | None) -> str:
     return f"{value:.1f} s" if 0 < value < 100 else f"{value:.0f} s"
 
 
+def failover(value: float | None) -> str:
+    """Label a failover time: ``failover 4.2 s``, ``no failover``."""
+    return "no failover" if value == math.inf else f"failover {duration(value)}"
+
+
 def latency(value: float | None) -> str:
     """A response time given in seconds: ``3.4 ms``, ``240 ms``, ``1.20 s``."""
     if value is None:

@@ -11,7 +11,7 @@ from statistics import median
 from quorate.lab.history import FAIL, OK, Op
 from quorate.lab.report import svg
 from quorate.lab.report.axis import Axis
-from quorate.lab.report.formatting import duration, latency, since
+from quorate.lab.report.formatting import failover, latency, since
 from quorate.lab.report.model import WorkloadStats
 from quorate.lab.report.svg import Shape, num
 
@@ -133,7 +133,7 @@ def _failover(stats: WorkloadStats, fault_at: float, axis: Axis, base: float) ->
         return
     y = base - UP - 1
     yield svg.path("bracket", f"M{num(left)} {num(y + 4)}v-4H{num(right)}v4")
-    label = f"failover {duration(stats.failover_time)}"
+    label = failover(stats.failover_time)
     width = 6.2 * len(label)
     if right - left > width + 8:
         yield svg.text("gap middle", label, (left + right) / 2, y + 11)

@@ -87,7 +87,7 @@ def _labels(entry: Entry, top: float) -> Iterator[Shape]:
     yield svg.text("scenario", entry.name, 0, top + 19)
     yield svg.text(style, summary.verdict_of(entry), 0, top + 34)
     if entry.slowest_failover:
-        yield svg.text("scenario", f"failover {formatting.duration(entry.failover_time)}", _RIGHT + 10, top + 19)
+        yield svg.text("scenario", formatting.failover(entry.failover_time), _RIGHT + 10, top + 19)
         yield svg.text("side", f"return {formatting.duration(entry.return_time)}", _RIGHT + 10, top + 34)
         limit = "no limit" if entry.limit is None else f"limit {entry.limit:g} s"
         yield svg.text("side", limit, _RIGHT + 10, top + 48)

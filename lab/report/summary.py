@@ -38,7 +38,7 @@ def describe_fault(entry: Entry) -> str:
     """Describe the fault and how its injection was confirmed."""
     description = _sentence(entry.description)
     return (
-        f"{description} {_sentence(entry.injected)}"
+        f"{description} {_sentence(entry.injected, capital=not entry.injected.startswith(entry.nodes))}"
         if entry.injected
         else f"{description} The injection was not confirmed."
     )

@@ -65,11 +65,17 @@ def track(node: str, events: Sequence[ClusterEvent], axis: Axis, top: float) -> 
 def action_track(events: Sequence[ClusterEvent], axis: Axis, top: float) -> tuple[list[Shape], float]:
     """Like :func:`track`, for what the cluster did on all nodes, with one row of labels."""
     actions = [
-        replace(event, text=f"{event.text} on {event.node}") if event.kind in _KIND_NOT_IN_TEXT else event
+        replace(event, text=_with_node(event)) if event.kind in _KIND_NOT_IN_TEXT else event
         for event in events
         if _SYMBOLS.get(event.kind, _OTHER)[2] < _TOOLTIP_ONLY
     ]
     return _events(actions, axis, top + 10, rows=1)
+
+
+def _with_node(event: ClusterEvent) -> str:
+    """Name the node before the reason, which a label omits."""
+    head = _REASON.split(event.text, maxsplit=1)[0]
+    return f"{head} on {event.node}{event.text.removeprefix(head)}"
 
 
 def _events(events: Sequence[ClusterEvent], axis: Axis, y: float, *, rows: int) -> tuple[list[Shape], float]:

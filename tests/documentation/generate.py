@@ -24,6 +24,7 @@ from quorate.agents.registry import AGENTS
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import THEMES
 from quorate.cli.main import quorate_command
+from quorate.lab.chaos.known_failures import KNOWN_FAILURES
 from quorate.lib.ocf.declare import RUN_DIR, NodeAttribute, Parameter, ServiceFile, State, StateFile
 from tests.documentation.pages import GENERATED, ROOT, pages
 from tests.record import summary
@@ -155,6 +156,10 @@ def _state() -> Iterator[str]:
                 yield _table((title, "Purpose", "Lifetime", "If it is lost"), rows)
 
 
+def _known_failures() -> Iterator[str]:
+    yield _table(("Scenario", "What the clients see"), ((f"`{name}`", text) for name, text in KNOWN_FAILURES.items()))
+
+
 def _tests() -> Iterator[str]:
     runs, parts = summary.load(), summary.parts()
     yield from summary.conclusions(runs, parts, quorate.__version__)
@@ -164,6 +169,7 @@ def _tests() -> Iterator[str]:
 GENERATORS = {
     "agents": _agents,
     "cli": _cli,
+    "known-failures": _known_failures,
     "lint-rules": _lint_rules,
     "ndb-rules": _ndb_rules,
     "state": _state,

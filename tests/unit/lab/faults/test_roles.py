@@ -17,6 +17,7 @@ from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_clu
 from tests.support.remote import Call, FakeRemote
 
 SHOW_ADDRESS = "ip -oneline address show to 172.29.77.250"
+SHOW_INTERNAL_ADDRESS = "ip -oneline address show to 172.30.77.250"
 ADDRESS = "3: eth1    inet 172.29.77.250/24 scope global secondary eth1\n"
 MOVE = "crm_resource --resource vip-public --move"
 CLEAR = "crm_resource --resource vip-public --clear"
@@ -31,6 +32,7 @@ def remote_with(*, writer: str, dc: str, holder: str = "", nodes: tuple[str, ...
     remote.on("sh -c", "".join(f"galera-writer,{node},{int(node == writer)}\n" for node in nodes))
     remote.on("crm_mon", crm_mon_xml(sorted(nodes, key=lambda node: node != dc)))
     give_address(remote, holder)
+    remote.on(SHOW_INTERNAL_ADDRESS, "")
     return remote
 
 
@@ -89,6 +91,19 @@ def test_a_node_is_vacated_by_moving_the_address_to_the_writer() -> None:
     roles.vacate_one_node(cluster)
     assert changes(remote) == [f"{MOVE} --node n2", CLEAR]
     assert roles.node_in_role(cluster, Role.OTHER) == "n3"
+
+
+def test_the_internal_address_leaves_the_other_node_too() -> None:
+    remote = remote_with(holder="n1", writer="n2", dc="n1")
+    holder = ["n3"]
+
+    def move(call: Call) -> str:
+        holder[0] = call.argv[-1]
+        return ""
+
+    remote.on(SHOW_INTERNAL_ADDRESS, lambda call: ADDRESS if call.node in holder else "")
+    roles.vacate_one_node(vip_cluster(remote.on("crm_resource --resource vip-internal --move", move)))
+    assert holder == ["n2"]
 
 
 def test_a_failed_move_leaves_no_constraint() -> None:
