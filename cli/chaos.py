@@ -193,11 +193,11 @@ def run_(
     if seconds:
         seed = random.SystemRandom().randrange(2**31) if seed is None else seed
         selected.append(schedule.random_scenario(lab, seed, seconds, progress.note))
-    selected = suite.without_other_database(selected, lab, names)
+    selected = [with_limits(scenario, **limits) for scenario in suite.without_other_database(selected, lab, names)]
     skipped = suite.skipped(selected, lab) if len(selected) > 1 else {}
     for scenario, reason in skipped.items():
         console.print(f"Skipping {scenario}: {reason}", highlight=False)
-    runs = [with_limits(scenario, **limits) for scenario in selected if scenario.name not in skipped]
+    runs = [scenario for scenario in selected if scenario.name not in skipped]
     minutes = suite.estimate(runs, len(lab.nodes)) / 60
     console.print(f"Running {len(runs)} scenario(s), about {minutes:.0f} min; output in {folder}/")
     progress = ConsoleProgress(console, step_log=folder / "steps.log")

@@ -162,7 +162,7 @@ def print_comparison(console: Console, comparison: Comparison) -> None:
         console.print(Text(comparison.rounds_note), soft_wrap=True)
     rows = [
         [
-            Text(pair.name),
+            Text(printable(pair.name)),
             _value(pair.a),
             _value(pair.b),
             *_metric_cells(pair.failover_time),

@@ -6,13 +6,20 @@ long to boot, and requests time out without any fault.
 
 from __future__ import annotations
 
+import threading
 import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+
+from quorate.lib.errors import Problem
 
 _STAT = Path("/proc/stat")
 _SATURATED, _MUCH_OTHER_WORK = 0.9, 0.2
 """Shares of all CPU time. A recovery alone can use all CPUs, and a failure is then still the cluster's own."""
+_WINDOW = 15.0
+"""Seconds of saturation that can make requests miss their deadline, however idle the rest of a run is."""
 
 
 @dataclass(frozen=True)
@@ -52,3 +59,36 @@ def saturation(before: Ticks, after: Ticks, other_work: int) -> str:
     if (after.busy - before.busy) / total < _SATURATED or other_work / total < _MUCH_OTHER_WORK:
         return ""
     return f"the host's CPUs were saturated, and other work than the lab used {min(other_work / total, 1):.0%} of them"
+
+
+@contextmanager
+def watching(
+    other_ticks: Callable[[], int], report: Callable[[str], object], window: float = _WINDOW
+) -> Iterator[None]:
+    """Call *report* with the reason if the host is saturated for the whole block, or for one *window* (s) of it.
+
+    *other_ticks* returns a counter of the clock ticks spent on other work. A sample for which it fails is skipped.
+    """
+    samples = [(ticks(), other_ticks())]
+    ended = threading.Event()
+
+    def compare_with(index: int) -> None:
+        before, other_before = samples[index]
+        with suppress(Problem):
+            samples.append((ticks(), other_ticks()))
+            after, other_after = samples[-1]
+            if reason := saturation(before, after, other_after - other_before):
+                report(reason)
+
+    def watch() -> None:
+        while not ended.wait(window):
+            compare_with(-1)
+
+    watcher = threading.Thread(target=watch, name="host-load", daemon=True)
+    watcher.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        watcher.join(window)
+        compare_with(0)

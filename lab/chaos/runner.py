@@ -11,7 +11,7 @@ import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -200,7 +200,7 @@ class _Run:
         if recorder.workload.name == STOCK_RPC:
             return True
         ops = tuple(recorder.ops)
-        machines = len({op.direct_to for op in ops}) if recorder.workload.name in workloads.PER_NODE else 1
+        machines = len({op.direct_to for op in ops}) if recorder.workload.name in self.scenario.per_node else 1
         # The operations are in the order of their ends, so some of these may have started before a bad one.
         latest = ops[-2 * QUIET_REQUESTS * machines :]
         return all(op.outcome == OK and op.seconds <= self.scenario.deadline for op in latest)
@@ -211,13 +211,10 @@ class _Run:
         if (machines := self.cluster.machines) is None:
             yield
             return
-        before, other_work = cpu_load.ticks(), machines.other_cpu_ticks()
-        try:
+        with cpu_load.watching(
+            machines.other_cpu_ticks, lambda reason: self.log.mark(history.SATURATED, message=reason)
+        ):
             yield
-        finally:
-            with suppress(Problem):
-                if reason := cpu_load.saturation(before, cpu_load.ticks(), machines.other_cpu_ticks() - other_work):
-                    self.log.mark(history.SATURATED, message=reason)
 
     def _resolver(self, service: str) -> Resolver | None:
         path = self.cluster.client_path(service)
@@ -534,7 +531,7 @@ def availability(scenario: Scenario, workload: str) -> Availability:
         workload,
         fails_over=scenario.fails_over,
         deadline=scenario.deadline,
-        per_node=workload in workloads.PER_NODE,
+        per_node=workload in scenario.per_node,
         everywhere=scenario.everywhere,
     )
     if workload == STOCK_RPC:

@@ -14,6 +14,7 @@ from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault, unavailable_reason
 from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
 from quorate.lab.layout import has_hypervisor
+from quorate.lab.workloads import PER_NODE
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.rpc import RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet, SqlSet
@@ -46,6 +47,7 @@ class Scenario:
         uninterrupted: Workloads in which no request that starts after the injection may fail.
         deadline: Seconds after which a request is bad, even if it then succeeds.
         max_failover: The limit in seconds for each client's failover time and return time, or None for no limit.
+        per_node: The workloads whose clients run on several machines, each of which is judged by itself.
         everywhere: Whether the clients on the affected node, and requests that are sent straight to it, count too.
         max_failed: The most requests of any workload that may fail after the fault, or None.
         max_recovery: The most seconds from the healing to full health, or None. Unlike *recovery*, it ends no wait.
@@ -69,6 +71,7 @@ class Scenario:
     uninterrupted: tuple[str, ...] = ()
     deadline: float = DEADLINE
     max_failover: float | None = None
+    per_node: frozenset[str] = PER_NODE
     everywhere: bool = False
     requires_fencing: bool = False
     samples_status: bool = False

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
 
+from quorate.cib.formats.yaml_source import suggest
 from quorate.lab import faults
 from quorate.lab.chaos.comparison import COMPARISON
 from quorate.lab.chaos.health import HEALTH
@@ -392,7 +393,8 @@ def find(name: str) -> Scenario:
         for scenario in group:
             if scenario.name == name:
                 return scenario
-    raise Problem(f"there is no scenario {name!r}: `quorate chaos list [GROUP]` shows them")
+    known = [*GROUPS, *(scenario.name for _, group in GROUPS.values() for scenario in group)]
+    raise Problem(f"there is no scenario {name!r}: `quorate chaos list [GROUP]` shows them{suggest(name, known)}")
 
 
 def select(names: Sequence[str]) -> list[Scenario]:

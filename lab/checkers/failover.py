@@ -81,6 +81,10 @@ class FaultPeriod:
     end: float
     is_held: bool
 
+    def covers(self, request: Request) -> bool:
+        """Return whether *request* belongs to the fault. One that is in flight at the healing may be hit by that."""
+        return (request.decided if self.is_held else request.start) < self.end
+
 
 @dataclass(frozen=True)
 class Measurement:
@@ -105,14 +109,14 @@ def fault_period(history: History) -> FaultPeriod | None:
     """Return when the fault of *history* was in effect, or None if there was none.
 
     An injection can take many seconds, for example through a BMC. The fault takes effect with the first request that
-    is disturbed in that time, and at the latest when the injection is confirmed.
+    is bad in that time, and at the latest when the injection is confirmed.
     """
     fault, injected, healing = (history.mark(name) for name in (FAULT, INJECTED, HEALING))
     if fault is None:
         return None
     confirmed = injected.t if injected else fault.t
-    disturbed = [op.began for op in history.ops if op.ended > fault.t and (op.outcome != OK or op.seconds > SLOW)]
-    start = max(fault.t, min([confirmed, *disturbed]))
+    bad = [op.began for op in history.ops if op.ended > fault.t and (op.outcome != OK or op.seconds > DEADLINE)]
+    start = max(fault.t, min([confirmed, *bad]))
     if healing:
         return FaultPeriod(start, healing.t, is_held=True)
     return FaultPeriod(start, confirmed + GOAL, is_held=False)
@@ -176,12 +180,12 @@ def measure(requests: Sequence[Request], fault: FaultPeriod) -> Measurement:
     """Return what the client with these *requests*, sorted by their start, saw of the *fault*."""
     since_fault = [request for request in requests if request.decided >= fault.start]
     outages = list(_outages(since_fault))
-    during = sum(request.decided < fault.end for request in since_fault)
+    during = sum(fault.covers(request) for request in since_fault)
     failover, early_strays = _without_strays(
-        [outage for outage in outages if outage.bad[0].decided < fault.end], requests=during, fault=fault
+        [outage for outage in outages if _is_of_the_fault(outage, fault)], requests=during, fault=fault
     )
     returning, late_strays = _without_strays(
-        [outage for outage in outages if outage.bad[0].decided >= fault.end],
+        [outage for outage in outages if not _is_of_the_fault(outage, fault)],
         requests=len(since_fault) - during,
         fault=fault,
     )
@@ -213,16 +217,24 @@ def _outages(requests: Sequence[Request]) -> Iterator[Outage]:
         yield Outage(tuple(bad), good[0].start if len(good) >= QUIET_REQUESTS else math.inf)
 
 
+def _is_of_the_fault(outage: Outage, fault: FaultPeriod) -> bool:
+    """Return whether *outage* began while the fault lasted, and not only with a stray error before the return."""
+    early = [request for request in outage.bad if fault.covers(request)]
+    if not early:
+        return False
+    return len(early) == len(outage.bad) or not _could_be_stray(early, fault)
+
+
+def _could_be_stray(bad: Sequence[Request], fault: FaultPeriod) -> bool:
+    # An error right after the fault is part of the failover, however short that is.
+    return bad[-1].start - bad[0].start < _STRAY_SECONDS and bad[0].start > fault.start + GOAL
+
+
 def _without_strays(
     outages: Sequence[Outage], *, requests: int, fault: FaultPeriod
 ) -> tuple[tuple[Outage, ...], tuple[Request, ...]]:
     """Split the *outages* of a period with so many *requests* into real ones and stray errors."""
-    # An error right after the fault is part of the failover, however short that is.
-    isolated = [
-        outage
-        for outage in outages
-        if outage.bad[-1].start - outage.start < _STRAY_SECONDS and outage.start > fault.start + GOAL
-    ]
+    isolated = [outage for outage in outages if _could_be_stray(outage.bad, fault)]
     strays = tuple(request for outage in isolated for request in outage.bad)
     if len(strays) > math.ceil(_STRAY_SHARE * requests):
         return tuple(outages), ()

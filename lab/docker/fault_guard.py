@@ -206,29 +206,36 @@ class _SwitchPort:
         self._container = container
         self._address = address
         self._name = ""
+        self._pid = 0
+
+    def exists(self) -> bool:
+        """Return whether the port belongs to the current boot. That of an earlier one can linger for minutes."""
+        return bool(self._name) and not is_exiting(self._pid) and Path("/sys/class/net", self._name).exists()
 
     def switch_off(self) -> None:
         """Take the port down, so that the node sees no carrier."""
         if int(self._read("flags"), 16) & 1:
-            self._set("down")
+            _run("ip", "link", "set", "dev", self._name, "down")
 
     def switch_on(self) -> None:
-        self._set("up")
+        _run("ip", "link", "set", "dev", self._name, "up")
 
     def drop_frames(self) -> None:
         """Put the port in the bridge's state ``disabled``. The node keeps its carrier."""
         if self._read("brport/state") != "0":
-            self._set("type", "bridge_slave", "state", "0")
+            # The same setting through `ip link` counts as a change of the link, which enables the port again.
+            _run("bridge", "link", "set", "dev", self._name, "state", "0")
 
     def forward_frames(self) -> None:
-        self._set("type", "bridge_slave", "state", "3")
+        _run("bridge", "link", "set", "dev", self._name, "state", "3")
 
     def _read(self, attribute: str) -> str:
-        if not (self._name and Path("/sys/class/net", self._name).exists()):
-            self._name = self._find()
+        if not self.exists():
+            self._pid, self._name = self._find()
         return Path("/sys/class/net", self._name, attribute).read_text().strip()
 
-    def _find(self) -> str:
+    def _find(self) -> tuple[int, str]:
+        """Return a process of the container, and the name of the port."""
         for pid in sorted(_processes(self._container))[:3]:
             with suppress(OSError):
                 output = _run(
@@ -236,11 +243,8 @@ class _SwitchPort:
                 )
                 for link in json.loads(output):
                     if "link_index" in link:
-                        return socket.if_indextoname(link["link_index"])
+                        return pid, socket.if_indextoname(link["link_index"])
         raise OSError(f"the node has no interface with the address {self._address}")
-
-    def _set(self, *settings: str) -> None:
-        _run("ip", "link", "set", "dev", self._name, *settings)
 
 
 def _run(*argv: str) -> str:
@@ -255,7 +259,17 @@ def _break_cable(undo: ExitStack, cgroup: str, address: str, how: str) -> Renewa
     port = _SwitchPort(Path(cgroup), address)
     cause, repair = (port.switch_off, port.switch_on) if how == "pull" else (port.drop_frames, port.forward_frames)
     cause()
-    _undo_with(undo, repair)
+
+    def end() -> None:
+        try:
+            repair()
+        except OSError:
+            # The port disappears a moment after its node has been powered off.
+            time.sleep(1)
+            if port.exists():
+                raise
+
+    undo.callback(end)
     return cause
 
 

@@ -27,13 +27,18 @@ from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Processes, Signal
 from quorate.lab.faults.sick import BrokerAlarm, LockedTable
 from quorate.lab.services import BASE_SERVICES, service
+from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.rpc import RPC, STOCK_RPC
+from quorate.lab.workloads.sql_register import SqlRegister
+from quorate.lab.workloads.sql_set import SqlSet
 
 POWER, OUTAGE = "--allow-power", "--allow-outage"
 _EFFECTS = {POWER: "a node is powered off or may be fenced", OUTAGE: "it affects more than one node at a time"}
 RECOVERY_TIMEOUT = 900.0
 """Seconds for a recovery that may include the boot of a physical server, or the copy of a large database."""
 _LONGEST_HANG = 180.0
+_SQL_PROFILES = {SqlSet.name: LoadProfile(rate=3, fixed=True), SqlRegister.name: LoadProfile(rate=1.5, fixed=True)}
+"""Each request that hangs holds a connection. These rates keep that near 50, of MariaDB's default limit of 151."""
 _WITHOUT_POWER_ON = ("sbd", "watchdog", "scsi", "mpath", "kdump", "ssh", "suicide")
 """The ends of the names of fence agents that cannot switch a node on."""
 
@@ -67,6 +72,7 @@ def select(
         loads = tuple(name for name in without_relays(scenario).workloads if _has_workload(cluster, name))
         recovery = max(RECOVERY_TIMEOUT, scenario.max_recovery or 0)
         adapted = replace(scenario, workloads=loads, recovery=recovery, hold=_hold(scenario, cluster))
+        adapted = _with_sql_clients(adapted, cluster)
         reason = _refusal(scenario.fault, needed) or adapted.unavailable_reason(cluster)
         if not reason and (missing := sorted(set(needed or ()) - set(allowed))):
             reason = f"{' and '.join(map(_EFFECTS.__getitem__, missing))}, which needs {' and '.join(missing)}"
@@ -90,6 +96,14 @@ def _is_measured(fault: Fault, loads: Sequence[str]) -> bool:
         if target.is_http or target not in BASE_SERVICES:
             return any(workloads.make(name).service == target.name for name in loads)
     return bool(loads)
+
+
+def _with_sql_clients(scenario: Scenario, cluster: RealCluster) -> Scenario:
+    """Slow the SQL clients down. Where they connect as each node's services do, judge each node by itself."""
+    scenario = replace(scenario, profiles={**scenario.profiles, **_SQL_PROFILES})
+    if SqlSet.name in scenario.workloads and any(client.database for client in cluster.clients):
+        return replace(scenario, per_node=scenario.per_node | {SqlSet.name})
+    return scenario
 
 
 def _missing_redundancy(fault: Fault, cluster: RealCluster) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.disk import DiskFull, HungDisk, SlowDisk
-from quorate.lab.faults.firewall import Port
+from quorate.lab.faults.firewall import COROSYNC, Port
 from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Loss, Partition
@@ -20,7 +20,6 @@ from quorate.lib.errors import Problem
 
 _ERLANG_DISTRIBUTION = Port("tcp", 25672)
 _GALERA_REPLICATION = Port("tcp", 4567)
-_COROSYNC = Port("udp", 5405)
 _STAGGER = 4.0
 """Seconds between nodes in a staggered fault: longer than failure detection, shorter than fencing."""
 
@@ -62,7 +61,7 @@ FAULTS: tuple[Fault, ...] = (
     Partition(BRIDGE, _ERLANG_DISTRIBUTION),
     Partition(ISOLATE, _GALERA_REPLICATION),
     Partition(BRIDGE, _GALERA_REPLICATION),
-    Partition(ISOLATE, _COROSYNC),
+    Partition(ISOLATE, COROSYNC),
     Loss(0.1),
     DiskFull("rabbitmq"),
     DiskFull("galera"),

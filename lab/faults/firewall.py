@@ -47,6 +47,10 @@ class Port:
         return f"{self.protocol} {self.number}"
 
 
+COROSYNC = Port("udp", 5405)
+"""The port of Corosync's first link. A fault for this port applies to the second link too."""
+
+
 @dataclass(frozen=True)
 class Drops:
     """The traffic to drop: (source, destination) *pairs*, optionally one *port*, and a *share* from 0 to 1."""
@@ -57,19 +61,22 @@ class Drops:
 
     def rules(self, node: str, addresses: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
         """Return the iptables rules for *node*. *addresses* has those of each node, on all links of Corosync."""
-        ports = (
-            [f"-p {self.port.protocol} --{end} {self.port.number} " for end in ("dport", "sport")]
-            if self.port
-            else [""]
-        )
         sampling = f"-m statistic --mode random --probability {self.share} " if self.share < 1 else ""
         sources = sorted(source for source, destination in self.pairs if destination == node)
         return tuple(
-            f"-A {CHAIN} -s {address}/32 {port}{sampling}-j DROP"
+            f"-A {CHAIN} -s {address}/32 {match}{sampling}-j DROP"
             for source in sources
-            for address in addresses[source]
-            for port in ports
+            for link, address in enumerate(addresses[source])
+            for match in self._port_matches(link)
         )
+
+    def _port_matches(self, link: int) -> list[str]:
+        """Return the options of iptables that select the port in each direction, on Corosync's *link*."""
+        if self.port is None:
+            return [""]
+        # Each further link uses the next port: see mcastport in corosync.conf(5).
+        number = self.port.number + link if self.port == COROSYNC else self.port.number
+        return [f"-p {self.port.protocol} --{end} {number} " for end in ("dport", "sport")]
 
     def disconnects(self, node: str, other: str) -> bool:
         """Return whether all packets between the two nodes are dropped in at least one direction."""

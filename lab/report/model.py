@@ -148,7 +148,7 @@ class Entry:
         lab_rebuilt_reason: Why the lab was rebuilt before this scenario, if it was.
         fault_at: When the fault took effect, in seconds since *began*. The failover time counts from here.
         limit: The limit in seconds for the failover time and the return time, or None.
-        deadline, everywhere: As in the scenario.
+        deadline, per_node, everywhere: As in the scenario.
         known_failure: What is known about this failure, if it is a known one.
     """
 
@@ -174,6 +174,7 @@ class Entry:
     fault_at: float | None = None
     limit: float | None = None
     deadline: float = DEADLINE
+    per_node: tuple[str, ...] = ()
     everywhere: bool = False
     known_failure: str = ""
 
@@ -192,6 +193,8 @@ class Entry:
     @property
     def judged(self) -> tuple[WorkloadStats, ...]:
         """The workloads that were measured, without the one that runs only for comparison."""
+        if not self.injected:
+            return ()
         return tuple(stats for stats in self.workloads if stats.judged and stats.workload != STOCK_RPC)
 
     @property

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 
-from quorate.lab import workloads
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import VALID
 from quorate.lab.checkers.failover import Grade, Request
@@ -98,7 +97,7 @@ def _requests_by_kind(entry: Entry, history: History | None) -> dict[str, list[R
     by_kind: dict[str, list[Request]] = defaultdict(list)
     for name in (stats.workload for stats in entry.workloads if stats.workload != STOCK_RPC):
         checker = Availability(
-            name, deadline=entry.deadline, per_node=name in workloads.PER_NODE, everywhere=entry.everywhere
+            name, deadline=entry.deadline, per_node=name in entry.per_node, everywhere=entry.everywhere
         )
         for requests in checker.requests(history).values() if history else ():
             by_kind[_KINDS.get(name.partition("-")[0], "API")] += requests

@@ -131,6 +131,7 @@ def build_entry(outcome: Outcome, folder: Path) -> Entry:
         fault_at=period.start if period else None,
         limit=scenario.max_failover,
         deadline=scenario.deadline,
+        per_node=tuple(sorted(scenario.per_node)),
         everywhere=scenario.everywhere,
         known_failure=outcome.known_failure,
     )

@@ -218,6 +218,18 @@ class TestFloatingAddress:
         assert (objects(lab), changes(cib, lab.cib())) == (before, [])
         assert not workstation.leaked_passwords(output, "out")
 
+    def test_an_alarm_and_a_lock_are_undone(self, workstation: Workstation) -> None:
+        lab, names = workstation.lab, ("memory-alarm-on-other", "locked-table-on-other")
+        alarms = "rabbitmqctl eval '{vm_memory_monitor:get_vm_memory_high_watermark(), rabbit_alarm:get_alarms()}.'"
+        before = [lab.exec(node, ["sh", "-c", alarms]).out for node in lab.nodes]
+        # Both can stop the clients of all nodes, so the drill does not pass.
+        workstation.chaos("run", *names, "--allow-outage", "--confirm=quorate", "--report=sick", rc=1)
+        entries = read_report(workstation.directory / "sick").entries
+        assert [entry.name for entry in entries if entry.injected and not entry.error] == list(names)
+        assert [entry.lost for entry in entries] == [0, 0]
+        assert [lab.exec(node, ["sh", "-c", alarms]).out for node in lab.nodes] == before
+        assert nodes_where(lab, "ls /run/chaos.lock || ls /run/quorate-drill/*") == []
+
     def test_a_fence_device_that_cannot_switch_is_named(self, workstation: Workstation) -> None:
         lab = workstation.lab
         cib = lab.cib()

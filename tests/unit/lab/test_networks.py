@@ -80,9 +80,10 @@ def test_another_subnet_moves_all_networks() -> None:
     assert dict(moved.frontend.addresses) == {"internal": "172.30.80.250", "public": "172.29.80.250"}
 
 
-def test_a_subnet_that_leaves_no_room_for_the_other_networks_is_refused() -> None:
-    with pytest.raises(Problem, match=r"--subnet 250\.0\.0\.0/24: there is no room to move"):
-        layout.read_topology(EXAMPLE, "250.0.0.0/24")
+def test_no_network_is_moved_onto_public_addresses() -> None:
+    moved = layout.read_topology(VIP, "192.168.9.0/24")
+    assert moved.nodes[0].address == "192.168.9.11"
+    assert subnets(moved) == {"eth1": "172.29.77.0/24", "eth2": "172.28.77.0/24"}
 
 
 @pytest.mark.parametrize(

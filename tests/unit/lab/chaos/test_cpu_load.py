@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import itertools
 import os
+import queue
 import subprocess
 import sys
 
+import pytest
+
+from quorate.lab.chaos import cpu_load
 from quorate.lab.chaos.cpu_load import Ticks, parse_ticks, saturation, ticks
 from quorate.lab.docker import other_work
 
@@ -34,3 +39,14 @@ def test_other_work_is_what_runs_outside_the_labs_cgroups() -> None:
         assert other_work.cpu_ticks(["no-such-container"]) >= os.sysconf("SC_CLK_TCK") / 10
         assert other_work.cpu_ticks([":/"]) == 0
         child.communicate(b"\n")
+
+
+def test_one_saturated_window_is_reported_although_the_rest_was_idle(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The first window is saturated by other work. The host is idle in each later one.
+    counters = itertools.chain([Ticks(0, 0)], (Ticks(100, total) for total in itertools.count(100, 1000)))
+    other_ticks = itertools.chain([0], itertools.repeat(50))
+    monkeypatch.setattr(cpu_load, "ticks", lambda: next(counters))
+    reasons: queue.Queue[str] = queue.Queue()
+    with cpu_load.watching(lambda: next(other_ticks), reasons.put, window=0.01):
+        assert "used 50% of them" in reasons.get(timeout=30)
+    assert reasons.empty()

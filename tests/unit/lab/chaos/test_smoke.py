@@ -79,7 +79,9 @@ def test_api_requests_that_start_after_a_kill_must_succeed(
     scenario: str, workload: str, outcome: str, started: float, expected: str
 ) -> None:
     builder = HistoryBuilder(workload).warm().mark(FAULT, at=2.0).mark(INJECTED, at=2.1, nodes=["n1"])
-    builder.op(outcome, "ping", at=started, took=0.3).ok("ping", at=3.0)
+    builder.op(outcome, "ping", at=started, took=0.3)
+    for second in range(3, 13):
+        builder.ok("ping", at=second)
     assert verdicts(scenario, builder)[f"availability of {workload}"] == expected
 
 

@@ -120,10 +120,27 @@ def test_errors_before_the_fault_do_not_count() -> None:
     assert times(judge(load(fault(), between((-20, -1))))) == (0, 0)
 
 
-@pytest.mark.xfail(strict=True, reason="one good request at the end of the load ends an outage")
 def test_requests_that_still_fail_when_a_short_run_ends_have_not_failed_over() -> None:
     builder = load(fault(hold=None), lambda t: t > 0 and t % 2.5 != 0, end=12.75)
     assert judge(builder).value != VALID
+
+
+def test_requests_that_begin_to_hang_soon_after_a_kill_belong_to_its_failover() -> None:
+    builder = fault(hold=None)
+    for t in schedule():
+        builder.ok("get", at=t, took=9 if 6 <= t < 20 else 0.01)
+    assert times(judge(builder)) == (20, 0)
+
+
+def test_a_stray_error_before_the_healing_does_not_turn_the_return_into_a_failed_failover() -> None:
+    verdict = judge(load(fault(), between((HOLD - 2, HOLD - 1.9), (HOLD, HOLD + 2))))
+    assert verdict.value == VALID
+    assert times(verdict) == (0, 4)
+
+
+def test_a_slow_success_during_a_long_injection_does_not_start_the_clock() -> None:
+    builder = load(fault(injection=14), between((14, 18))).ok("get", at=0.1, took=1.2)
+    assert times(judge(builder)) == (4, 0)
 
 
 # -- late, missed and absent requests ----------------------------------------------------------------------
@@ -208,7 +225,6 @@ def test_one_client_machine_of_three_sends_nothing(resumes_at: float) -> None:
     assert "no failover on hv2" in verdict.message
 
 
-@pytest.mark.xfail(strict=True, reason="a request that one machine refuses counts as a good one of the next machine")
 def test_one_client_machine_of_three_is_refused_nine_times_in_ten() -> None:
     builder = load(fault(), node="n3", direct_to="n3")
     for number, t in enumerate(schedule(rate=3)):

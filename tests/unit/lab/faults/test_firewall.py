@@ -33,6 +33,12 @@ def test_a_partition_cuts_both_links_of_corosync(monkeypatch: pytest.MonkeyPatch
     assert scripts == {"n2": install_script(rules).encode()}
 
 
+def test_the_second_link_of_corosync_has_the_next_port() -> None:
+    rules = Drops(frozenset({("n1", "n2")}), firewall.COROSYNC).rules("n2", {"n1": ["10.0.0.11", "10.0.1.11"]})
+    assert "-A QUORATE-CHAOS -s 10.0.0.11/32 -p udp --dport 5405 -j DROP" in rules
+    assert "-A QUORATE-CHAOS -s 10.0.1.11/32 -p udp --dport 5406 -j DROP" in rules
+
+
 def test_every_pair_has_its_rule() -> None:
     drops = Drops(all_pairs(NODES))
     rules = {(rule, node) for node in NODES for rule in drops.rules(node, ADDRESSES)}
