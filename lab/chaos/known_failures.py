@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 _ADDRESS_STAYS = "Every API request fails while the fault lasts, because the address stays on the node."
 _ALARM = "Every RPC call fails while the fault lasts, because the alarm blocks the publishers on all brokers."
+_SLOW_BROKER = "Nearly every RPC call is bad while the fault lasts, because the broker stays in the cluster."
 _HELD_UP = (
     "Writes through the APIs and SQL keep stalling while the fault lasts, because the member stays in the cluster."
 )
@@ -21,7 +22,8 @@ KNOWN_FAILURES: Mapping[str, str] = {
     "hung-node-on-holder": f"{_ADDRESS_STAYS} RPC needs about 20 s.",
     "slow-node-on-other": "RPC calls, API writes and SQL keep missing their deadline while the fault lasts.",
     "slow-database-on-other": _HELD_UP,
-    "slow-broker-on-other": "Nearly every RPC call misses its deadline, because the broker keeps its mirrors.",
+    "slow-broker-mild-on-other": _SLOW_BROKER,
+    "slow-broker-on-other": _SLOW_BROKER,
     "disk-alarm-on-other": _ALARM,
     "memory-alarm-on-other": _ALARM,
     "locked-table-on-other": _HELD_UP,
