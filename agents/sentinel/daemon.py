@@ -14,21 +14,22 @@ import sys
 import threading
 from collections import deque
 
-from quorate.agents.sentinel import reporter, server, status
-from quorate.agents.sentinel.alias_leases import AliasChecks
-from quorate.agents.sentinel.certificates import Certificates
-from quorate.agents.sentinel.check_scheduler import CheckScheduler
-from quorate.agents.sentinel.health_checks import HealthChecker
-from quorate.agents.sentinel.health_lease import HealthLeases
-from quorate.agents.sentinel.isolation import Isolation
-from quorate.agents.sentinel.lost_nodes import LostNodeHandler
+from quorate.agents.sentinel import server, status
+from quorate.agents.sentinel.act import reporter
+from quorate.agents.sentinel.act.health_lease import HealthLeases
+from quorate.agents.sentinel.act.isolation import Isolation
+from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
+from quorate.agents.sentinel.act.reporter import Outcome, Reporter
+from quorate.agents.sentinel.decide.state_machine import ALIVE, StateMachine
+from quorate.agents.sentinel.observe.alias_leases import AliasChecks
+from quorate.agents.sentinel.observe.certificates import Certificates
+from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
+from quorate.agents.sentinel.observe.health_checks import HealthChecker
+from quorate.agents.sentinel.observe.pid_watch import POLL_INTERVAL, PidWatcher
+from quorate.agents.sentinel.observe.pidfiles import main_process
+from quorate.agents.sentinel.observe.readiness_checks import Readiness
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.agents.sentinel.pid_watch import POLL_INTERVAL, PidWatcher
-from quorate.agents.sentinel.pidfiles import main_process
-from quorate.agents.sentinel.readiness_checks import Readiness
-from quorate.agents.sentinel.reporter import Outcome, Reporter
 from quorate.agents.sentinel.server import Server, SocketInUseError
-from quorate.agents.sentinel.state_machine import ALIVE, StateMachine
 from quorate.agents.sentinel.status import ReportEntry
 from quorate.lib.ocf import watch_records
 from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
@@ -44,8 +45,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any, TypedDict
 
-    from quorate.agents.sentinel.health_checks import CheckResult
-    from quorate.agents.sentinel.state_machine import Incident, Key
+    from quorate.agents.sentinel.decide.state_machine import Incident, Key
+    from quorate.agents.sentinel.observe.health_checks import CheckResult
     from quorate.lib.ocf.agent import Agent
     from quorate.lib.system.host import Host
 

@@ -7,7 +7,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any
 
-    from quorate.agents.sentinel.state_machine import Incident, StateMachine
+    from quorate.agents.sentinel.decide.state_machine import Incident, StateMachine
 
 VERSION = 1
 # Number of recent reports in the status.
@@ -40,7 +40,7 @@ def document(
 
     *agents* maps each instance to its agent, or to "" if it is watched through a pid file. *now* is monotonic time, and
     *since* is the Unix time at which the sentinel started. In the result, ``last_check`` is an age in seconds.
-    *readiness* comes from :meth:`quorate.agents.sentinel.readiness_checks.Readiness.document`.
+    *readiness* comes from :meth:`quorate.agents.sentinel.observe.readiness_checks.Readiness.document`.
     """
     watched = []
     for instance, tracked in sorted(machine.instances.items()):

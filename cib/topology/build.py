@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.agents.sentinel.reachability import UNREACHABLE
+from quorate.agents.sentinel.observe.reachability import UNREACHABLE
 from quorate.cib.generate.model import (
     Cib,
     Clone,

@@ -40,8 +40,8 @@ UNSUPPORTED_BROKERS = (
 LOST_NODE = f"""
 import socket, sys
 sys.path.insert(0, "/usr/lib/ocf/lib")
-from quorate.agents.sentinel.isolation import Isolation
-from quorate.agents.sentinel.lost_nodes import LostNodeHandler
+from quorate.agents.sentinel.act.isolation import Isolation
+from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.pacemaker import Cluster
 import logging as log
 peer = "{IPV6[1]}", 9100

@@ -9,8 +9,8 @@ from functools import partial
 
 import pytest
 
-from quorate.agents.sentinel.reporter import REPORTED
-from quorate.agents.sentinel.state_machine import PROCESS_EXITED
+from quorate.agents.sentinel.act.reporter import REPORTED
+from quorate.agents.sentinel.decide.state_machine import PROCESS_EXITED
 from quorate.cib.canonical.exact import difference
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.firewall import Drops, dropping

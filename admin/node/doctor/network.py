@@ -10,7 +10,7 @@ from typing import Any
 from quorate.admin.node.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding
 from quorate.admin.node.doctor.node import TIMEOUT, Node, Service
 from quorate.agents.galera.packet_filter import PacketFilter
-from quorate.agents.sentinel.isolation import LIST_BLOCKS, RULE_LIFETIME, blocks_in_force
+from quorate.agents.sentinel.act.isolation import LIST_BLOCKS, RULE_LIFETIME, blocks_in_force
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.system import addresses, systemd
 from quorate.lib.system.ownership import all_processes, open_files, read_proc

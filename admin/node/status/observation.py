@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from quorate.admin.node.status.indirect import Symptom
-from quorate.agents.sentinel.readiness import UNKNOWN
+from quorate.agents.sentinel.decide.readiness import UNKNOWN
 from quorate.lib.cluster.crm_mon import parse as parse_crm_mon
 from quorate.lib.errors import Failed
 from quorate.lib.redact import redact
@@ -88,7 +88,7 @@ class Check:
 
 @dataclass(frozen=True)
 class Readiness:
-    """A sentinel's latest verdict on one instance. See :mod:`quorate.agents.sentinel.readiness`.
+    """A sentinel's latest verdict on one instance. See :mod:`quorate.agents.sentinel.decide.readiness`.
 
     *age* is the seconds since the check began that found it ready. A sentinel of version 0.2.0 sends none.
     """

@@ -29,8 +29,8 @@ from quorate.agents.network.dns_alias import Alias, DnsAlias
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, TIMEOUT, TOOL_TIMED_OUT, ControlError
-from quorate.agents.sentinel.readiness import READY, UNKNOWN
-from quorate.agents.sentinel.reporter import REPORTED
+from quorate.agents.sentinel.act.reporter import REPORTED
+from quorate.agents.sentinel.decide.readiness import READY, UNKNOWN
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.ocf.daemon import Daemon

@@ -21,7 +21,7 @@ from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
 from quorate.agents.common.recovery import recovery_advice
-from quorate.agents.sentinel.readiness import NOT_READY, READY
+from quorate.agents.sentinel.decide.readiness import NOT_READY, READY
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
 from quorate.lib.errors import Failed

@@ -12,7 +12,7 @@ from quorate.admin.node.doctor.resources import QUORATE, REMOTE, Resource
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import shell
 from quorate.admin.workstation.nodeconfig.site import Site
-from quorate.agents.sentinel.isolation import LIST_BLOCKS, blocks_in_force
+from quorate.agents.sentinel.act.isolation import LIST_BLOCKS, blocks_in_force
 from quorate.cib.formats import duration
 from quorate.cib.topology.model import FencingDevice, Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes

@@ -6,8 +6,8 @@ import pytest
 
 from quorate.agents.galera.agent import Galera
 from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN
-from quorate.agents.sentinel.readiness_checks import assess
+from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION, HUNG_DISK, Unverified

@@ -11,8 +11,8 @@ from quorate.agents.ndb.client import ManagementClient
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
 from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.sentinel.readiness import READY, UNKNOWN
-from quorate.agents.sentinel.readiness_checks import assess
+from quorate.agents.sentinel.decide.readiness import READY, UNKNOWN
+from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION, HUNG_DISK

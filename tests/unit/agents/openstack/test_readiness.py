@@ -12,8 +12,8 @@ from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.openstack.service_token import RENEW_AFTER, RETRY_AFTER_ERROR, RETRY_AFTER_REFUSAL, ServiceToken
-from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN
-from quorate.agents.sentinel.readiness_checks import assess
+from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION
 from quorate.lib.rc import DEGRADED, SUCCESS, OcfError

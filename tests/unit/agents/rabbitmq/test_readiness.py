@@ -6,8 +6,8 @@ import pytest
 from pika import spec
 
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN
-from quorate.agents.sentinel.readiness_checks import assess
+from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION, BROKEN_SERVICE, HUNG_DISK, Unverified
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS, OcfError

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.agents.network.dns_alias import DnsAlias
-from quorate.agents.sentinel.alias_leases import AliasChecks
+from quorate.agents.sentinel.observe.alias_leases import AliasChecks
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.rc import SUCCESS
 from tests.support.calling import RecordingLog, run_action

@@ -6,7 +6,7 @@ import threading
 import time
 
 from quorate.agents import registry
-from quorate.agents.sentinel.certificates import LIFETIME, Certificates
+from quorate.agents.sentinel.observe.certificates import LIFETIME, Certificates
 from quorate.lib.ocf.watch_records import WatchRecord
 from tests.support.calling import RecordingLog
 from tests.support.fake_host import FakeHost

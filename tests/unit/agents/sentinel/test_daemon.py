@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 
+from quorate.agents.sentinel.act.health_lease import LEASE_DURATION
 from quorate.agents.sentinel.daemon import USAGE, main, parse_options
-from quorate.agents.sentinel.health_lease import LEASE_DURATION
 from quorate.lib.ocf.agent import Agent
 from tests.support.sentinel_node import STARTED, Node, operation, until
 

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.agents.sentinel.exchange import (
+from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN, Report, Verdict
+from quorate.agents.sentinel.observe.exchange import (
     COROSYNC_CONF,
     COROSYNC_KEY,
     LIFETIME,
@@ -20,7 +21,6 @@ from quorate.agents.sentinel.exchange import (
     encode,
     read_key,
 )
-from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Verdict
 from tests.support.fake_host import FakeClock, FakeHost
 
 KEY = b"corosync"

@@ -8,9 +8,9 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.agents.sentinel import check_scheduler
-from quorate.agents.sentinel.check_scheduler import CheckScheduler
-from quorate.agents.sentinel.health_checks import DEFAULT_CHECK_TIMEOUT, CheckResult, HealthChecker
+from quorate.agents.sentinel.observe import check_scheduler
+from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
+from quorate.agents.sentinel.observe.health_checks import DEFAULT_CHECK_TIMEOUT, CheckResult, HealthChecker
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter

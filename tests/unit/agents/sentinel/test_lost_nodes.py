@@ -11,10 +11,11 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.sentinel import aliases, membership
-from quorate.agents.sentinel.isolation import Isolation
-from quorate.agents.sentinel.lost_nodes import LostNodeHandler
-from quorate.agents.sentinel.membership import View, views
+from quorate.agents.sentinel.act import aliases
+from quorate.agents.sentinel.act.isolation import Isolation
+from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
+from quorate.agents.sentinel.observe import membership
+from quorate.agents.sentinel.observe.membership import View, views
 from quorate.agents.sentinel.pacemaker import Cluster, unclean_nodes
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog
@@ -235,7 +236,7 @@ def test_connections_are_closed_where_the_packet_filter_cannot_be_used() -> None
 
 
 def test_failed_unblock_is_retried_on_a_timer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate.agents.sentinel.lost_nodes.RETRY_INTERVAL", 0.05)
+    monkeypatch.setattr("quorate.agents.sentinel.act.lost_nodes.RETRY_INTERVAL", 0.05)
     cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.agents.sentinel.pid_watch import PIDFD_OPEN, PidWatcher
+from quorate.agents.sentinel.observe.pid_watch import PIDFD_OPEN, PidWatcher
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import read_process
 

@@ -7,7 +7,7 @@ from itertools import permutations, product
 
 import pytest
 
-from quorate.agents.sentinel.reachability import View, accepting, seen_by_proxy, witnesses
+from quorate.agents.sentinel.observe.reachability import View, accepting, seen_by_proxy, witnesses
 from quorate.lib.probes.haproxy import Server
 
 NODES = ("n1", "n2", "n3")

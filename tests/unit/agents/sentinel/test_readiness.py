@@ -10,7 +10,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
-from quorate.agents.sentinel.readiness import (
+from quorate.agents.sentinel.decide.readiness import (
     MAX_RETURN_AFTER,
     NOT_READY,
     READY,

@@ -11,10 +11,11 @@ from typing import Any
 
 import pytest
 
-from quorate.agents.sentinel import exchange, readiness, readiness_checks
+from quorate.agents.sentinel.decide import readiness
+from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.observe import exchange, readiness_checks
+from quorate.agents.sentinel.observe.readiness_checks import Readiness
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN
-from quorate.agents.sentinel.readiness_checks import Readiness
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.agents.sentinel.reporter import CIB_SYNC_DELAY, Outcome, Reporter
-from quorate.agents.sentinel.state_machine import Incident
+from quorate.agents.sentinel.act.reporter import CIB_SYNC_DELAY, Outcome, Reporter
+from quorate.agents.sentinel.decide.state_machine import Incident
 from quorate.lib.system.host import RealHost, Result
 from tests.support.calling import RecordingLog
 from tests.support.sentinel_node import STARTED, cib, operation, until

@@ -7,7 +7,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from quorate.agents.sentinel.state_machine import (
+from quorate.agents.sentinel.decide.state_machine import (
     CRASH_LOOP_REPORTS,
     CRASH_LOOP_WINDOW,
     FAILURE_THRESHOLD,

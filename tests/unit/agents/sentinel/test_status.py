@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from quorate.agents.sentinel.state_machine import StateMachine
+from quorate.agents.sentinel.decide.state_machine import StateMachine
 from quorate.agents.sentinel.status import MAX_REPORTS, ReportEntry, document, metrics, table
 
 A, B = ("a", 100, 1), ("b", 200, 1)

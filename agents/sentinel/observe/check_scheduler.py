@@ -17,7 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from quorate.agents.sentinel.health_checks import CheckResult, HealthChecker
+    from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
     from quorate.lib.system.host import Clock
 
 # Seconds between rounds of checks, and the random variation as a fraction of that.

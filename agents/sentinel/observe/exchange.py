@@ -12,13 +12,13 @@ import re
 import socket
 from typing import TYPE_CHECKING
 
-from quorate.agents.sentinel.readiness import NEVER, NOT_READY, READY, UNKNOWN, Report, Verdict
+from quorate.agents.sentinel.decide.readiness import NEVER, NOT_READY, READY, UNKNOWN, Report, Verdict
 from quorate.lib.system.addresses import is_ipv6
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from quorate.agents.sentinel.reachability import View
+    from quorate.agents.sentinel.observe.reachability import View
     from quorate.lib.system.host import Clock, Files
 
 COROSYNC_CONF, COROSYNC_KEY = "/etc/corosync/corosync.conf", "/etc/corosync/authkey"

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from quorate.agents.sentinel.command import RunningCommand
+    from quorate.agents.sentinel.decide.state_machine import Incident
     from quorate.agents.sentinel.pacemaker import Cluster
-    from quorate.agents.sentinel.state_machine import Incident
     from quorate.lib.ocf.log import Log
     from quorate.lib.system.host import Clock
 

@@ -10,8 +10,8 @@ import threading
 import time
 from xml.etree import ElementTree
 
-from quorate.agents.sentinel import aliases
-from quorate.agents.sentinel.isolation import RULE_LIFETIME
+from quorate.agents.sentinel.act import aliases
+from quorate.agents.sentinel.act.isolation import RULE_LIFETIME
 from quorate.agents.sentinel.pacemaker import node_names, unclean_nodes
 from quorate.lib.system.addresses import bracketed, lookup
 from quorate.lib.system.cib import unmanaged_reason
@@ -20,8 +20,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping
 
-    from quorate.agents.sentinel.isolation import Isolation
-    from quorate.agents.sentinel.membership import View
+    from quorate.agents.sentinel.act.isolation import Isolation
+    from quorate.agents.sentinel.observe.membership import View
     from quorate.agents.sentinel.pacemaker import Cluster
     from quorate.lib.ocf.log import Log
 
@@ -92,7 +92,7 @@ class LostNodeHandler:
 
     def _run(self) -> None:
         # Load ctypes and libquorum only if peers are configured.
-        from quorate.agents.sentinel.membership import views
+        from quorate.agents.sentinel.observe.membership import views
 
         while True:
             self.follow(views)

@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from quorate.agents.sentinel.state_machine import Key
+    from quorate.agents.sentinel.decide.state_machine import Key
     from quorate.lib.system.host import Host
 
 # Seconds between checks of a process that has no pidfd.

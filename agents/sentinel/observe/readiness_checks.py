@@ -1,6 +1,6 @@
 """Run each watched instance's readiness check in a thread of its own, and act on the reports of all nodes.
 
-:mod:`quorate.agents.sentinel.readiness` has the rules. The threads and the event loop share one lock, which is never
+:mod:`quorate.agents.sentinel.decide.readiness` has the rules. The threads and the event loop share one lock, which is never
 held during I/O.
 """
 
@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
 from quorate.agents.registry import SERVICE_CLASSES
-from quorate.agents.sentinel import aliases, reachability
-from quorate.agents.sentinel.exchange import Exchange, read_key
-from quorate.agents.sentinel.reachability import UNREACHABLE
-from quorate.agents.sentinel.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict, outage
+from quorate.agents.sentinel.act import aliases
+from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN, Report, Tracker, Verdict, outage
+from quorate.agents.sentinel.observe import reachability
+from quorate.agents.sentinel.observe.exchange import Exchange, read_key
+from quorate.agents.sentinel.observe.reachability import UNREACHABLE
 from quorate.lib.ocf import readiness
 from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.daemon import Daemon
@@ -33,8 +34,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
     from typing import Any
 
+    from quorate.agents.sentinel.decide.state_machine import Key
     from quorate.agents.sentinel.pacemaker import Cluster
-    from quorate.agents.sentinel.state_machine import Key
     from quorate.lib.ocf.agent import Agent
     from quorate.lib.ocf.log import Log
     from quorate.lib.ocf.watch_records import WatchRecord

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Protocol
 
-    from quorate.agents.sentinel.state_machine import Key
+    from quorate.agents.sentinel.decide.state_machine import Key
     from quorate.lib.ocf.agent import Agent
     from quorate.lib.ocf.log import Log
     from quorate.lib.ocf.watch_records import WatchRecord

@@ -1,0 +1,1 @@
+"""What the sentinel observes: processes, checks, links, the membership and its peers. Nothing here changes them."""
