@@ -39,6 +39,7 @@ CLASSES = {
     "haproxy": ("quorate.agents.network.haproxy", "Haproxy"),
     "memcached": ("quorate.agents.network.memcached", "Memcached"),
     "dns-alias": ("quorate.agents.network.dns_alias", "DnsAlias"),
+    "carrier": ("quorate.agents.network.carrier", "Carrier"),
     "metadata-redirect": ("quorate.agents.compute.metadata_redirect", "MetadataRedirect"),
     "ovs-redirect": ("quorate.agents.compute.ovs_redirect", "OvsRedirect"),
     "sriov-vfs": ("quorate.agents.compute.sriov_vfs", "SriovVfs"),

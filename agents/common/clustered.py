@@ -6,8 +6,8 @@ import os
 
 from quorate.agents.common.state import StateStore
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.declare import Parameter
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
+from quorate.lib.ocf.declare import STOPPED_MEMBER, Parameter
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.system import process as processes
 from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, is_ipv6, numeric, parse_host
 
@@ -15,6 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
+    from quorate.lib.ocf.symptoms import Examination
     from quorate.lib.rc import Rc
     from quorate.lib.system.deadline import Deadline
 
@@ -98,6 +99,12 @@ class Clustered(Daemon):
     """A daemon that forms a cluster with its peers, and publishes its state as a private node attribute."""
 
     has_data = True
+    # Whether probe_peer() is implemented.
+    answers_peers = False
+    # Whether it leads queues or partitions that the clients of the other members use.
+    leads_data = False
+    # The agent through whose service the clients use this one, if they do not connect to it themselves.
+    client_service = ""
 
     def peers(self) -> dict[str, str]:
         """Return ``{node: address}`` for all nodes, including this one. Raises OcfError(ERR_CONFIGURED)."""
@@ -143,7 +150,56 @@ class Clustered(Daemon):
         from quorate.agents.common import rebuild
 
         with rebuild.starting(self.host, self.context.instance, self.node):
+            self._require_cure()
             super()._start()
+
+    def _require_cure(self) -> None:
+        """Raise OcfError if the majority has stopped this member, the cause remains, and the others do without it."""
+        from quorate.agents.common import stopped_member
+        from quorate.lib.ocf.symptoms import Cause
+
+        instance = self.context.instance
+        stop = stopped_member.last_stop(self.host, instance)
+        if stop is None or stop.has_returned:
+            return
+        if stop.is_repeated:
+            reason = f"Stopped twice as sick: {stop.evidence}. Repair it, and run: quorate-recover {instance} --cleanup"
+        elif stop.cause == Cause.DISK:
+            reason = stopped_member.slow_disk(self.data_path())
+        else:
+            reason = self.remaining_cause()
+        if reason and 2 * len(self.serving_peers()) > len(self.peers()):
+            raise OcfError(ERR_GENERIC, reason)
+        self.best_effort("recording the return", lambda: stopped_member.record_return(self.host, instance, stop))
+
+    # --- hooks for the sentinels, which compare the members while the cluster is slow
+
+    def examine(self, deadline: Deadline) -> Examination:
+        """Ask the local server for its state, without changing anything. Raises HealthCheckError or OcfError."""
+        from quorate.lib.ocf.symptoms import Examination
+
+        self.check_health(deadline)
+        return Examination(is_current=True)
+
+    def probe_peer(self, address: str, deadline: Deadline) -> None:
+        """Send a request that the member at *address* answers without its peers or disk. Raises HealthCheckError."""
+        raise NotImplementedError
+
+    def replica_nodes(self) -> tuple[str, ...]:
+        """Return the nodes of which a majority can carry on with all data. Raises OcfError(ERR_CONFIGURED)."""
+        return tuple(self.peers())
+
+    def cluster_ports(self) -> tuple[int, ...]:
+        """Return the TCP ports on which the members connect to each other."""
+        return ()
+
+    def data_path(self) -> str:
+        """Return the data directory."""
+        return self.params.text("datadir")
+
+    def remaining_cause(self) -> str:
+        """Return why this stopped member would hold up its cluster again if it started, or ""."""
+        return ""
 
     # --- hooks for quorate-recover --rebuild and quorate status
 
@@ -203,6 +259,9 @@ class Clustered(Daemon):
         """Hook for a probe that finds the service stopped: publish what peers need even if it never starts here."""
 
     def monitor(self, depth: int) -> Rc:
+        # A cleanup causes a probe.
+        if self.context.probe and self.context.node and self.host.files.exists(self._marker(STOPPED_MEMBER)):
+            self.best_effort("forgetting a stop", lambda: self.host.files.remove(self._marker(STOPPED_MEMBER)))
         rc, store = super().monitor(depth), StateStore(self.context)
         if rc == NOT_RUNNING and self.context.probe and self.context.node:
             try:

@@ -57,6 +57,12 @@ class Session(NamedTuple):
         return " ".join(filter(None, match.groups())).upper() if match else ""
 
     @property
+    def changes_schema(self) -> bool:
+        """Whether it runs a schema change. CREATE TEMPORARY TABLE and ANALYZE SELECT are none, and have no target."""
+        verb, _, target = self.kind.partition(" ")
+        return verb in _SCHEMA_CHANGES and bool(target) and not self.waits_to_commit
+
+    @property
     def waits_for_table(self) -> bool:
         """Whether it waits for a lock on a whole table."""
         return bool(_TABLE_WAIT.match(self.state))
@@ -132,9 +138,7 @@ def _global_locks(held: Sequence[tuple[Session, Lock]]) -> Iterator[Blocker]:
 def _schema_changes(sessions: Sequence[Session], held: Sequence[tuple[Session, Lock]]) -> Iterator[Blocker]:
     """Galera commits nothing while it runs a schema change (total order isolation)."""
     for session in sorted(sessions, key=lambda session: -session.seconds):
-        # CREATE TEMPORARY TABLE and ANALYZE SELECT are no such changes, and their kind has no target.
-        verb, _, target = session.kind.partition(" ")
-        if verb in _SCHEMA_CHANGES and target and session.seconds and not session.waits_to_commit:
+        if session.changes_schema and session.seconds:
             tables = (f"{lock.database}.{lock.table}" for holder, lock in held if holder is session and lock.table)
             yield Blocker(session, session.kind, next(tables, ""))
 

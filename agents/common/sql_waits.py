@@ -63,7 +63,7 @@ class Waits:
 
         Unless a statement waits, this is two cheap queries. The second fails if the account cannot see all sessions.
         """
-        sessions = self._sessions(deadline)
+        sessions = self.sessions(deadline)
         slow = {session.id: session for session in sessions if session.statement and session.seconds >= LONG_WAIT}
         waiters = [session for session in slow.values() if session.waits_for_table or session.waits_to_commit]
         row_waits = [wait for wait in self._row_waits(deadline) if wait.waiter in slow]
@@ -74,12 +74,17 @@ class Waits:
 
         A lock that only other clients wait for is no explanation, unless it holds up replication.
         """
-        sessions = self._sessions(deadline)
+        sessions = self.sessions(deadline)
         waiters = [session for session in sessions if session.user == APPLIER and session.waits_for_table]
         # The write may have left the process list, so these stand for it.
         states = (self._queries.commit_state, "Waiting for table metadata lock")
         waiters += [Session(0, "", 0, state, table) for state in states]
         return self._explain("Writes", waiters, sessions, [], deadline)
+
+    def of_appliers(self, sessions: list[Session], deadline: Deadline) -> str:
+        """Describe the lock for which an applier among *sessions* waits, or return "". Raises HealthCheckError."""
+        waiters = [session for session in sessions if session.user == APPLIER and session.waits_for_table]
+        return self._explain("Replicated writes", waiters, sessions, [], deadline) if waiters else ""
 
     def _explain(
         self, subject: str, waiters: list[Session], sessions: list[Session], rows: list[RowWait], deadline: Deadline
@@ -97,7 +102,8 @@ class Waits:
             return f"Session {waiter.id} on {self._node} has waited {waiter.seconds} s for a table; no holder was found"
         return ""
 
-    def _sessions(self, deadline: Deadline) -> list[Session]:
+    def sessions(self, deadline: Deadline) -> list[Session]:
+        """Return the process list. Raises HealthCheckError."""
         rows = self._rows(SESSIONS, 6, (0, 2), deadline)
         return [Session(int(row[0]), row[1], int(row[2]), *row[3:]) for row in rows]
 

@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from quorate.agents.galera.divergence import Guard
     from quorate.agents.galera.readiness import ReadinessCheck
     from quorate.agents.galera.start import Start
+    from quorate.lib.ocf.symptoms import Examination
     from quorate.lib.rc import Rc
     from quorate.lib.system.port_block import PortBlock
 
@@ -136,13 +137,13 @@ class Galera(Clustered):
         Parameter(
             "suspect_timeout",
             "time",
-            "2s",
+            "0",
             shortdesc="Galera's evs.suspect_timeout",
             minimum=0,
             maximum=60,
             longdesc="How long the cluster waits for an unresponsive member before dropping it. Commits block during "
-            "this time. A member that was only slow rejoins automatically. With 0, the server's own configuration "
-            "(5 s by default) applies from its next start.",
+            "this time. With 0, the server's own configuration (5 s by default) applies from its next start. With a "
+            "value as short as 2 s, one slow member can cost the healthy ones their primary component.",
             reloadable=True,
         ),
         TRANSFER_WAIT,
@@ -179,6 +180,7 @@ class Galera(Clustered):
     blocks_port_during_start = False
     drain_timeout = 6.0
     readiness_interval = 1.0
+    answers_peers = True
     _readiness: ReadinessCheck | None = None
     _login_deadline: Deadline | None = None
     # Whether this action has started the server itself, after an election.
@@ -528,6 +530,22 @@ class Galera(Clustered):
         from quorate.agents.common.sql_waits import MARIADB, Waits
 
         return Waits(SqlMonitor(self.host, self.params), MARIADB, self.node())
+
+    def examine(self, deadline: Deadline) -> Examination:
+        from quorate.agents.galera.examination import examine
+        from quorate.lib.ocf.symptoms import Examination
+
+        if self.datadir().joining:
+            return Examination(is_current=False, task="receives a state transfer")
+        return examine(self.client(), self._waits(), deadline)
+
+    def probe_peer(self, address: str, deadline: Deadline) -> None:
+        from quorate.agents.common.sql_readiness import probe_server
+
+        probe_server(self, address, deadline)
+
+    def cluster_ports(self) -> tuple[int, ...]:
+        return (self.params.number("group_port"),)
 
     def hindrance(self) -> str:
         from quorate.agents.common.sql_readiness import with_disk_state

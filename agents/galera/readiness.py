@@ -8,7 +8,7 @@ from quorate.agents.common.sql_waits import Waits
 from quorate.agents.common.state import parse_integer
 from quorate.agents.galera.client import Component, GaleraClient, NotServing, ReplicationOff
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.readiness import LocalFault, require_working_disk
+from quorate.lib.ocf.readiness import require_working_disk
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -55,8 +55,6 @@ class ReadinessCheck:
     def _require_working_disk(self) -> None:
         try:
             require_working_disk(self._disk, DISK_TIMEOUT)
-        except LocalFault:
-            raise
         except OcfError:
             # The error ENOSPC does not say whether space or inodes are lacking.
             if shortage := disk_shortage(self._agent):

@@ -23,6 +23,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
+    from quorate.lib.ocf.symptoms import Examination
     from quorate.lib.system.disk import DiskProbe
 
 # Seconds between status requests. A management node that had just started saw no data nodes for 0.35 s.
@@ -128,6 +129,8 @@ class NdbData(NdbNode):
     programs = ("ndbd", "ndbmtd")
     probes_tcp_port = False
     readiness_interval = 1.0
+    leads_data = True
+    client_service = "ndb-sql"
     _disk: DiskProbe | None = None
 
     def store(self) -> DataNodeStore:
@@ -280,6 +283,21 @@ class NdbData(NdbNode):
         except HealthCheckError as error:
             # The monitor judges this. With a verdict, this node would count as one that can replace a peer.
             raise Unverified(error.detail) from None
+
+    def examine(self, deadline: Deadline) -> Examination:
+        from quorate.lib.ocf.symptoms import Examination
+
+        try:
+            return super().examine(deadline)
+        except StillStarting:
+            return Examination(is_current=False, task="copies the data from its peers")
+
+    def replica_nodes(self) -> tuple[str, ...]:
+        # With one replica, NDB shuts down when it loses any data node.
+        return tuple(self.peers()) if all(len(group) > 1 for group in self.groups()) else ()
+
+    def cluster_ports(self) -> tuple[int, ...]:
+        return (self.params.number("port"),)
 
     def _started(self, deadline: Deadline) -> list[str]:
         """Return the nodes whose data node is started. Raises ManagementUnavailable."""

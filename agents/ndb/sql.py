@@ -125,6 +125,7 @@ class NdbSql(NdbNode):
         Action("meta-data", 5),
     )
     readiness_interval = 1.0
+    answers_peers = True
     first_node_id = config.FIRST_SQL_ID
     certificate_name = "ndb-api"
     programs = ("mysqld",)
@@ -249,6 +250,11 @@ class NdbSql(NdbNode):
             raise explain_wait(self, error, self._waits().of_write) from None
         if epoch in ("", "0"):
             raise OcfError(DEGRADED, "A test write did not reach the data nodes: its table must have ENGINE=NDB")
+
+    def probe_peer(self, address: str, deadline: Deadline) -> None:
+        from quorate.agents.common.sql_readiness import probe_server
+
+        probe_server(self, address, deadline)
 
     def _is_in_another_cluster(self) -> bool:
         """Return whether the server has data nodes, but not the started ones that our management nodes know."""

@@ -273,7 +273,11 @@ class DnsAlias(Agent):
 
     def _is_unchanged(self, alias: Alias, answering: set[str]) -> bool:
         last = self.host.files.read(self._marker)
-        return bool(last) and last == _observation(alias, self._query(alias), answering)
+        if not last:
+            return False
+        records = self._query(alias)
+        listed_peers = {alias.owners.get(address) for address in records} - {self.node()}
+        return last == _observation(alias, records, answering) and listed_peers.isdisjoint(self._withdrawn_nodes())
 
     def _repair(self, alias: Alias, answering: set[str]) -> None:
         self._publish(answering)
@@ -318,7 +322,7 @@ class DnsAlias(Agent):
         # A stop leaves the peers alone. It also runs on a node that is rejoining, whose CIB may still be outdated.
         doubtful: dict[str, str] = {}
         if peers and self.context.action != "stop":
-            published = self._published()
+            published = self._usable_on_peers()
             doubtful = {address: peer for address, peer in peers.items() if address not in published.get(peer, ())}
         update = update_without(set(doubtful))
         if doubtful or update.add:
@@ -334,7 +338,7 @@ class DnsAlias(Agent):
         attributes, port = self.host.attributes, self.params.number("service_port")
         members = attributes.members()
         self._require_quorum(alias)
-        published = self._published()
+        published = self._usable_on_peers()
         # Otherwise the members of a minority could be combined with the quorum that it has regained since.
         if attributes.members() != members:
             raise OcfError(DEGRADED, f"The membership is changing: will not update {alias.name}")
@@ -374,6 +378,15 @@ class DnsAlias(Agent):
     def _published(self) -> dict[str, set[str]]:
         values = self.host.attributes.all(self._attribute)
         return {node: set(value.split(",")) - {NO_ADDRESSES} for node, value in values.items()}
+
+    def _usable_on_peers(self) -> dict[str, set[str]]:
+        """Return what the nodes have published, but nothing for a withdrawn one, which may be unable to say so."""
+        return self._published() | {node: set() for node in self._withdrawn_nodes()}
+
+    def _withdrawn_nodes(self) -> list[str]:
+        port = self.params.number("service_port")
+        reply = sentinel_client.ask(self.host, f"withdrawn {port}", RUN_DIR) if port else ""
+        return reply.split()[1:] if reply.startswith("nodes ") else []
 
     def _local(self, alias: Alias) -> set[str]:
         return {address for address, owner in alias.owners.items() if owner == self.node()}

@@ -14,20 +14,32 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
 
 if TYPE_CHECKING:
+    from ssl import SSLContext
+
     from quorate.agents.openstack.endpoint import Endpoint
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
 
-def accepts_token(host: Host, address: str, endpoint: Endpoint, path: str, token: str, deadline: Deadline) -> bool:
+def accepts_token(
+    host: Host,
+    address: str,
+    endpoint: Endpoint,
+    path: str,
+    token: str,
+    deadline: Deadline,
+    *,
+    tls: SSLContext | None = None,
+) -> bool:
     """Read *path*, which is relative to that of *endpoint*, on *address*. Return false if the API rejects *token*.
+
+    An address on another node needs *tls*, because the certificate is not verified without it.
 
     Raises:
         HealthCheckError: The connection was refused, or timed out.
         OcfError: DEGRADED if the application fails, and Unverified if its response shows nothing.
     """
-    tls = None
-    if endpoint.tls:
+    if endpoint.tls and tls is None:
         from quorate.lib.probes.tls import client_context
 
         tls = client_context()

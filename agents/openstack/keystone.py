@@ -4,17 +4,28 @@ from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
 from quorate.lib.ocf.declare import NodeAttribute
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
+from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.system.deadline import Deadline
+    from quorate.agents.openstack.token_check import Answer, TokenCheck
+
+# Seconds for a peer to validate a token.
+PEER_TIMEOUT = 1.0
 
 KEYS_ATTRIBUTE = NodeAttribute(
     "quorate-{id}-keys",
     purpose="Digests of the Fernet keys of a running Keystone.",
     lifetime="Until the stop.",
     if_lost="The next depth-10 monitor publishes it again.",
+)
+ADDRESS_ATTRIBUTE = NodeAttribute(
+    "quorate-{id}-address",
+    purpose="The address at which the peers can ask a running Keystone about a token that they reject.",
+    lifetime="Until the stop.",
+    if_lost="This instance is not asked until its next probe or start.",
 )
 
 
@@ -34,32 +45,65 @@ class Keystone(ApiService):
         "database. At depth 10 it also logs in to the database with Keystone's credentials, and checks that "
         "Keystone has its keys. If only the database is "
         "down, the service is reported as degraded, because a restart would not help. All nodes must share the Fernet "
-        "keys and the database. An instance whose keys do not match those of the majority fails, and does not start."
+        "keys and the database. An instance whose keys do not match those of the majority fails, and does not start. "
+        "An instance that rejects a token which the majority accepts is not ready."
     )
 
     _key_repository: str | None = None
-    _rejected: frozenset[str] = frozenset()
+    _peers: tuple[tuple[str, str], ...] = ()
+    _token_check: TokenCheck | None = None
 
     def _check_as_client(self, deadline: Deadline) -> None:
         """Validate the token of another API's check. Without one, test the server and its database separately."""
         from quorate.agents.openstack import oslo_service
         from quorate.agents.openstack.service_token import tokens_in_use
-        from quorate.lib.ocf.readiness import Unverified
+        from quorate.agents.openstack.token_check import TokenCheck
+        from quorate.lib.ocf.readiness import ACTION, Unverified
 
         self._require_keys()
-        tokens = frozenset(tokens_in_use(self.host))
-        if token := min(tokens - self._rejected, default=""):
-            if self._accepts(token, deadline):
-                return
-            # It may have been revoked, or come from another Keystone.
-            self._rejected = self._rejected & tokens | {token}
-        self._require_expected_answer(deadline)
+        self._token_check = self._token_check or TokenCheck()
+
+        def own_deadline() -> Deadline:
+            # In the sentinel, the time that the peers take does not count against this instance.
+            if self.context.action != ACTION:
+                return deadline
+            self.deadline = Deadline(deadline.clock, deadline.length)
+            return self.deadline
+
+        tokens = tokens_in_use(self.host)
+        if self._token_check.run(tokens, lambda token: self._accepts(token, own_deadline()), self._ask_peers):
+            return
+        self._require_expected_answer(own_deadline())
         try:
             oslo_service.validate_config(self.host, self.params)
         except OcfError as error:
             raise Unverified(error.reason) from None
         if problem := self._backend_problem(deep=True):
             raise OcfError(DEGRADED, f"The API responds, but {problem}")
+
+    def _ask_peers(self, token: str) -> dict[str, Answer]:
+        """Validate *token* on the other running instances. The load balancer would not tell which one answers."""
+        try:
+            node, published = self.node(), self.host.attributes.all(self._address_attribute())
+            self._peers = tuple((peer, address) for peer, address in published.items() if address and peer != node)
+        except (OSError, OcfError):
+            # The last known peers are asked, so that a failure of Pacemaker returns no faulty instance to service.
+            pass
+        return {peer: self._ask_peer(address, token) for peer, address in self._peers}
+
+    def _ask_peer(self, address: str, token: str) -> Answer:
+        from quorate.agents.openstack.client_check import accepts_token
+        from quorate.agents.openstack.service_token import peer_tls
+        from quorate.agents.openstack.token_check import Answer
+
+        endpoint = self.health.endpoint()
+        try:
+            tls = peer_tls(self.host) if endpoint.tls else None
+            deadline = Deadline(self.host.clock, PEER_TIMEOUT)
+            accepted = accepts_token(self.host, address, endpoint, self.protected_path, token, deadline, tls=tls)
+        except (HealthCheckError, OcfError, OSError, ValueError):
+            return Answer.UNKNOWN
+        return Answer.ACCEPTED if accepted else Answer.REJECTED
 
     def _require_keys(self) -> None:
         """Raise OcfError(DEGRADED) if there is no Fernet key. The shared cache would hide that from a validation."""
@@ -84,11 +128,35 @@ class Keystone(ApiService):
                 raise
         super().prepare()
 
+    def launch(self) -> None:
+        super().launch()
+        self._publish_address()
+
+    def on_running(self) -> None:
+        super().on_running()
+        self._publish_address()
+
+    def _publish_address(self) -> None:
+        if not self.context.node:
+            return
+        try:
+            address = self.listens_on()[0]
+            # A server that listens on all addresses is checked through the loopback interface.
+            if address.startswith("127.") or address in ("::1", "localhost"):
+                address = self.context.node
+            self.host.attributes.set(self._address_attribute(), address)
+        except (OSError, OcfError) as error:
+            self.log.info(f"{self.context.action}: cannot publish the address for the peers: {error}")
+
+    def _address_attribute(self) -> str:
+        return ADDRESS_ATTRIBUTE.name(self.context.instance)
+
     def after_stop(self, *, was_running: bool) -> None:
         super().after_stop(was_running=was_running)
         # Only running instances have a vote.
         if self.context.node:
             self.host.attributes.clear(self._keys_attribute())
+            self.host.attributes.clear(self._address_attribute())
 
     def deep_check(self) -> None:
         super().deep_check()

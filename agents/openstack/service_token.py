@@ -43,6 +43,19 @@ def tokens_in_use(host: Host) -> list[str]:
     return [token for holder in list(_IN_USE) if holder.host is host and (token := holder.fresh())]
 
 
+def peer_tls(host: Host) -> SSLContext:
+    """Return a context that trusts the CAs with which the checks in this process verify Keystone. Raises OSError."""
+    import ssl
+
+    from quorate.lib.probes.tls import client_context
+
+    paths = {holder.ca_file() for holder in list(_IN_USE) if holder.host is host} - {""}
+    if not paths:
+        return ssl.create_default_context()
+    # The certificate of an instance need not name the address on which it listens.
+    return client_context(b"\n".join(map(host.files.read_secret, sorted(paths))), check_name=False)
+
+
 class ServiceToken:
     """The token of the service whose configuration file is *config*."""
 
@@ -80,6 +93,10 @@ class ServiceToken:
         """Return the token without a login, or "" if there is none or its renewal is long overdue."""
         is_fresh = self.host.clock.monotonic() < min(self._usable_until, self._next_login + RENEW_AFTER)
         return self._token if is_fresh else ""
+
+    def ca_file(self) -> str:
+        """Return the file with which the last login verified Keystone, or "" for the system's CAs."""
+        return self._options.get("cafile", "")
 
     def discard(self) -> None:
         """Forget a token that was rejected, so that the next :meth:`get` logs in."""
@@ -152,7 +169,7 @@ class ServiceToken:
             f"{url.path.rstrip('/').removesuffix('/v3')}/v3/auth/tokens?nocatalog",
             deadline,
             authority=url.netloc,
-            tls=self._tls(options.get("cafile", "")) if secure else None,
+            tls=self._tls(self.ca_file()) if secure else None,
             headers="Content-Type: application/json\r\n",
             body=json.dumps({"auth": auth}),
             # JSON has no such byte, so the whole response is read.

@@ -16,11 +16,13 @@ if TYPE_CHECKING:
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
     from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
+    from quorate.agents.rabbitmq.checks.examination import Examiner
     from quorate.agents.rabbitmq.server.broker import Broker
     from quorate.agents.rabbitmq.server.cluster_status import Status
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.declare import Command
     from quorate.lib.ocf.params import Params
+    from quorate.lib.ocf.symptoms import Examination
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.process import Process
 
@@ -70,6 +72,8 @@ class RabbitMQ(Clustered):
     full_check_every = 10
     ignores_empty_connections = True
     readiness_interval = 1.0
+    answers_peers = True
+    leads_data = True
 
     def __init__(self, context: Context, params: Params) -> None:
         super().__init__(context, params)
@@ -79,6 +83,7 @@ class RabbitMQ(Clustered):
         self._endpoint: tuple[str, int] | None = None
         self._inspected: Status = {}
         self._readiness: ReadinessCheck | None = None
+        self._examiner: Examiner | None = None
 
     @property
     def broker(self) -> Broker:
@@ -117,11 +122,13 @@ class RabbitMQ(Clustered):
         return [self.broker.env().directory, self.params.text("home"), *super().written_directories()]
 
     def launch(self) -> None:
+        from quorate.agents.rabbitmq.client_wait import defer_start
         from quorate.agents.rabbitmq.election import StartAction
         from quorate.agents.rabbitmq.start import Start
 
         self.state.clear_monitor_markers()
         try:
+            defer_start(self.broker)
             self.broker.pin_configured_env()
             data = self.broker.data_directory()
             data.require_no_other_database(self.params.text("home"), self.broker.last_database())
@@ -279,11 +286,39 @@ class RabbitMQ(Clustered):
         is_first = self.broker.name() == min(string_list(status.get("running_nodes")), default="")
         return unreplicated_queues(self.broker, status, self.deadline.within(10)) if is_first else ""
 
+    # --- evidence for the majority
+
+    def examine(self, deadline: Deadline) -> Examination:
+        from quorate.agents.rabbitmq.checks.examination import Examiner
+
+        self._examiner = self._examiner or Examiner(self.broker)
+        return self._examiner.examine(deadline, is_blocked=bool(self.gauges.get("rabbitmq_alarm")))
+
+    def probe_peer(self, address: str, deadline: Deadline) -> None:
+        from quorate.agents.rabbitmq.checks.examination import probe_vm
+
+        probe_vm(self.host, (address, self.params.number("distribution_port")), deadline)
+
+    def remaining_cause(self) -> str:
+        from quorate.agents.rabbitmq.checks.alarms import expected_disk_alarm
+
+        return expected_disk_alarm(self.broker) or super().remaining_cause()
+
+    def data_path(self) -> str:
+        return self.broker.env().directory
+
+    def cluster_ports(self) -> tuple[int, ...]:
+        return (self.params.number("distribution_port"),)
+
     # --- stop
 
     def before_stop(self) -> None:
+        from quorate.agents.rabbitmq.client_wait import record_stop
+
         # Clear the node state first, so that brokers that stop together do not wait for each other.
         super().before_stop()
+        main = self.processes.main()
+        record_stop(self.broker, has_failed=main is None or main.stopped or self.state.failed.exists())
         # A minority broker must stop at once: whatever it confirms now is lost when it rejoins.
         if not self.state.minority.exists():
             from quorate.agents.rabbitmq.stop import wait_for_replicas
@@ -395,7 +430,9 @@ class RabbitMQ(Clustered):
 
     def deep_check(self) -> None:
         from quorate.agents.rabbitmq.checks.deep_monitor import TIME_SHARE, DeepMonitor
+        from quorate.agents.rabbitmq.client_wait import record_connections
 
+        record_connections(self.broker)
         # The broker serves, even if these checks end as degraded.
         self.state.clear_election_markers()
         self.deadline = self.deadline.share(TIME_SHARE)

@@ -160,6 +160,18 @@ PARAMETERS = (
         reloadable=True,
     ),
     Parameter(
+        "client_wait",
+        "time",
+        "60s",
+        shortdesc="Longest time that a failed broker waits for its clients to move",
+        longdesc="A booting broker slows down the clients that move to the other brokers. So a broker that fails with "
+        "400 or more connections stays stopped for one second per 20 connections, and at most for this time. It waits "
+        "only while a majority of the brokers serves. 0 disables the wait.",
+        minimum=0,
+        maximum=120,
+        reloadable=True,
+    ),
+    Parameter(
         "stop_sync_timeout",
         "time",
         "20s",
@@ -178,7 +190,8 @@ PARAMETERS = (
         shortdesc="Monitor credentials file",
         longdesc="A file with the lines 'username = ...', 'password = ...' and optionally 'vhost = ...' (default '/'), "
         "readable only by root and its group. If set, monitors at depth 10 and above publish a test message to a "
-        "temporary queue and read it back.",
+        "temporary queue and read it back. The sentinel's queue is replicated. The line 'queue_type = classic' or "
+        "'queue_type = quorum' sets its type, which otherwise follows RabbitMQ's version and default_queue_type.",
         reloadable=True,
     ),
     Parameter(

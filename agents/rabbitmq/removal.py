@@ -12,6 +12,7 @@ from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import (
     abbreviate,
     exists_only_on,
+    is_probe_queue,
     is_stream_without,
     members_of,
     string_list,
@@ -113,6 +114,8 @@ def prepare_join_as_new(broker: Broker, peer: str) -> None:
     # A quorum queue member that returns without its Raft log could vote for a leader that lacks messages.
     for row in _shrink(broker, peer):
         queue, error = row.get("name"), str(row.get("result"))
+        if is_probe_queue(queue):
+            continue
         if not (empty and "last node" in error):
             raise OcfError(ERR_GENERIC, f"Cannot remove this node's outdated replica of quorum queue {queue}: {error}")
         broker.log.warning(f"start: quorum queue {queue} had its only replica on this node and is now empty")

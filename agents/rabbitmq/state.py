@@ -169,6 +169,19 @@ CLOSED = StateFile(
     lifetime="Until it accepts clients again, or the stop.",
     if_lost="The next monitor asks the broker again.",
 )
+CONNECTIONS = StateFile(
+    "{run}/{id}.connections",
+    purpose="The number of client connections at the last deep monitor.",
+    lifetime="Until the stop.",
+    if_lost="If the broker fails before the next deep monitor, its restart does not wait for the clients.",
+)
+CLIENT_WAIT = StateFile(
+    "{run}/{id}.client-wait",
+    purpose="The number of a failed broker's connections, the monotonic time of its stop, and the number of starts "
+    "that have been deferred since.",
+    lifetime="Until a start is not deferred.",
+    if_lost="The next start does not wait for the clients.",
+)
 STATUS_CACHE = StateFile(
     "{run}/{id}.status-cache",
     purpose="The last healthy `cluster_status`, and the connections between the brokers at that time.",
@@ -273,7 +286,7 @@ class Marker:
 
 
 class NodeState:
-    """The markers and attributes of resource *instance* on this node. All times in markers are Unix times."""
+    """The markers and attributes of resource *instance* on this node. Times are Unix times unless stated."""
 
     def __init__(self, host: Host, instance: str, home: str) -> None:
         def marker(kind: StateFile) -> Marker:
@@ -301,6 +314,8 @@ class NodeState:
         self.unresponsive = marker(UNRESPONSIVE)
         self.unfinished = marker(UNFINISHED)
         self.closed = marker(CLOSED)
+        self.connections = marker(CONNECTIONS)
+        self.client_wait = marker(CLIENT_WAIT)
         self.status_cache = marker(STATUS_CACHE)
 
     def publish(self, value: str) -> None:

@@ -10,7 +10,7 @@ import json
 from typing import TYPE_CHECKING
 
 from quorate.agents.rabbitmq.server.broker import CONNECT_TIMEOUT, Broker
-from quorate.agents.rabbitmq.server.cluster_status import abbreviate
+from quorate.agents.rabbitmq.server.cluster_status import PROBE_PREFIX, abbreviate
 from quorate.agents.rabbitmq.server.ctl import EX_USAGE, Control
 from quorate.agents.rabbitmq.state import DATA, RUN, statuses_of
 from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts, amqp_start
@@ -116,7 +116,8 @@ def critical_queues(result: Result) -> str:
         queues = data.get("queues") if isinstance(data, dict) else None
         if isinstance(queues, list) and queues:
             names = [str(q.get("readable_name", q.get("name", "?")) if isinstance(q, dict) else q) for q in queues]
-            return abbreviate(names)
+            names = [name for name in names if PROBE_PREFIX not in name]
+            return abbreviate(names) if names else ""
     return ""
 
 

@@ -47,7 +47,8 @@ class Sentinel(Daemon):
         "health check about once a second. A process exit or repeated check failures are reported to Pacemaker at "
         "once (crm_resource --fail). When a node leaves the cluster, the daemon also closes the TCP connections to "
         "it, so that services do not wait for a timeout. It also runs each service's readiness check, "
-        "and takes an instance that alone cannot serve out of HAProxy and the DNS aliases. Without it, recurring "
+        "and takes an instance that alone cannot serve out of HAProxy and the DNS aliases. A majority of the sentinels "
+        "stops or evicts what holds up the other nodes: see sick_nodes. Without the daemon, recurring "
         "monitors still detect failures. Run it as an anonymous clone on every node, with no order or colocation "
         "constraints. 'quorate-sentinel status' lists the watched resources."
     )
@@ -70,6 +71,16 @@ class Sentinel(Daemon):
             "firewalld service high-availability opens the default. With 0, readiness does not steer traffic.",
             minimum=0,
             maximum=65535,
+        ),
+        Parameter(
+            "sick_nodes",
+            "select",
+            "act",
+            choices=("act", "report"),
+            shortdesc="What the majority does about a sick node",
+            longdesc="With 'act', a majority of the sentinels stops a database server or broker that holds up its "
+            "cluster, and evicts a node that cannot do that from Corosync, so that Pacemaker fences it. With 'report', "
+            "they only withdraw its traffic, and show the other two steps in the status.",
         ),
         Parameter(
             "isolated_ports",
@@ -150,6 +161,8 @@ class Sentinel(Daemon):
             argv += ["--peer", f"{node}={address}"]
         if peers:
             argv += ["--readiness", params.text("readiness_port")]
+        if params.text("sick_nodes") == "report":
+            argv.append("--report-only")
         if peers and ports:
             argv += ["--isolated", ",".join(map(str, ports))]
         for resource, path in parse_watch(params.text("watch")).items():

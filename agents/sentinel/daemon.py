@@ -7,72 +7,58 @@ thread changes the state machine.
 from __future__ import annotations
 
 import gc
+import json
 import os
 import select
 import signal
 import sys
 import threading
+import traceback
 from collections import deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 from quorate.agents.sentinel import server, status
 from quorate.agents.sentinel.act import reporter
 from quorate.agents.sentinel.act.health_lease import HealthLeases
-from quorate.agents.sentinel.act.isolation import Isolation
-from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.act.reporter import Outcome, Reporter
-from quorate.agents.sentinel.decide.state_machine import ALIVE, StateMachine
+from quorate.agents.sentinel.background import BackgroundLog
+from quorate.agents.sentinel.coordinator import Coordinator
+from quorate.agents.sentinel.decide.state_machine import ALIVE, Incident, Key, StateMachine
 from quorate.agents.sentinel.observe.alias_leases import AliasChecks
 from quorate.agents.sentinel.observe.certificates import Certificates
 from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
-from quorate.agents.sentinel.observe.health_checks import HealthChecker
+from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
 from quorate.agents.sentinel.observe.pid_watch import POLL_INTERVAL, PidWatcher
 from quorate.agents.sentinel.observe.pidfiles import main_process
-from quorate.agents.sentinel.observe.readiness_checks import Readiness
+from quorate.agents.sentinel.options import Options, parse_options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.server import Server, SocketInUseError
 from quorate.agents.sentinel.status import ReportEntry
 from quorate.lib.ocf import watch_records
+from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.watch_records import InvalidRecordError, WatchRecord, is_valid_name
-from quorate.lib.system.addresses import numeric
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import PidRecord, read_recorded_process
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Any, TypedDict
-
-    from quorate.agents.sentinel.decide.state_machine import Incident, Key
-    from quorate.agents.sentinel.observe.health_checks import CheckResult
-    from quorate.lib.ocf.agent import Agent
     from quorate.lib.system.host import Host
 
-    class Options(TypedDict):
-        pid_files: dict[str, str]
-        metrics_port: int
-        metrics_address: str
-        peers: dict[str, str]
-        readiness_port: int
-        isolated_ports: str
-        instance: str
-
-
 NAME = "quorate-sentinel"
-METRICS_ADDRESS = "127.0.0.1"
-USAGE = (
-    f"usage: {NAME} {{daemon [--instance NAME] [--peer NODE=ADDRESS]... [--watch RESOURCE=PIDFILE]... "
-    "[--readiness PORT] "
-    "[--isolated PORT[,PORT]...] [--metrics PORT] [--metrics-address ADDRESS] | status [--json]}\n"
-)
+USAGE = f"usage: {NAME} {{daemon [OPTION]... | status [--json]}}\n"
 
-# Seconds between ticks of the event loop, and the delay of a tick that counts as a stall of the sentinel.
-TICK_INTERVAL, STALL_THRESHOLD = 1.0, 0.5
-# Seconds between scans of the pid files, the record directory and the socket, and between reloads of the records even
-# if the directory appears unchanged.
-SCAN_INTERVAL, RELOAD_INTERVAL = 1.0, 30.0
+# Seconds between ticks of the event loop, normally and while the sentinels investigate.
+TICK_INTERVAL = 1.0
+INVESTIGATION_INTERVAL = 0.5
+# The delay of a tick, in seconds, that counts as a stall of the sentinel.
+STALL_THRESHOLD = 0.5
+# Seconds between scans of the pid files, the record directory and the socket.
+SCAN_INTERVAL = 1.0
+# Seconds between reloads of the records, even if the directory appears unchanged.
+RELOAD_INTERVAL = 30.0
 # Minimum seconds between log messages about stalls.
 STALL_LOG_INTERVAL = 60.0
 
@@ -82,15 +68,7 @@ class Sentinel:
 
     Args:
         load: Returns the agent class for an agent name.
-        run_dir: Directory for the control socket, watch records and health leases.
         path: Search path for Pacemaker's tools.
-        pid_files: Pid file by resource id, for resources that use other OCF providers.
-        metrics_port: Port for Prometheus metrics, or 0 to disable them.
-        metrics_address: The IP address for that port.
-        peers: Address by node name. Connections to these are closed when the cluster loses the node.
-        readiness_port: The UDP port on which the peers exchange their readiness reports, or 0.
-        isolated_ports: Comma-separated TCP ports on which lost nodes are blocked.
-        instance: The sentinel's own resource id.
     """
 
     def __init__(
@@ -99,25 +77,20 @@ class Sentinel:
         log: Log,
         load: Callable[[str], type[Agent]],
         *,
-        run_dir: str = RUN_DIR,
+        options: Options,
         path: str = ENVIRONMENT["PATH"],
-        pid_files: dict[str, str] | None = None,
-        metrics_port: int = 0,
-        metrics_address: str = METRICS_ADDRESS,
-        peers: dict[str, str] | None = None,
-        readiness_port: int = 0,
-        isolated_ports: str = "",
-        instance: str = "",
     ) -> None:
+        run_dir = options.run_dir
+        self._has_peers = bool(options.peers)
         self._host = host
         self._log = log
         self._load = load
         self._run_dir = run_dir
         self._record_dir = WATCH_RECORD.directory(run=run_dir)
         self._socket = run_dir + watch_records.SOCKET.removeprefix(RUN_DIR)
-        self._pid_files = pid_files or {}
-        self._metrics_port = metrics_port
-        self._metrics_address = metrics_address
+        self._pid_files = options.pid_files
+        self._metrics_port = options.metrics_port
+        self._metrics_address = options.metrics_address
         self._since = host.clock.time()
         self._machine = StateMachine()
         self._watched: dict[str, WatchRecord] = {}
@@ -130,9 +103,9 @@ class Sentinel:
         self._pid_watcher = PidWatcher(host, self._poll)
         self._cluster = Cluster(path)
         self._scheduler = CheckScheduler(host.clock, self._post_check)
-        self._readiness = Readiness(host, log, load, self._cluster, peers or {}, readiness_port)
+        self._coordinator = Coordinator(host, log, load=load, cluster=self._cluster, options=options)
         self._readiness_fd: int | None = None
-        self._aliases = AliasChecks(host, log, self._cluster, self._readiness.configured_aliases)
+        self._aliases = AliasChecks(host, log, self._cluster, lambda: self._coordinator.configuration.settings.aliases)
         self._certificates = Certificates(host, log, load)
         self._reporter = Reporter(
             self._cluster,
@@ -143,19 +116,7 @@ class Sentinel:
             on_outcome=self._post,
         )
         self._leases = HealthLeases(host, run_dir)
-        self._instance = instance
-        self._lost_nodes = (
-            LostNodeHandler(
-                peers,
-                Isolation(isolated_ports, self._cluster, log, peers.values()),
-                self._cluster,
-                log,
-                instance,
-                self._readiness.set_lost,
-            )
-            if peers
-            else None
-        )
+        self._instance = options.instance
         self._control: Server | None = None
         self._metrics: Server | None = None
         self._socket_id = (0, 0)
@@ -194,8 +155,8 @@ class Sentinel:
         self._reporter.start()
         self._scheduler.start()
         threading.Thread(target=self._aliases.run, name="aliases", daemon=True).start()
-        if self._lost_nodes is not None:
-            self._lost_nodes.start()
+        if self._has_peers:
+            self._coordinator.lost_nodes.start()
         clock = self._host.clock
         self._scan(clock.monotonic())
         # Objects created during startup are permanent, so exclude them from garbage collection.
@@ -230,22 +191,25 @@ class Sentinel:
                         self._scan(now)
                 self._flush_decisions()
             except Exception as error:
-                import traceback
-
                 self._log_once(f"Unexpected {type(error).__name__} in the event loop\n{traceback.format_exc()}")
                 # Avoid a busy loop if the error persists.
                 clock.sleep(0.05)
             if now >= tick_at:
-                tick_at = now + (POLL_INTERVAL if self._pid_watcher.needs_polling else TICK_INTERVAL)
+                tick_at = now + self._tick_interval()
         return 1 if self._failed else 0
+
+    def _tick_interval(self) -> float:
+        if self._pid_watcher.needs_polling:
+            return POLL_INTERVAL
+        return INVESTIGATION_INTERVAL if self._coordinator.is_investigating() else TICK_INTERVAL
 
     def close(self) -> None:
         """Remove firewall rules, health leases and the control socket."""
         signal.set_wakeup_fd(-1)
-        if self._lost_nodes is not None:
-            self._lost_nodes.close()
+        if self._has_peers:
+            self._coordinator.lost_nodes.close()
         self._leases.close()
-        self._readiness.close()
+        self._coordinator.close()
         if self._metrics is not None:
             self._metrics.close()
         if self._control is not None:
@@ -264,7 +228,7 @@ class Sentinel:
                 pass
             self._drain_inbox()
         elif fd == self._readiness_fd:
-            self._readiness.receive()
+            self._coordinator.receive()
         elif self._control is not None and fd in self._control:
             self._control.handle(fd, now)
         elif self._metrics is not None and fd in self._metrics:
@@ -276,11 +240,10 @@ class Sentinel:
                 self._on_exit(key, now)
         self._drain_inbox()
         self._machine.tick(now)
-        if (fd := self._readiness.connect()) is not None:
+        if (fd := self._coordinator.connect()) is not None:
             self._readiness_fd = fd
             self._poll.register(fd, select.POLLIN)
-        for key, reason in self._readiness.tick():
-            self._machine.on_fault(key, reason, now)
+        self._coordinator.tick()
         for alias, is_settled in self._aliases.results(now).items():
             if is_settled:
                 self._leases.renew(alias)
@@ -309,7 +272,7 @@ class Sentinel:
 
     def _on_stall(self, now: float) -> None:
         self._machine.on_stall(now)
-        self._readiness.on_stall()
+        self._coordinator.on_stall()
         if now - self._stall_logged_at > STALL_LOG_INTERVAL:
             self._stall_logged_at = now
             self._log.info("The sentinel was paused or starved of CPU; discarding recent failed health checks")
@@ -453,8 +416,8 @@ class Sentinel:
                 self._machine.on_exit(record.key, now)
         tracked = self._machine.instances[record.instance]
         if record.agent and not tracked.dead and not tracked.reported:
-            self._scheduler.add(HealthChecker(self._host, self._log, self._load, record, self._readiness.is_ready))
-            self._readiness.watch(record)
+            self._scheduler.add(HealthChecker(self._host, self._log, self._load, record, self._coordinator.is_ready))
+            self._coordinator.watch(record)
 
     def _forget(self, instance: str) -> None:
         known = self._watched.pop(instance, None)
@@ -462,7 +425,7 @@ class Sentinel:
             self._pid_watcher.drop(known.key)
             self._scheduler.remove(instance)
         self._machine.forget(instance)
-        self._readiness.forget(instance)
+        self._coordinator.forget(instance)
         self._leases.revoke(instance)
 
     def _load_record(self, instance: str, now: float) -> None:
@@ -545,53 +508,56 @@ class Sentinel:
             args = request.split(b"\n", 1)[0].decode("ascii").split(" ")
         except UnicodeDecodeError:
             args = []
-        if args == ["ping"]:
-            # Fail the ping if a worker thread has failed, so that Pacemaker restarts the sentinel.
-            problem = self._worker_problem(now)
-            return b"pong\n" if problem is None else f"error: {problem}\n".encode()
-        if args == ["status"]:
-            import json
-
-            return json.dumps(self._document()).encode() + b"\n"
-        if len(args) == 2 and args[0] == "port" and args[1].isdecimal():
-            return b"withdrawn\n" if self._readiness.is_port_withdrawn(int(args[1][:6])) else b"ok\n"
-        if len(args) == 2 and args[0] == "ready":
-            return b"yes\n" if self._readiness.is_ready(args[1]) else b"no\n"
-        if len(args) == 2 and args[0] == "outage":
-            service = self._readiness.outage(args[1])
-            return f"outage {service}\n".encode() if service else b"ok\n"
-        if len(args) == 2 and args[0] in ("watch", "forget"):
-            if not is_valid_name(args[1]):
-                return b"error: invalid resource id\n"
-            if args[0] == "watch":
-                self._load_record(args[1], now)
-                return b"ok\n"
-            fault = self._readiness.fault(args[1])
-            self._forget(args[1])
-            return f"ok {fault}".strip().encode() + b"\n"
-        if args[:1] == ["peers"] and all(all(pair.partition("=")) for pair in args[1:]):
-            return self._set_peers(dict(pair.partition("=")[::2] for pair in args[1:]))
-        return (
-            b"error: expected ping, status, port PORT, outage AGENT, peers NODE=ADDRESS..., or ready|watch|forget ID\n"
-        )
+        match args:
+            case ["ping"]:
+                # Fail the ping if a worker thread has failed, so that Pacemaker restarts the sentinel.
+                problem = self._worker_problem(now)
+                reply = "pong" if problem is None else f"error: {problem}"
+            case ["status"]:
+                reply = json.dumps(self._document())
+            case ["port", port] if port.isdecimal():
+                is_withdrawn = self._cluster.known_node in self._coordinator.withdrawn_nodes(int(port[:6]))
+                reply = "withdrawn" if is_withdrawn else "ok"
+            case ["withdrawn", port] if port.isdecimal():
+                reply = " ".join(["nodes", *self._coordinator.withdrawn_nodes(int(port[:6]))])
+            case ["ready", instance]:
+                reply = "yes" if self._coordinator.is_ready(instance) else "no"
+            case ["outage", agent]:
+                service = self._coordinator.outage(agent)
+                reply = f"outage {service}" if service else "ok"
+            case ["watch" | "forget", instance] if not is_valid_name(instance):
+                reply = "error: invalid resource id"
+            case ["watch", instance]:
+                self._load_record(instance, now)
+                reply = "ok"
+            case ["forget", instance]:
+                reply = "ok sick" if self._coordinator.is_sick(instance) else "ok"
+                self._forget(instance)
+            case ["peers", *pairs] if all(all(pair.partition("=")) for pair in pairs):
+                return self._set_peers(dict(pair.split("=", 1) for pair in pairs))
+            case _:
+                reply = (
+                    "error: expected ping, status, port|withdrawn PORT, outage AGENT, peers NODE=ADDRESS..., "
+                    "or ready|watch|forget ID"
+                )
+        return f"{reply}\n".encode()
 
     def _set_peers(self, peers: dict[str, str]) -> bytes:
         """Replace the peers and return the reply. After an error, the agent restarts the daemon."""
-        if bool(peers) != (self._lost_nodes is not None):
+        if bool(peers) != self._has_peers:
             return b"error: the options for peers apply only at a start\n"
         try:
-            self._readiness.set_peers(peers)
+            self._coordinator.set_peers(peers)
         except (OSError, ValueError) as error:
             return f"error: {error}\n".encode()
-        if self._lost_nodes is not None:
-            self._lost_nodes.set_peers(peers)
+        if self._has_peers:
             self._log.info(f"The peers are now {', '.join(peers)}")
         return b"ok\n"
 
     def _document(self) -> dict[str, Any]:
         # Include successful checks, which do not wake the event loop.
         self._drain_inbox()
-        return status.document(
+        document = status.document(
             self._machine,
             {instance: record.agent for instance, record in self._watched.items()},
             self._entries,
@@ -599,8 +565,9 @@ class Sentinel:
             pid=os.getpid(),
             node=self._cluster.known_node,
             since=self._since,
-            readiness=self._readiness.document(),
+            readiness=self._coordinator.readiness_document(),
         )
+        return document | {"majority": self._coordinator.majority_document()}
 
     def _metrics_page(self) -> str:
         certificates = self._certificates.expiry_times(self._watched.values())
@@ -637,12 +604,12 @@ def main(
     """Run ``quorate-sentinel`` with the arguments *argv* and return its exit status. See :class:`Sentinel`."""
     if argv[:1] == ["status"] and argv[1:] in ([], ["--json"]):
         return show_status(run_dir + watch_records.SOCKET.removeprefix(RUN_DIR), as_json=argv[1:] == ["--json"])
-    options = parse_options(argv[1:]) if argv[:1] == ["daemon"] else None
-    if options is None:
+    if argv[:1] != ["daemon"]:
         sys.stderr.write(USAGE)
         return 2
-    log = Log(NAME, dict(os.environ))
-    sentinel = Sentinel(RealHost(), log, load, run_dir=run_dir, path=path, **options)
+    options = parse_options(argv[1:], run_dir=run_dir)
+    log = BackgroundLog(NAME, dict(os.environ))
+    sentinel = Sentinel(RealHost(), log, load, options=options, path=path)
     # Install the handlers before the socket exists: a stop may follow immediately.
     signal.signal(signal.SIGTERM, sentinel.request_stop)
     signal.signal(signal.SIGINT, sentinel.request_stop)
@@ -660,50 +627,11 @@ def main(
     finally:
         sentinel.close()
         log.info("Sentinel stopped")
-
-
-def parse_options(arguments: list[str]) -> Options | None:
-    """Convert the options of ``daemon`` to keyword arguments for :class:`Sentinel`. Return None if one is invalid."""
-    pid_files: dict[str, str] = {}
-    peers: dict[str, str] = {}
-    address, isolated_ports, instance = METRICS_ADDRESS, "", ""
-    ports = {"--metrics": 0, "--readiness": 0}
-    rest = list(arguments)
-    while rest:
-        option = rest.pop(0)
-        value = rest.pop(0) if rest else ""
-        if option == "--watch":
-            resource, _, pid_file = value.partition("=")
-            if not is_valid_name(resource) or not pid_file.startswith("/"):
-                return None
-            pid_files[resource] = pid_file
-        elif option == "--peer" and all(value.partition("=")):
-            node, _, peers[node] = value.partition("=")
-        elif option == "--isolated" and value.replace(",", "").isdecimal():
-            isolated_ports = value
-        elif option in ports and value.isdecimal() and int(value) < 65536:
-            ports[option] = int(value)
-        elif option == "--metrics-address" and numeric(value):
-            address = numeric(value)
-        elif option == "--instance" and is_valid_name(value):
-            instance = value
-        else:
-            return None
-    return {
-        "pid_files": pid_files,
-        "metrics_port": ports["--metrics"],
-        "readiness_port": ports["--readiness"],
-        "metrics_address": address,
-        "peers": peers,
-        "isolated_ports": isolated_ports,
-        "instance": instance,
-    }
+        log.close()
 
 
 def show_status(socket: str, *, as_json: bool) -> int:
     """Print the status of the local sentinel and return the exit status."""
-    import json
-
     host = RealHost()
     data = b""
     try:

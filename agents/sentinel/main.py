@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
+import argparse
 import sys
 
 from quorate import __version__
 from quorate.agents.registry import load
 from quorate.agents.sentinel import daemon
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    import argparse
-
 
 def argument_parser() -> argparse.ArgumentParser:
-    """Describe the command for ``--help`` and the manual. To save memory, the daemon parses without argparse."""
-    import argparse
-
+    """Describe the command for ``--help`` and the manual."""
     parser = argparse.ArgumentParser(
         prog="quorate-sentinel",
         usage=daemon.USAGE.removeprefix("usage: "),

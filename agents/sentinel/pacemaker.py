@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from dataclasses import dataclass
+from xml.etree.ElementTree import Element
+
 from quorate.agents.sentinel.command import RunningCommand, run
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.cib import fencing_enabled, primitive_and_parents, unmanaged_reason
+from quorate.lib.system.host import Result
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Collection
-    from xml.etree.ElementTree import Element
+# Seconds.
+QUERY_TIMEOUT = 5.0
+REPORT_TIMEOUT = 10.0
+NAME_TIMEOUT = 5.0
 
-    from quorate.lib.system.host import Result
-
-QUERY_TIMEOUT, REPORT_TIMEOUT, NAME_TIMEOUT = 5.0, 10.0, 5.0
-
-PENDING_STATUS, CANCELLED_STATUS = "-1", "1"
+PENDING_STATUS = "-1"
+CANCELLED_STATUS = "1"
 PENDING_RC = ("-1", "193")
 SUCCESS_RC = ("0", "8", "190", "191")
 # After these operations the resource is inactive on the node.
@@ -24,21 +26,16 @@ STOP_OPERATIONS = ("stop", "migrate_to")
 IGNORED_OPERATIONS = ("notify", "meta-data", "delete", "cancel")
 
 
-class Veto(str):
+@dataclass(frozen=True)
+class Veto:
     """The reason not to report a failure, or empty if there is none. *retry* is true if the reason may be temporary."""
 
-    retry: bool
-
-    def __new__(cls, reason: str = "", *, retry: bool = False) -> Veto:
-        self = super().__new__(cls, reason)
-        self.retry = retry
-        return self
+    reason: str = ""
+    retry: bool = False
 
 
 class Cluster:
     """Access to the local cluster through Pacemaker's command-line tools, which are searched for in *path*."""
-
-    __slots__ = ("_env", "_node")
 
     def __init__(self, path: str = ENVIRONMENT["PATH"]) -> None:
         # Do not inherit the OCF variables: see ENVIRONMENT.
@@ -76,7 +73,7 @@ class Cluster:
 
 
 def report_veto(cib: Element, resource: str, node: str) -> Veto:
-    """Return why a failure of *resource* on *node* must not be reported, or an empty Veto if it may be.
+    """Return why a failure of *resource* on *node* must not be reported, or a Veto without a reason if it may be.
 
     A report requires that the resource is managed and active there, with no pending operation and no failure that is
     already awaiting recovery.

@@ -7,15 +7,16 @@ import os
 import select
 import socket
 import stat
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
 
 from quorate.lib.system.addresses import family
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-# Seconds until a client is disconnected, and the limit on concurrent clients. Others wait in the listen backlog.
-CLIENT_TIMEOUT, MAX_CLIENTS = 1.0, 16
+# Seconds until a client is disconnected.
+CLIENT_TIMEOUT = 1.0
+# Further clients wait in the listen backlog.
+MAX_CLIENTS = 16
 # Bytes.
 MAX_REQUEST_SIZE = 4096
 
@@ -24,16 +25,14 @@ class SocketInUseError(Exception):
     """Another process is listening on the socket."""
 
 
+@dataclass
 class Client:
     """A connection with its expiry time, the request received so far and the part of the response not yet sent."""
 
-    __slots__ = ("connection", "expires_at", "request", "response")
-
-    def __init__(self, connection: socket.socket, expires_at: float) -> None:
-        self.connection = connection
-        self.expires_at = expires_at
-        self.request = b""
-        self.response = b""
+    connection: socket.socket
+    expires_at: float
+    request: bytes = b""
+    response: bytes = b""
 
 
 class Server:
@@ -42,8 +41,6 @@ class Server:
     *is_complete* returns whether a request has been fully received, and *respond* returns its response. The loop must
     call :meth:`handle` for each ready descriptor that is ``in`` the server, and :meth:`expire` periodically.
     """
-
-    __slots__ = ("_accepting", "_clients", "_is_complete", "_listener", "_poll", "_respond")
 
     def __init__(
         self,
@@ -129,7 +126,8 @@ class Server:
                 return
             client.response = self._respond(client.request)
             self._poll.modify(fd, select.POLLOUT)
-        client.response = client.response[client.connection.send(client.response) :]
+        sent = client.connection.send(client.response)
+        client.response = client.response[sent:]
         if not client.response:
             self._disconnect(fd)
 
@@ -170,10 +168,8 @@ def _remove_stale_socket(path: str) -> None:
         connection.settimeout(1.0)
         connection.connect(path)
     except (ConnectionRefusedError, FileNotFoundError):
-        try:
+        with suppress(FileNotFoundError):
             os.unlink(path)
-        except FileNotFoundError:
-            pass
         return
     except OSError:
         # The backlog is full: the owner is hung but alive.

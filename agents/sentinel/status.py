@@ -2,27 +2,26 @@
 
 from __future__ import annotations
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from typing import Any
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
 
-    from quorate.agents.sentinel.decide.state_machine import Incident, StateMachine
+from quorate.agents.sentinel.decide.state_machine import Incident, StateMachine
+from quorate.lib.untrusted import printable
 
 VERSION = 1
 # Number of recent reports in the status.
 MAX_REPORTS = 20
 
 
+@dataclass
 class ReportEntry:
     """An incident and its latest outcome. *at* is Unix time."""
 
-    __slots__ = ("at", "incident", "outcome")
-
-    def __init__(self, at: float, incident: Incident) -> None:
-        self.at = at
-        self.incident = incident
-        self.outcome = "pending"
+    at: float
+    incident: Incident
+    outcome: str = "pending"
 
 
 def document(
@@ -40,7 +39,7 @@ def document(
 
     *agents* maps each instance to its agent, or to "" if it is watched through a pid file. *now* is monotonic time, and
     *since* is the Unix time at which the sentinel started. In the result, ``last_check`` is an age in seconds.
-    *readiness* comes from :meth:`quorate.agents.sentinel.observe.readiness_checks.Readiness.document`.
+    *readiness* comes from :meth:`quorate.agents.sentinel.coordinator.Coordinator.readiness_document`.
     """
     watched = []
     for instance, tracked in sorted(machine.instances.items()):
@@ -79,9 +78,6 @@ def document(
 
 def table(status: dict[str, Any]) -> str:
     """Render the result of :func:`document` as a text table."""
-    import time
-
-    from quorate.lib.untrusted import printable
 
     def format_time(seconds: float) -> str:
         return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(seconds))
@@ -114,6 +110,13 @@ def table(status: dict[str, Any]) -> str:
     )
     if verdicts:
         lines += ["", *_aligned([("INSTANCE", "NODE", "READINESS", "TRAFFIC", "REASON"), *verdicts])]
+    majority = status.get("majority", {})
+    for finding in majority.get("findings", ()):
+        limit = f". Only reported, because {finding['obstacle']}" if finding["obstacle"] else ""
+        lines.append(f"due: {_describe_step(finding)}{limit}")
+    for decision in majority.get("decisions", ()):
+        outcome = decision["undo"] if decision["is_open"] else "It is back"
+        lines.append(f"decided {format_time(decision['at'])}: {_describe_step(decision)}. {outcome}")
     if status["reports"]:
         lines.append("reports:")
         lines += [
@@ -122,6 +125,11 @@ def table(status: dict[str, Any]) -> str:
         ]
     # The reasons come from other nodes, and quote what a service has answered.
     return "\n".join(map(printable, lines)) + "\n"
+
+
+def _describe_step(finding: dict[str, Any]) -> str:
+    what = f"{finding['service']} on {finding['node']}" if finding["service"] else finding["node"]
+    return f"{finding['step']} {what}, by {' and '.join(finding['witnesses'])}: {finding['evidence']}"
 
 
 def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:

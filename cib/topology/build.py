@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.agents.sentinel.observe.reachability import UNREACHABLE
+from quorate.agents.sentinel.act.addresses import UNREACHABLE
 from quorate.cib.generate.model import (
     Cib,
     Clone,
@@ -24,6 +24,7 @@ from quorate.cib.generate.model import Resource as CibResource
 from quorate.cib.generate.walk import OPERATION_DEFAULTS, RESOURCE_DEFAULTS
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
+from quorate.cib.topology.carrier import carrier_location
 from quorate.cib.topology.model import FencingDevice, Remote, Resource, Service, Topology
 from quorate.cib.topology.placement import Nodes, locations, node_attributes, restricted_node_count
 
@@ -90,7 +91,10 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
     for resource in topology.resources:
         top = resource.top_id
         yield from locations(top, resource.placement, nodes)
-        if topology.has_sentinel and dict(resource.primitives[0].parameters).get("ip") in addresses:
+        address = dict(resource.primitives[0].parameters).get("ip", "")
+        if address in addresses:
+            yield carrier_location(top, address)
+        if address in addresses and topology.has_sentinel:
             yield Location(f"{top}-on-reachable-node", top, rule=_REACHABLE)
         yield from _resource_orders(resource, top_ids)
         for name, role in resource.colocated_with:

@@ -16,6 +16,7 @@ from quorate.cib.generate.model import Operation, Pairs, Primitive
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import query_metadata
 from quorate.cib.topology import keys
+from quorate.cib.topology.carrier import carrier_check
 from quorate.cib.topology.model import SENTINEL, Frontend, Node, Placement, Resource
 from quorate.cib.topology.names import plain_value, valid_id
 from quorate.cib.topology.nodes import attribute_pairs
@@ -57,6 +58,8 @@ def read_frontend(
         clients = tuple(name for name in services if hasattr(BY_NAME[name], "project"))
         meta = (("interleave", "true"),)
         resources.append(Resource(HAPROXY, (proxy,), False, (), meta, placement, (), "Optional", (), before=clients))
+    if addresses:
+        resources.append(carrier_check(list(addresses.values()), placement))
     names = items["names"].sequence("a list of DNS names") if "names" in items else ()
     frontend = Frontend(
         proxy=placement if proxy else None,

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
+from quorate.agents.rabbitmq.server.cluster_status import is_probe_queue
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
 from quorate.lib.scripts import read_script
 
@@ -58,6 +59,7 @@ def queues(evidence: Evidence) -> Assessment:
     for response in evidence.responses_to(QUEUES):
         data = _parse_json(response)
         if isinstance(data, list):
+            data = [queue for queue in data if not is_probe_queue(queue["name"])]
             problems += [message for queue in data for message in queue_problems(queue, evidence.nodes)]
             count = len(data)
         else:

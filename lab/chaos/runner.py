@@ -20,6 +20,7 @@ from quorate.admin.workstation.cluster import pause_after_query
 from quorate.admin.workstation.progress import Progress
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
+from quorate.lab.audits.restraint import Snapshot, snapshot
 from quorate.lab.chaos import cpu_load
 from quorate.lab.chaos.known_failures import KNOWN_FAILURES
 from quorate.lab.chaos.recorder import Recorder
@@ -129,6 +130,8 @@ class _Run:
     """How often the request rates have been halved because the host is overloaded."""
     injection_started: bool = False
     injection_confirmed: bool = False
+    hit_nodes: tuple[str, ...] = ()
+    before_fault: Mapping[str, Snapshot] = field(default_factory=dict)
 
     def execute(self, loads: Sequence[Workload]) -> None:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
@@ -233,7 +236,10 @@ class _Run:
         if not self.scenario.audit:
             return
         with self.progress.step("auditing the cluster"):
-            for finding in runner.audit(self.cluster, self.cib_before):
+            findings = list(runner.audit(self.cluster, self.cib_before))
+            if self.scenario.restraint:
+                findings.append(self.scenario.restraint.audit(self.cluster, self.before_fault, self.hit_nodes))
+            for finding in findings:
                 self.log.mark(
                     history.AUDIT, name=finding.name, value=finding.value, message=self.cluster.masked(finding.detail)
                 )
@@ -281,6 +287,8 @@ class _Run:
     def _inject_and_recover(self) -> None:
         scenario = self.scenario
         rng = random.Random(self.seed)
+        if scenario.restraint:
+            self.before_fault = {node: snapshot(self.cluster, node) for node in self.cluster.nodes}
         with self.progress.step(f"fault: {scenario.fault.description}"), ExitStack() as fault:
             self.log.mark(history.FAULT, fault=scenario.fault.name, halvings=self.halvings)
             self.injection_started = True
@@ -291,6 +299,7 @@ class _Run:
                     facts = dict(injected.facts)
                     self.log.mark(history.INJECTED, nodes=list(injected.nodes), message=injected.message, facts=facts)
                     self.injection_confirmed = True
+                    self.hit_nodes = injected.nodes
                 self.progress.detail(injected.message)
                 self.interrupts.check()
                 self._hold()

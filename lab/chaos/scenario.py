@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from quorate.cib.topology.model import Topology
 from quorate.lab import workloads
+from quorate.lab.audits.restraint import Restraint
 from quorate.lab.checkers.base import VALID, Checker
 from quorate.lab.checkers.failover import DEADLINE
 from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -56,6 +57,7 @@ class Scenario:
         samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
         quiet_status_interval: Seconds between those samples while no request fails, if longer than usual.
         checkers: Further checkers, beside those that the other attributes and the workloads imply.
+        restraint: What the cluster must not stop or evict. It is checked with the audits.
     """
 
     name: str
@@ -80,6 +82,7 @@ class Scenario:
     max_failed: int | None = None
     max_recovery: float | None = None
     fails_over: bool = False
+    restraint: Restraint | None = None
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         """Return why *cluster* cannot run this scenario, or an empty string."""

@@ -14,9 +14,10 @@ from itertools import combinations
 from quorate.cib.formats.yaml_source import suggest
 from quorate.lab import faults
 from quorate.lab.chaos.comparison import COMPARISON
+from quorate.lab.chaos.harmless import HARMLESS
 from quorate.lab.chaos.health import HEALTH
 from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario, failover
-from quorate.lab.chaos.sick import SICK, SICK_BY_ROLE
+from quorate.lab.chaos.sick import SICK, SICK_BY_ROLE, SICK_EXTRA
 from quorate.lab.chaos.smoke import SMOKE
 from quorate.lab.checkers.base import VALID
 from quorate.lab.faults import helpers, incidents, partitions
@@ -29,7 +30,9 @@ from quorate.lab.faults.network import Partition
 from quorate.lab.faults.operations import Ban, Move
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
+from quorate.lab.faults.roles import Role
 from quorate.lab.faults.schedule import Schedule, Step
+from quorate.lab.faults.sick import HungNode
 from quorate.lab.services import BASE_SERVICES, SERVICES
 from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lib.errors import Problem
@@ -92,7 +95,7 @@ def _hits_one_node(fault: Fault) -> bool:
         return fault.shape in (partitions.ISOLATE, partitions.HALVES, partitions.INBOUND, partitions.OUTBOUND)
     if isinstance(fault, incidents.Incident):
         return not fault.is_shared and (fault.crash is None or helpers.is_one_node(fault.crash))
-    if isinstance(fault, KillDaemon | Move | DiskFull | SlowDisk | OomKill | LossyNode):
+    if isinstance(fault, KillDaemon | Move | DiskFull | SlowDisk | OomKill | LossyNode | HungNode):
         return True
     which = getattr(fault, "which", None)
     return which is not None and helpers.is_one_node(which)
@@ -196,20 +199,21 @@ SCENARIOS: tuple[Scenario, ...] = (
 )
 
 
-def _with_servers(fault: str, hold: float = _NO_HOLD, *, graceful: bool = False) -> Scenario:
+def _with_servers(fault: Fault, hold: float = _NO_HOLD, *, graceful: bool = False) -> Scenario:
     """The servers are the only clients, because they use the APIs, SQL and RPC, and the cloud needs both cores."""
     workloads = ("servers-strict" if graceful else "servers",)
-    scenario = _scenario(fault, workloads, hold, _CLOUD_RECOVERY)
-    return replace(scenario, name=f"servers-{fault}", workloads=workloads, steady_load=10.0)
+    scenario = _for_fault(fault, workloads, hold, _CLOUD_RECOVERY)
+    return replace(scenario, name=f"servers-{fault.name}", workloads=workloads, steady_load=10.0)
 
 
 CLOUD = (
-    _with_servers("kill-nova-conductor"),
-    _with_servers("kill-rabbitmq"),
-    _with_servers("kill-galera"),
-    _with_servers("kill-ndb-sql"),
-    _with_servers("pull-plug", _BOOT_HOLD),
-    _with_servers("rolling-restart", graceful=True),
+    _with_servers(faults.find("kill-nova-conductor")),
+    _with_servers(faults.find("kill-rabbitmq")),
+    _with_servers(faults.find("kill-galera")),
+    _with_servers(faults.find("kill-ndb-sql")),
+    _with_servers(faults.find("pull-plug"), _BOOT_HOLD),
+    replace(_with_servers(HungNode(role=Role.HOLDER), _BOOT_HOLD), name="servers-hung-node"),
+    _with_servers(faults.find("rolling-restart"), graceful=True),
 )
 """The scenarios that boot servers. They need the profile ``cloud``."""
 
@@ -354,6 +358,8 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
     "plugs": ("pull the plug of each node in turn, and compare our RPC clients with stock ones", PLUGS),
     "sick": ("one controller stays in the cluster, but is cut off, hung, slow or blocked", SICK),
     "sick-by-role": ("each of those on the holder of the address, the writer, the DC and another node", SICK_BY_ROLE),
+    "sick-extra": ("a sick controller with a blocked log, with a dead fence device, and for ten minutes", SICK_EXTRA),
+    "harmless": ("load, stalls and routine work, for which nothing may be stopped or evicted", HARMLESS),
     "comparison": ("six faults for any set of agents, judged by what the clients see", COMPARISON),
     "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
     "services": (

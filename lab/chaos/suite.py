@@ -15,10 +15,12 @@ from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.daemons import KillDaemon
+from quorate.lab.faults.harmless import HangDuringStandby
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.operations import RollingRestart, Standby
 from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.sick import BrokenCable, HungNode
+from quorate.lab.faults.sick import BrokenCable, HungNode, Part, Slow
+from quorate.lab.faults.unfenced import UnfencedHang
 from quorate.lib.errors import Problem
 
 OVERHEAD, AUDIT = 35.0, 15.0
@@ -76,7 +78,9 @@ def _affects_whole_node(scenario: Scenario) -> bool:
     """The workloads alone do not tell, because the smoke group and the drill choose their own."""
     if isinstance(scenario.fault, Partition):
         return not scenario.fault.spares_corosync
-    whole_node = PowerFault | KillDaemon | Standby | BrokenCable | HungNode
+    if isinstance(scenario.fault, Slow):
+        return scenario.fault.part == Part.NODE
+    whole_node = PowerFault | KillDaemon | Standby | BrokenCable | HungNode | UnfencedHang | HangDuringStandby
     return isinstance(scenario.fault, whole_node) or scenario.workloads == ALL_WORKLOADS
 
 

@@ -50,9 +50,12 @@ def is_exiting(pid: int) -> bool:
     """Return whether *pid* has begun to exit. A killed init process stays in that state until all its children end."""
     try:
         flags = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[6])
+        pending = int(Path(f"/proc/{pid}/status").read_text().partition("ShdPnd:")[2].split()[0], 16)
     except OSError:
         return True
-    return bool(flags & _PF_EXITING)
+    # Under a CPU limit, a process can wait long before it acts on SIGKILL. Fencing must not wait for that.
+    is_killed = pending & (1 << (signal.SIGKILL - 1))
+    return bool(flags & _PF_EXITING or is_killed)
 
 
 def _processes(container: Path) -> dict[int, str]:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 
 from quorate.admin.workstation.progress import Progress
 from quorate.lab.audits import runner
 from quorate.lab.checkers.base import INVALID
 from quorate.lab.cluster import health
+from quorate.lab.cluster.decisions import decisions, stopped_resources
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.cluster.users import ensure_amqp_user
 from quorate.lab.services import service
@@ -16,11 +18,44 @@ from quorate.lib.errors import Failed, Unavailable
 
 _NEW_LAB_SETTLE_TIMEOUT = 60.0
 """Seconds for transient audit findings to clear in a newly created lab."""
+_DECISION_TIMEOUT = 40.0
+"""Seconds for the sentinels to see that a node is fully back. Until then, they would act on no other node."""
+
+
+def forget_stops(lab: ClusterUnderTest) -> None:
+    """Clean up each member that the majority has stopped, because a second stop would keep it out. Raises Failed."""
+    for node in lab.nodes:
+        try:
+            resources = stopped_resources(lab, node)
+        except Failed:
+            # A node that is rebooting loses these records anyway.
+            continue
+        for resource in sorted(resources):
+            lab.exec(node, ["quorate-recover", resource, "--cleanup"], timeout=health.RECOVERY_TIMEOUT)
+
+
+def wait_for_closed_decisions(lab: ClusterUnderTest, timeout: float = _DECISION_TIMEOUT) -> bool:
+    """Wait until no sentinel shows an open decision. Return False if one still does after *timeout* seconds."""
+    deadline = time.monotonic() + timeout
+    while any(_has_open_decision(lab, node) for node in lab.nodes):
+        if time.monotonic() >= deadline:
+            return False
+        time.sleep(2)
+    return True
+
+
+def _has_open_decision(lab: ClusterUnderTest, node: str) -> bool:
+    try:
+        return any(decision.is_open for decision in decisions(lab, node))
+    except Failed:
+        # Not every lab has sentinels.
+        return False
 
 
 def _recovery_problem(lab: ClusterUnderTest) -> str:
     """Clean up failures and wait for *lab* to serve. Return why it does not, or an empty string."""
     try:
+        forget_stops(lab)
         lab.cleanup()
         health.wait_serving(lab, health.RECOVERY_TIMEOUT)
     except (Failed, OSError, Unavailable) as failure:
@@ -73,6 +108,8 @@ class LabRestorer:
             if not reason:
                 reset_brokers(self._lab, users=not audited)
                 reason = "" if audited else self._new_findings(cib_before)
+            if not reason and not wait_for_closed_decisions(self._lab):
+                self._progress.note("warning: a sentinel still has an open decision, so it will act on no other node")
         if reason:
             self._rebuild(reason)
         return reason

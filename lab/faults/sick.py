@@ -284,13 +284,17 @@ class BrokerAlarm(Sickness):
         before = evaluate(f"{threshold.read}().")
         if not _THRESHOLD_VALUE.fullmatch(before):
             raise NotInjected(f"node {node}: the broker's threshold {before[:80]!r} could not be restored")
+        pid = evaluate("list_to_integer(os:getpid()).")
+        if not pid.isdecimal():
+            raise NotInjected(f"node {node}: the broker did not report its pid")
         # A broker that has been stopped meanwhile reads its threshold from its configuration again.
         restore = shlex.join(["rabbitmqctl", "eval", f"{threshold.write}({before})."])
-        restore += ' || [ "$(pgrep --count --exact beam.smp)" = 0 ]'
+        restore += f" || [ ! -e /proc/{pid} ]"
+        is_raised = f"lists:keymember({{resource_limit, {self.resource}, node()}}, 1, rabbit_alarm:get_alarms())."
+        # One command raises and confirms the alarm, because the broker may be stopped before a second one has run.
+        raise_alarm = f"{threshold.write}({threshold.alarming}), timer:sleep(200), {is_raised}"
         with _undone_by(cluster, node, restore):
-            evaluate(f"{threshold.write}({threshold.alarming}).")
-            is_raised = f"lists:keymember({{resource_limit, {self.resource}, node()}}, 1, rabbit_alarm:get_alarms())."
-            helpers.wait_until(f"the alarm on {node}", lambda: evaluate(is_raised) == "true", _COMMAND_TIMEOUT)
+            helpers.wait_until(f"the alarm on {node}", lambda: evaluate(raise_alarm) == "true", _COMMAND_TIMEOUT)
             yield f"the broker reports a {self.resource} alarm"
 
 

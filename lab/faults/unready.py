@@ -73,6 +73,13 @@ KILLED_SENTINEL = replace(
     kill -KILL "$(quorate-sentinel status --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["pid"])')"
     """,
 )
+BLOCKED_JOURNAL = replace(
+    READ_ONLY,
+    name="read-only-with-blocked-journal",
+    description="block journald on the node of the active database server, and then set read_only there",
+    cause=f"{command_for('block_journal.sh')}\n{READ_ONLY.cause}",
+    correction=f"pkill -CONT -x systemd-journal || true\n{READ_ONLY.correction}",
+)
 RETURNING_WRITER = replace(
     READ_ONLY,
     name="returning-writer",
@@ -94,12 +101,13 @@ COPYING_ALTER = Incident(
     "run a long ALTER TABLE that copies its table",
     "galera",
     WRITER,
-    command_for("copy_table.sh"),
+    command_for("copy_table.sh", "350"),
     # This waits for the ALTER TABLE.
     "mariadb -e 'DROP DATABASE IF EXISTS chaos_alter'",
     restarts_nothing=True,
     is_shared=True,
 )
+LONG_ALTER = replace(COPYING_ALTER, name="long-alter", cause=command_for("copy_table.sh", "1000"))
 LOCKED_CHECK_ACCOUNT = Incident(
     "locked-check-account",
     "lock the account with which HAProxy checks the database",
@@ -172,6 +180,19 @@ API_WITHOUT_DATABASE = Incident(
     f"{_note_pid('nova-api')}; iptables -I {_NOVA_TO_DATABASE}\n{_await_weight('nova-api', zero=True)}",
     f"iptables -D {_NOVA_TO_DATABASE}",
     expectation=f"{_await_weight('nova-api', zero=False)}\n{_not_restarted('nova-api')}",
+)
+
+# -- A sentinel is silent ----------------------------------------------------------------------------------------------
+
+STOPPED_SENTINEL = Incident(
+    name="stopped-sentinel",
+    description="SIGSTOP to the sentinel on the node of the active database server",
+    service="sentinel",
+    position=WRITER,
+    cause="cut -d ' ' -f 1 /run/quorate/sentinel.pid >/run/chaos.pid; pkill -STOP --pidfile /run/chaos.pid",
+    # Pacemaker may have replaced it.
+    correction="pkill -CONT --pidfile /run/chaos.pid || true",
+    ends_with_boot=True,
 )
 
 # -- A node has no spare CPU time --------------------------------------------------------------------------------------

@@ -41,18 +41,26 @@ RETRY_FAIL_COUNT = NodeAttribute(
 )
 
 
-def delay_next_start(context: Context) -> None:
-    """Keep Pacemaker from starting this instance for RETRY_DELAY. Raises OcfError if the CIB is not updated in time."""
+class StartDeferred(OcfError):
+    """A start fails on purpose, and Pacemaker is to retry it after *delay* seconds."""
+
+    def __init__(self, reason: str, delay: int) -> None:
+        super().__init__(ERR_GENERIC, reason)
+        self.delay = delay
+
+
+def delay_next_start(context: Context, delay: int = RETRY_DELAY) -> None:
+    """Keep Pacemaker from starting this instance for *delay* seconds. Raises OcfError if the CIB is not updated."""
     now, name = context.host.clock.time(), _set_id(context)
     state = Element("node_state", id=context.node_id)
     transient = SubElement(state, "transient_attributes", id=context.node_id)
     attributes = SubElement(transient, "instance_attributes", id=name)
-    period = {"operation": "in_range", "start": _date(now - CLOCK_TOLERANCE), "end": _date(now + RETRY_DELAY)}
+    period = {"operation": "in_range", "start": _date(now - CLOCK_TOLERANCE), "end": _date(now + delay)}
     SubElement(SubElement(attributes, "rule", id=f"{name}-rule"), "date_expression", period, id=f"{name}-period")
     fail_count = RETRY_FAIL_COUNT.name(context.instance, node=context.node)
     SubElement(attributes, "nvpair", id=f"{name}-count", name=fail_count, value="INFINITY")
     _update_status(context, "--modify", state)
-    context.log.warning(f"start: failed again, so Pacemaker will retry in {RETRY_DELAY} s")
+    context.log.warning(f"start: Pacemaker will retry in {delay} s")
 
 
 def remove_delay(context: Context) -> None:

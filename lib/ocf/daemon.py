@@ -31,7 +31,7 @@ DRAIN_CHECK_TIMEOUT = 1.0
 EXTERNAL_SERVER_TIMEOUT = 30.0
 # Fraction of a stop's remaining time for the graceful handover.
 HANDOVER_SHARE = 0.6
-# Seconds for listing, and for closing, the sockets of a service whose disk hangs.
+# Seconds for listing, and for closing, the sockets of a service that is cut off.
 CUT_OFF_TIMEOUT = 5.0
 
 
@@ -435,7 +435,7 @@ class Daemon(Agent):
         except (OcfError, OSError) as error:
             # A manual call has no node, and nothing retries it.
             if self.context.node:
-                self._back_off(failed)
+                self._back_off(failed, error)
             # A service that cannot write its log cannot say so itself.
             if obstacle := self._find_write_obstacle():
                 rc = error.rc if isinstance(error, OcfError) else ERR_GENERIC
@@ -460,15 +460,18 @@ class Daemon(Agent):
                 continue
         return ""
 
-    def _back_off(self, marker: str) -> None:
-        """Record a failed start in *marker*. If it is not the first in a row, delay the next one."""
-        from quorate.lib.ocf.backoff import delay_next_start
+    def _back_off(self, marker: str, cause: Exception) -> None:
+        """Record a failed start in *marker*. If it was deferred or is not the first in a row, delay the next one."""
+        from quorate.lib.ocf.backoff import StartDeferred, delay_next_start
 
         try:
-            if not self.host.files.exists(marker):
+            is_first = not self.host.files.exists(marker)
+            if is_first:
                 self.host.files.make_dir(RUN_DIR, 0o700)
                 self.host.files.write(marker, b"")
-            elif self.context.node_id and self.may_delay_start():
+            if isinstance(cause, StartDeferred):
+                delay_next_start(self.context, cause.delay)
+            elif not is_first and self.context.node_id and self.may_delay_start():
                 delay_next_start(self.context)
         except (OcfError, OSError) as error:
             self.log.warning(f"start: cannot delay the next attempt: {error}")
@@ -557,10 +560,7 @@ class Daemon(Agent):
         faults: list[str] = []
         self.best_effort("notifying the sentinel", lambda: faults.append(self._unregister()))
         if any(faults):
-            from quorate.lib.ocf.readiness import HUNG_DISK
-
-            if HUNG_DISK in faults:
-                self.best_effort("cutting the service off", self.cut_off)
+            self.best_effort("cutting the service off", self.cut_off)
         shared: list[bool] = []
         self.best_effort("leaving a shared server", lambda: shared.append(self.leave_server_running()), HANDOVER_SHARE)
         if any(shared):
@@ -672,7 +672,7 @@ class Daemon(Agent):
             sentinel_client.register(self, record, RUN_DIR)
 
     def _unregister(self) -> str:
-        """Make the sentinel stop watching the service. Return the kind of fault it has found. Never raises."""
+        """Make the sentinel stop watching the service. Return "sick" if it should be killed. Never raises."""
         if not self.watched:
             return ""
         from quorate.lib.ocf import sentinel_client
@@ -691,19 +691,19 @@ class Daemon(Agent):
             raise OcfError(DEGRADED, f"Not ready: {error.detail}") from None
 
     def cut_off(self) -> None:
-        """Kill a service whose disk hangs, and close its sockets, so that its peers and clients go on without it.
+        """Kill a sick service, and close its sockets, so that its peers and clients go on without it.
 
         A thread in state D survives SIGKILL and keeps all sockets of its process open until the disk answers.
         """
-        self.log.warning(f"{self.context.instance}: the disk hangs, so it is killed and its connections are closed")
+        self.log.warning(f"{self.context.instance}: killing it, and closing its connections")
         pids, ss = [process.pid for process in self.processes.members()], ["ss", "--tcp", "--all", "--numeric"]
         # Before the kill, after which the kernel no longer shows who owns a socket.
-        sockets = self.host.run([*ss, "--processes"], timeout=self.deadline.at_most(CUT_OFF_TIMEOUT)).out.splitlines()
+        sockets = self.host.run([*ss, "--processes"], timeout=CUT_OFF_TIMEOUT).out.splitlines()
         for pid in pids:
             self.host.kill(pid, processes.SIGKILL)
         if own := sorted({line.split()[3] for line in sockets if any(f",pid={pid}," in line for pid in pids)}):
             sources = " or ".join(f"src {address}" for address in own)
-            self.host.run([*ss, "--kill", sources], timeout=self.deadline.at_most(CUT_OFF_TIMEOUT))
+            self.host.run([*ss, "--kill", sources], timeout=CUT_OFF_TIMEOUT)
 
     def check_deadline(self) -> Deadline:
         """Return the deadline for one health check: ``check_timeout``, limited by the action's remaining time."""

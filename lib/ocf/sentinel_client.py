@@ -41,7 +41,7 @@ def register(agent: Agent, process: PidRecord, run_dir: str) -> None:
 def unregister(context: Context, run_dir: str) -> str:
     """Delete the watch record and wait until the sentinel has stopped watching the instance.
 
-    Returns the kind of :class:`quorate.lib.ocf.readiness.LocalFault` that the sentinel has found, or "".
+    Returns "sick" if it holds up its cluster and can be killed safely, and otherwise "".
     """
     try:
         context.host.files.remove(WATCH_RECORD.path(context.instance, run=run_dir))

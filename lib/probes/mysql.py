@@ -46,7 +46,7 @@ class LoginRefused(SqlError):
 
 def query(
     host: Host,
-    path: str,
+    path: str | tuple[str, int],
     user: str,
     statement: str,
     deadline: Deadline,
@@ -56,6 +56,8 @@ def query(
     pipelined: bool = False,
 ) -> list[list[str]]:
     """Run *statement* as *user* over the UNIX socket *path* and return its rows, with NULL as "".
+
+    *path* can also be a TCP address, for a user without a password.
 
     The statements in *before* run first, in the same session. If *pipelined*, all are sent at once. The server then
     does not wait for the client between them, but it also runs those that follow an error.

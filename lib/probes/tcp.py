@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 # Local resource shortages, which do not indicate a failure of the service.
 LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL)
+_SHUT_WR = 1
 
 
 class HealthCheckError(Exception):
@@ -28,6 +29,16 @@ class HealthCheckError(Exception):
         self.detail = detail
         self.refused = refused
         self.timed_out = timed_out
+
+
+class NotConnectedError(HealthCheckError):
+    """No connection was established. *code* is the errno."""
+
+    def __init__(self, label: str, error: OSError) -> None:
+        timed_out = error.errno in (errno.ETIMEDOUT, errno.EAGAIN)
+        reason = "did not accept the connection in time" if timed_out else (error.strerror or str(error)).lower()
+        super().__init__(f"{label}: {reason}", refused=not timed_out, timed_out=timed_out)
+        self.code = error.errno
 
 
 class TlsVerificationError(HealthCheckError):
@@ -53,9 +64,7 @@ class Connection:
                 raise OcfError(
                     ERR_GENERIC, f"Cannot open a socket to check {self.label}: {(error.strerror or '').lower()}"
                 ) from None
-            timed_out = error.errno in (errno.ETIMEDOUT, errno.EAGAIN)
-            reason = "did not accept the connection in time" if timed_out else (error.strerror or str(error)).lower()
-            raise HealthCheckError(f"{self.label}: {reason}", refused=not timed_out, timed_out=timed_out) from None
+            raise NotConnectedError(self.label, error) from None
 
     def __enter__(self) -> Connection:
         return self
@@ -70,6 +79,13 @@ class Connection:
         try:
             self._socket.settimeout(self.deadline.at_most(self.deadline.length))
             self._socket.sendall(data)
+        except OSError as error:
+            raise self._failed(error) from None
+
+    def finish_sending(self) -> None:
+        """Send the end of the stream. The answer can still be received."""
+        try:
+            self._socket.shutdown(_SHUT_WR)
         except OSError as error:
             raise self._failed(error) from None
 

@@ -15,12 +15,11 @@ LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 
 
 class DiskProblem(Exception):
-    """A write has failed or is late. *hung* means that it has been waiting for at least HUNG_AFTER seconds."""
+    """A write has failed or is late."""
 
-    def __init__(self, detail: str, *, hung: bool = False) -> None:
+    def __init__(self, detail: str) -> None:
         super().__init__(detail)
         self.detail = detail
-        self.hung = hung
 
 
 class DiskProbe:
@@ -34,6 +33,7 @@ class DiskProbe:
         self._directory = directory
         self._thread: threading.Thread | None = None
         self._started = 0.0
+        self._ended = 0.0
         self._error: OSError | None = None
 
     def check(self, timeout: float) -> None:
@@ -44,11 +44,13 @@ class DiskProbe:
             self._thread.start()
         self._thread.join(timeout)
         if self._thread.is_alive():
-            waited = time.monotonic() - self._started
-            detail = f"The disk of {self._directory} has not finished a write for {waited:.1f} s"
-            raise DiskProblem(detail, hung=waited >= HUNG_AFTER)
+            raise DiskProblem(f"The disk of {self._directory} has not finished a write for {self.seconds():.1f} s")
         if self._error is not None and self._error.errno not in LOCAL_ERRORS:
             raise DiskProblem(f"The disk of {self._directory} refuses writes: {self._error.strerror}")
+
+    def seconds(self) -> float:
+        """Return how long the last write has taken, or has been waiting so far."""
+        return (self._ended if self._ended >= self._started else time.monotonic()) - self._started
 
     def _write(self) -> None:
         try:
@@ -57,3 +59,4 @@ class DiskProbe:
                 os.fsync(file.fileno())
         except OSError as error:
             self._error = error
+        self._ended = time.monotonic()

@@ -8,7 +8,7 @@ from __future__ import annotations
 import _socket
 import sys
 
-NETLINK_NETFILTER, NFPROTO_INET = 12, 1
+NETLINK_NETFILTER, NFPROTO_INET, NFPROTO_ARP = 12, 1, 3
 NLMSG_ERROR, NLMSG_DONE = 2, 3
 GET_TABLE, GET_RULE = 0xA01, 0xA07
 ACKNOWLEDGED_REQUEST, DUMP_REQUEST = 0x5, 0x301
@@ -18,21 +18,21 @@ TABLE_ATTRIBUTE = 1
 HEADERS_SIZE = 20
 
 
-def snapshot(table: str) -> bytes:
-    """Return an opaque value that changes whenever the flags or the rules of the inet *table* do.
+def snapshot(table: str, family: int = NFPROTO_INET) -> bytes:
+    """Return an opaque value that changes whenever the flags or the rules of *table* do.
 
     It is empty if the table is missing, has no rules or cannot be read. The rules must not have counters.
     """
     try:
-        rules = _request(GET_RULE, DUMP_REQUEST, table)
+        rules = _request(GET_RULE, DUMP_REQUEST, table, family)
         if not rules:
             return b""
-        return rules + _request(GET_TABLE, ACKNOWLEDGED_REQUEST, table)
+        return rules + _request(GET_TABLE, ACKNOWLEDGED_REQUEST, table, family)
     except OSError:
         return b""
 
 
-def _request(kind: int, flags: int, table: str) -> bytes:
+def _request(kind: int, flags: int, table: str, family: int) -> bytes:
     """Return the attributes of all replies. Raises OSError."""
     name = table.encode() + b"\0"
     attribute = _pack(4 + len(name), 2) + _pack(TABLE_ATTRIBUTE, 2) + name + bytes(-len(name) % 4)
@@ -41,7 +41,7 @@ def _request(kind: int, flags: int, table: str) -> bytes:
     sock = _socket.socket(_socket.AF_NETLINK, _socket.SOCK_DGRAM, NETLINK_NETFILTER)
     try:
         sock.settimeout(1.0)
-        sock.send(header + bytes((NFPROTO_INET, 0, 0, 0)) + attribute)
+        sock.send(header + bytes((family, 0, 0, 0)) + attribute)
         while True:
             data = sock.recv(65536)
             while data:

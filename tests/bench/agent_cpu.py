@@ -107,12 +107,15 @@ def _quorate_invocations(lab: ClusterUnderTest) -> Iterator[_Invocation]:
     clones = lab.clones()
     for agent in AGENTS:
         needs_peers = any(parameter.fill == "peers" for parameter in agent.parameters)
-        env = _monitor_environment(lab, agent.name, {"peers": peers} if needs_peers else {})
+        given = {"peers": peers} if needs_peers else {}
+        if agent.name == "carrier":
+            given["addresses"] = " ".join(address for _, address in lab.topology.frontend.addresses)
+        env = _monitor_environment(lab, agent.name, given)
         path, clone = f"quorate/{agent.name}", f"{agent.name}-clone"
         yield _Invocation(path, "meta-data", env, META_DATA_LIMIT)
         if clone in clones:
             yield _Invocation(path, "monitor", env | IGNORE_LEASE, MONITOR_LIMIT)
-            if sentinels.CLONE in clones and clone != sentinels.CLONE:
+            if sentinels.CLONE in clones and clone not in (sentinels.CLONE, "carrier-clone"):
                 yield _Invocation(path, "monitor", env, label_suffix=" (health lease)")
 
 

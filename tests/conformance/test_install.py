@@ -235,7 +235,8 @@ def test_invalid_arguments_print_usage(tree: Path, name: str) -> None:
         assert result.stderr.startswith(f"usage: {name} {{start|stop|monitor")
 
 
-@every_agent
+# The carrier check has no numeric parameter.
+@pytest.mark.parametrize("name", [name for name in NAMES if name != "carrier"])
 def test_invalid_parameter_gives_one_exit_reason(tree: Path, name: str) -> None:
     port = {"sentinel": "metrics_port", "ovs-redirect": "priority", "sriov-vfs": "count"}.get(name, "port")
     port = "check_timeout" if name == "haproxy" else port

@@ -20,6 +20,7 @@ from quorate.lab.chaos.sick import SICK
 from quorate.lab.cluster import health
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
+from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.faults.operations import await_state
 from quorate.lab.faults.sick import is_reachable
 from tests.lab.conftest import NAME
@@ -155,7 +156,7 @@ def test_a_fault_takes_effect_and_ends_when_its_requester_is_killed(
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("scenario", SICK, ids=lambda scenario: scenario.name)
 def test_clients_fail_over(lab: Lab, scenario: Scenario, tmp_path: Path) -> None:
-    lab.cleanup()
+    LabRestorer(lab).restore(audited=True)
     outcome = runner.run(scenario, lab, tmp_path / "run", seed=1)
     print(*(f"{each.checker}: {each.message}" for each in outcome.verdicts), sep="\n")
     assert_valid(outcome)

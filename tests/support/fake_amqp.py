@@ -21,6 +21,7 @@ class FakeAmqpBroker:
         self.received: list[Any] = []
         self.instead: dict[type, list[Any]] = {}
         self.connections: list[_Connection] = []
+        self.version = "3.10.8"
         self._host = host
         host.sockets["127.0.0.1", 5672] = self._accept
 
@@ -66,7 +67,7 @@ class _Connection(FakeSocket):
             encoded, data = data[:size], data[size:]
             assert item.marshal() == encoded, f"pika encodes {item} differently"
             if isinstance(item, frame.ProtocolHeader):
-                self.reply(spec.Connection.Start(0, 9, {}, "PLAIN", "en_US"))
+                self.reply(spec.Connection.Start(0, 9, {"version": self._broker.version}, "PLAIN", "en_US"))
             elif isinstance(item, frame.Method):
                 assert item.channel_number == int(not item.method.NAME.startswith("Connection."))
                 self._broker.received.append(item.method)

@@ -205,6 +205,9 @@ class FakeSocket:
     def settimeout(self, value: float | None, /) -> None:
         self._timeout = value or 0.0
 
+    def shutdown(self, how: int, /) -> None:
+        pass
+
     def sendall(self, data: bytes, /) -> None:
         self.sent += data
         if self._answers:

@@ -61,6 +61,9 @@ class TlsSocket:
     def settimeout(self, value: float | None, /) -> None:
         pass
 
+    def shutdown(self, how: int, /) -> None:
+        pass
+
     def sendall(self, data: bytes, /) -> None:
         if self.clear:
             self.received.append(data)

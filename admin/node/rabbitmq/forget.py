@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from quorate.admin.node.rabbitmq import pacemaker
 from quorate.admin.node.rabbitmq.ctl import Ctl, Row, strings, text
 from quorate.admin.node.rabbitmq.pacemaker import PacemakerStatus
+from quorate.agents.rabbitmq.server.cluster_status import is_probe_queue
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.untrusted import is_plain_name
@@ -162,7 +163,7 @@ def read_cluster(ctl: Ctl) -> tuple[Members, tuple[QueueReplicas, ...]]:
     cluster = parse_members(ctl.mapping("cluster_status"))
     vhosts = [text(row, "name") for row in ctl.rows("list_vhosts", "name")]
     rows = [(vhost, row) for vhost in vhosts for row in ctl.rows("list_queues", "--vhost", vhost, *COLUMNS)]
-    return cluster, tuple(parse_replicas(vhost, row) for vhost, row in rows)
+    return cluster, tuple(parse_replicas(vhost, row) for vhost, row in rows if not is_probe_queue(row.get("name")))
 
 
 def check_removal(gateway: Gateway, node: str) -> Decision:

@@ -41,7 +41,7 @@ def with_root_causes(
     """Return *rows* with ``affected_by``. *unavailable* are the resources that have no usable instance."""
     if not view.quorate:
         return list(rows)
-    agents = {instance.resource: _service_of(instance.agent) for instance in view.instances}
+    agents = {instance.resource: service_of(instance.agent) for instance in view.instances}
     aliases = records_by_alias(list(observations.values()))
     failing = [row for row in rows if row.resource in agents and row.verdict in (Verdict.WARNING, Verdict.CRITICAL)]
     disabled = {instance.resource for instance in view.instances if instance.disabled}
@@ -104,7 +104,7 @@ def _waits_to_start(view: ClusterStatus, row: Row) -> bool:
     return row.pacemaker == "Stopped" and not has_failed
 
 
-def _service_of(agent: str) -> str:
+def service_of(agent: str) -> str:
     """Return the name of our agent for the service that *agent* runs, or "" if it is not known."""
     if is_foreign_proxy(agent):
         return _PROXY

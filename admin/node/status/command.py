@@ -16,6 +16,7 @@ from quorate.admin.node.status.model import Report, Verdict
 from quorate.admin.node.status.observation import Evidence, Observation
 from quorate.admin.node.status.observe import observe
 from quorate.admin.node.status.report import build_report
+from quorate.admin.node.status.sick_nodes import agreed
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import LocalRemote, Remote, TimedOut, Unreachable
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote, is_host_name
@@ -29,6 +30,8 @@ DEFAULT_TIMEOUT = 15
 _LOGIN_SHARE, _SHORT_LOGIN_SHARE = 0.4, 0.08
 """The shares of it for a login, once another node has answered. The short one applies if Pacemaker is missing a node,
 and to the members that the operator has not named. Otherwise a silent node is probably only busy."""
+_SICK_SHARE = 0.08
+"""The share of it for which a node is still waited for, once the other nodes' answers say that it is sick."""
 _NICENESS = -10
 _OWN_TIME, _TRANSPORT_TIME = 1.0, 1.0
 """The seconds of it that are kept for this program's start and output, and for the login to a node and its reply."""
@@ -111,6 +114,8 @@ class _Inquiry:
         self._began = time.monotonic()
         self._limit = timeout - min(_OWN_TIME, timeout / 10)
         self._has_answer = self._misses_node = False
+        self._answers: list[Observation] = []
+        self._sick_since: dict[str, float] = {}
 
     def _elapsed(self) -> float:
         return time.monotonic() - self._began
@@ -130,7 +135,10 @@ class _Inquiry:
 
         def run(*options: str) -> Result:
             limit = self.remaining() - min(transport, self.remaining() / 4)
-            return remote.run(node, [*OBSERVE, f"{limit:.1f}", *options], timeout=self.remaining())
+            result = self._run(remote, node, [*OBSERVE, f"{limit:.1f}", *options], lambda: self._answer_limit(node))
+            if result is None:
+                raise TimedOut(f"{node}: no answer in time")
+            return result
 
         result = run(f"--evidence={self._evidence}")
         if result.rc == Verdict.UNKNOWN:
@@ -143,7 +151,16 @@ class _Inquiry:
             self._has_answer = True
         if observation.missing_nodes():
             self._misses_node = True
+        self._answers.append(observation)
+        sick = {finding.node for finding in agreed(self._answers).findings if finding.is_about_node}
+        self._sick_since = {name: self._sick_since.get(name, self._elapsed()) for name in sick}
         return observation
+
+    def _answer_limit(self, node: str) -> float:
+        since = self._sick_since.get(node)
+        if since is None or self._evidence is not Evidence.RECENT:
+            return self._limit
+        return since + self._timeout * _SICK_SHARE
 
     def _login_limit(self, *, is_named: bool) -> float:
         if not self._has_answer:
@@ -152,21 +169,30 @@ class _Inquiry:
 
     def _responds(self, remote: Remote, node: str, *, is_named: bool) -> bool:
         """Tell a node that is off or frozen from one whose checks take time. Raises Unreachable."""
+
+        def limit() -> float:
+            return min(self._login_limit(is_named=is_named), self._answer_limit(node))
+
+        return self._run(remote, node, ["true"], limit) is not None
+
+    def _run(self, remote: Remote, node: str, command: list[str], limit: Callable[[], float]) -> Result | None:
+        """Return the result of *command*, or None once the inquiry is *limit* seconds old. Raises Unreachable."""
+        results: list[Result] = []
         errors: list[Exception] = []
 
-        def log_in() -> None:
+        def run() -> None:
             try:
-                remote.run(node, ["true"], timeout=self.remaining())
+                results.append(remote.run(node, command, timeout=self.remaining()))
             except Exception as error:
                 errors.append(error)
 
-        login = threading.Thread(target=log_in, daemon=True)
-        login.start()
-        while login.is_alive() and self._elapsed() < self._login_limit(is_named=is_named):
-            login.join(0.05)
+        thread = threading.Thread(target=run, daemon=True)
+        thread.start()
+        while thread.is_alive() and self._elapsed() < limit():
+            thread.join(0.05)
         if errors:
             raise errors[0]
-        return not login.is_alive()
+        return results[0] if results else None
 
 
 def _other_members(local: Remote, timeout: float) -> list[str]:
@@ -224,7 +250,8 @@ def argument_parser() -> argparse.ArgumentParser:
         "Without --host, the other nodes are checked over ssh if that needs no prompt. A node that is not checked is "
         "judged by what the others know about it.",
         epilog="Exit code, as for a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), "
-        "2 CRITICAL (a resource has no usable instance, a node's data has diverged, or there is no quorum), "
+        "2 CRITICAL (a resource has no usable instance, clients wait for a sick node or cannot reach an address, "
+        "a node's data has diverged, or there is no quorum), "
         "3 UNKNOWN (something was not verified).",
     )
     access.add_options(parser)

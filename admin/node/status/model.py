@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from enum import IntEnum
 
+from quorate.admin.node.status.findings import Decision, Finding, Step
 from quorate.lib.cluster import crm_mon
 from quorate.lib.untrusted import is_plain_name, printable
 
@@ -14,6 +16,10 @@ CLUSTER = "(cluster)"
 """The *resource* of a row that is about a node or the whole cluster."""
 HINDERED = "hindered"
 """The *pacemaker* state of such a row if an instance is ready, but some of its clients are held up."""
+SICK = "sick"
+"""That state if the majority of the sentinels finds the node, or a part of it, sick."""
+NO_SERVER = "no server"
+"""That state if the node's HAProxy has no usable server for a service."""
 
 
 class Verdict(IntEnum):
@@ -83,6 +89,8 @@ class Report:
         indirect: The online nodes that are judged by what the others know, each with the error of its login, if any.
         backends: Where HAProxy sends clients, as text by backend and by the node of the proxy.
         aliases: The nodes, or foreign addresses, that each DNS name resolves to.
+        findings: What the majority of the sentinels finds sick now.
+        decisions: Its stops and evictions whose node is not fully back. They do not count for the verdict.
     """
 
     rows: tuple[Row, ...]
@@ -91,6 +99,8 @@ class Report:
     indirect: dict[str, str] = field(default_factory=dict)
     backends: dict[str, dict[str, str]] = field(default_factory=dict)
     aliases: dict[str, list[str]] = field(default_factory=dict)
+    findings: tuple[Finding, ...] = ()
+    decisions: tuple[Decision, ...] = ()
 
     @classmethod
     def of_error(cls, message: str) -> Report:
@@ -105,7 +115,7 @@ class Report:
 
     @property
     def problems(self) -> list[Row]:
-        """The rows that are not OK. Root causes come first: the worst, and then those that explain an outage."""
+        """The rows that are not OK. Root causes come first: the worst, those of an outage, and then sick nodes."""
         outages = {row.affected_by or row.label for row in self.rows if row.resource in self.unavailable}
         return sorted(
             (row for row in self.rows if row.verdict),
@@ -113,6 +123,7 @@ class Report:
                 bool(row.affected_by),
                 _BY_SEVERITY.index(row.verdict),
                 row.label not in outages,
+                row.pacemaker != SICK,
             ),
         )
 
@@ -153,6 +164,11 @@ class Report:
             affected = [row for row in self.rows if row.affected_by in labels]
             lines += ["", _describe(group), *([f"  Affected by it: {_name(affected)}"] if affected else [])]
             lines += _next_steps(group)
+        for finding in self.findings:
+            if finding.obstacle:
+                lines += ["", *_describe_obstacle(finding)]
+        for decision in self.decisions:
+            lines += ["", *_describe_decision(decision)]
         cells: dict[str, dict[str, str]] = {}
         for row in self.rows:
             if row.resource != CLUSTER:
@@ -194,6 +210,33 @@ def _table(title: str, columns: Sequence[str], cells: Mapping[str, Mapping[str, 
 
 def _describe(rows: Sequence[Row]) -> str:
     return f"{_name(rows)}: {rows[0].cause}"
+
+
+def _describe_obstacle(finding: Finding) -> list[str]:
+    return [
+        f"Only reported: {', '.join(finding.witnesses)} would {_action(finding)}",
+        f"  Evidence: {finding.evidence}",
+        f"  Obstacle: {finding.obstacle}",
+        "  There is nothing to undo.",
+    ]
+
+
+def _describe_decision(decision: Decision) -> list[str]:
+    try:
+        when = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(decision.at))
+    except (OverflowError, OSError, ValueError):
+        when = "an unknown time"
+    return [
+        f"Decision: {', '.join(decision.witnesses)} decided to {_action(decision)} at {when}",
+        f"  Evidence: {decision.evidence}",
+        f"  To undo it: {decision.undo}",
+    ]
+
+
+def _action(entry: Finding | Decision) -> str:
+    if entry.service and entry.step is not Step.EVICT:
+        return f"{entry.step} {entry.service} on {entry.node}"
+    return f"{entry.step} {entry.node}"
 
 
 def _name(rows: Sequence[Row]) -> str:

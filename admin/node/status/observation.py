@@ -7,8 +7,9 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from quorate.admin.node.status.findings import MAJORITY_SHAPE, Majority, parse_majority
 from quorate.admin.node.status.indirect import Symptom
-from quorate.agents.sentinel.decide.readiness import UNKNOWN
+from quorate.agents.sentinel.decide.reports import UNKNOWN
 from quorate.lib.cluster.crm_mon import parse as parse_crm_mon
 from quorate.lib.errors import Failed
 from quorate.lib.redact import redact
@@ -116,6 +117,26 @@ class Records:
     error: str = ""
 
 
+class Reach(StrEnum):
+    """The result of one node's test of a floating address."""
+
+    CONNECTED = "connected"
+    FAILED = "failed"
+    FAILED_ON_WORKING_LINK = "failed on a working link"
+    """Another address on the same network has answered."""
+    NO_CARRIER = "no carrier"
+    """The node has the address itself, on an interface without a carrier."""
+
+
+@dataclass(frozen=True)
+class AddressTest:
+    """A test of the floating *address*, which began while Pacemaker had it on the node *holder*."""
+
+    address: str
+    holder: str
+    reach: Reach
+
+
 READINESS_SHAPE = {str: {str: {"state": str, "reason": str, "withdrawn": bool, "age": (float, type(None))}}}
 _CHECK = {
     **dict.fromkeys(("running", "joining", "diverged", "unverified", "late", "brief"), bool),
@@ -137,6 +158,8 @@ _OBSERVATION = {
     "aliases": {str: {"name": str, "targets": [str], "listed": [str], "absent": [str], "error": str}},
     "peers": {str: [str]},
     "late": bool,
+    "majority": MAJORITY_SHAPE,
+    "addresses": {str: {"address": str, "holder": str, "reach": str}},
 }
 
 
@@ -158,6 +181,8 @@ class Observation:
         aliases: The records of each dns-alias resource.
         peers: The configured nodes of each database and broker, by resource id.
         late: Whether the *error* is only that something did not answer in time.
+        majority: What its sentinel knows about sick nodes, or None if that does not say.
+        addresses: Its tests of the floating addresses, by resource id.
     """
 
     node: str
@@ -170,6 +195,8 @@ class Observation:
     aliases: dict[str, Records] = field(default_factory=dict)
     peers: dict[str, list[str]] = field(default_factory=dict)
     late: bool = False
+    majority: Majority | None = None
+    addresses: dict[str, AddressTest] = field(default_factory=dict)
 
     def missing_nodes(self) -> list[str]:
         """Return the nodes that Pacemaker has lost or shows as offline, or none if it has not answered."""
@@ -180,7 +207,7 @@ class Observation:
 
     def encode(self) -> str:
         """Return one line of JSON."""
-        return json.dumps(asdict(self))
+        return json.dumps({name: value for name, value in asdict(self).items() if value is not None})
 
     @classmethod
     def decode(cls, node: str, output: str, error: str) -> Observation:
@@ -200,6 +227,11 @@ class Observation:
                 {name: Records(**records) for name, records in fields.get("aliases", {}).items()},
                 fields.get("peers", {}),
                 late=fields.get("late", False),
+                majority=parse_majority(fields.get("majority", {})),
+                addresses={
+                    name: AddressTest(test["address"], test["holder"], Reach(test["reach"]))
+                    for name, test in fields.get("addresses", {}).items()
+                },
             )
         except (KeyError, TypeError, ValueError):
             return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")

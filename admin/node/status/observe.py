@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.admin.node.doctor.node import Node, Request, Service
 from quorate.admin.node.doctor.resources import QUORATE
+from quorate.admin.node.status.addresses import address_jobs
+from quorate.admin.node.status.findings import MAJORITY_SHAPE, parse_majority
 from quorate.admin.node.status.forked import Job, run_forked
 from quorate.admin.node.status.indirect import Symptom, degraded_monitors, published_symptoms
 from quorate.admin.node.status.observation import (
@@ -30,7 +32,7 @@ from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, TIMEOUT, TOOL_TIMED_OUT, ControlError
 from quorate.agents.sentinel.act.reporter import REPORTED
-from quorate.agents.sentinel.decide.readiness import READY, UNKNOWN
+from quorate.agents.sentinel.decide.reports import READY, UNKNOWN
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.ocf.daemon import Daemon
@@ -73,6 +75,7 @@ _LATE = Check(True, None, "The check did not finish in time", late=True)
 _SENTINEL_SHAPE = {
     "node": str,
     "readiness": READINESS_SHAPE,
+    "majority": MAJORITY_SHAPE,
     "reports": [dict.fromkeys(("instance", "reason", "outcome"), str)],
 }
 _PACEMAKER, _SENTINEL = ("crm_mon", ""), ("sentinel", "")
@@ -102,6 +105,8 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         if evidence is Evidence.RECENT:
             end = end.within(deadline.length * LIVE_SHARE)
         jobs = _jobs(node, end, evidence, verdicts, _observation_of(results).missing_nodes())
+        for resource, job in address_jobs(node, _observation_of(results).crm_mon).items():
+            jobs["address", resource] = job
         peers = {
             service.resource.id: list(service.peers)
             for service in node.services()
@@ -129,6 +134,7 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         symptoms=symptoms,
         aliases={name: result for (kind, name), result in results.items() if kind == "alias"},
         peers=peers,
+        addresses={name: result for (kind, name), result in results.items() if kind == "address"},
     )
 
 
@@ -148,6 +154,7 @@ def _observation_of(overview: _Results) -> Observation:
         sentinel.get("node", ""),
         readiness=parse_readiness(sentinel.get("readiness", {})),
         reported={report["instance"]: redact(report["reason"]) for report in reports},
+        majority=parse_majority(sentinel.get("majority", {})),
     )
     if view is None:
         return replace(observation, error="crm_mon did not answer in time", late=True)

@@ -12,8 +12,10 @@ from dataclasses import replace
 
 from quorate.admin.node.doctor import queues
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status import traffic
+from quorate.admin.node.status import sick_nodes, traffic
+from quorate.admin.node.status.addresses import with_address_tests
 from quorate.admin.node.status.causes import with_root_causes
+from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.indirect import Symptom
 from quorate.admin.node.status.model import CLUSTER, HINDERED, Report, Row, Verdict, cluster_row, for_command
 from quorate.admin.node.status.observation import PACEMAKER_DOWN, Check, Observation, Readiness
@@ -21,7 +23,7 @@ from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
 from quorate.agents.common.recovery import recovery_advice
-from quorate.agents.sentinel.decide.readiness import NOT_READY, READY
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
 from quorate.lib.errors import Failed
@@ -56,10 +58,17 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
 
     A node without an observation is judged by what the others know. *login_errors* say why it has none, by node.
     """
+    majority = sick_nodes.agreed(observations)
+    report = _judge(sick_nodes.without_sick_claims(observations, majority), majority, login_errors or {})
+    return replace(report, findings=tuple(majority.findings), decisions=tuple(majority.decisions))
+
+
+def _judge(observations: Sequence[Observation], majority: Majority, login_errors: Mapping[str, str]) -> Report:
     by_node = {observation.node: observation for observation in observations}
     view = _cluster_view(observations)
     if view is None:
-        return Report((*_rows_without_pacemaker(observations), *_rows_from_sentinels(by_node)))
+        sick = [sick_nodes.finding_row(finding, majority) for finding in majority.findings]
+        return Report((*sick, *_rows_without_pacemaker(observations), *_rows_from_sentinels(by_node)))
     view = _with_sentinels_reasons(view, by_node)
     rows = list(_cluster_rows(view))
     unavailable = []
@@ -67,6 +76,9 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
         resource_rows = [
             _without_outdated_advice(view, row, observations) for row in _resource_rows(view, resource, by_node)
         ]
+        agent = _instances(view, resource)[0].agent
+        resource_rows = [with_address_tests(row, observations, majority) for row in resource_rows]
+        resource_rows = [sick_nodes.with_finding(row, agent, majority) for row in resource_rows]
         resource_rows = _with_divergence(resource_rows, resource, by_node)
         rows += [
             *resource_rows,
@@ -80,11 +92,13 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
         usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in resource_rows)
         if not usable and not any(instance.agent.startswith("stonith:") for instance in _instances(view, resource)):
             unavailable.append(resource)
+    unavailable += [name for name in sick_nodes.held_up_resources(view, rows, majority) if name not in unavailable]
     rows = traffic.with_records(rows, observations)
     rows += traffic.warnings(view, rows, observations)
     rows = with_root_causes(view, rows, unavailable, by_node)
+    rows = sick_nodes.with_sick_nodes(view, rows, unavailable, by_node, majority)
     online = [node.name for node in view.nodes if node.online and not node.unclean]
-    indirect = {name: (login_errors or {}).get(name, "") for name in online if name not in by_node}
+    indirect = {name: login_errors.get(name, "") for name in online if name not in by_node}
     if indirect and all(observation.error for observation in observations):
         cause = next(observation.error for observation in observations if observation.crm_mon)
         rows.append(cluster_row("unknown", Verdict.UNKNOWN, cause, "try again, or name every node with --host"))
@@ -346,7 +360,7 @@ def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
         if symptom and cause not in symptom.problem:
             cause += f". {symptom.problem}"
     else:
-        cause, step = "It is ready again, but still withdrawn", "wait: it gets its clients back within seconds"
+        cause, step = sick_nodes.STILL_WITHDRAWN, "wait: it gets its clients back within seconds"
     return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)
 
 

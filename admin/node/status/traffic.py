@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status.model import Row, Verdict, cluster_row, for_command
+from quorate.admin.node.status.model import NO_SERVER, Row, Verdict, cluster_row, for_command
 from quorate.admin.node.status.observation import Backend, Observation, Records
 from quorate.admin.node.status.observe import is_foreign_proxy
 from quorate.agents.common.sql_readiness import REPAIR
@@ -108,7 +108,7 @@ def _proxies_without_server(available: set[str], observations: Sequence[Observat
                 states = ", ".join(f"{server.server} {server.problem}" for server in servers if server.name == service)
                 cause = f"Its HAProxy has no usable {service} server: {states}"
                 advice = "read the reason for each server's state on {node}: journalctl -u haproxy"
-                yield cluster_row("no server", Verdict.CRITICAL, cause, advice, observation.node)
+                yield cluster_row(NO_SERVER, Verdict.CRITICAL, cause, advice, observation.node)
 
 
 def _refused_checks(observations: Sequence[Observation]) -> Iterator[Row]:

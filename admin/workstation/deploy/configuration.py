@@ -129,9 +129,9 @@ def with_members(cib: etree._Element, adding: Collection[str], leaving: Collecti
 
 
 def is_address(cib: etree._Element, primitive: str) -> bool:
-    """Return whether *primitive* is a floating address or a DNS alias, which moves or ends with its node."""
+    """Return whether *primitive* is a floating address, its carrier check or a DNS alias, and so not a service."""
     types = cib.xpath("configuration/resources//primitive[@id=$id]/@type", id=primitive)
-    return types in (["IPaddr2"], ["dns-alias"])
+    return types in (["IPaddr2"], ["carrier"], ["dns-alias"])
 
 
 def target(

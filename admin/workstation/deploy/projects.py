@@ -31,7 +31,7 @@ _PACKAGES = {
     "ceilometer-central": ("ceilometer-agent-central",),
     "ceilometer-notification": ("ceilometer-agent-notification",),
     "dashboard": ("openstack-dashboard", "openstack-dashboard-apache", "apache2"),
-    "sentinel": (),
+    "sentinel": ("nftables",),
 }
 """The packages of the services that are not named like their only package."""
 _OTHER_UNITS = {

@@ -67,7 +67,11 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     # The CLI tools and the broker register with epmd on the loopback address.
     listen = dict.fromkeys((host.address, LOOPBACK, *(("::1",) if site.ipv6 else ())))
     yield ConfigFile(_EPMD_SOCKET, render_template("epmd.socket", addresses=listen))
-    content = render_template("settings.conf", settings={"username": account, "password": password, "vhost": vhost})
+    credentials = {"username": account, "password": password, "vhost": vhost}
+    if site.config.queues == "quorum":
+        # Otherwise, the agent chooses the same type as the services.
+        credentials["queue_type"] = "quorum"
+    content = render_template("settings.conf", settings=credentials)
     yield ConfigFile(parameters["credentials_file"] or _LOGIN, content, mode=0o400)
     cookie = f"{parameters['home']}/.erlang.cookie"
     yield ConfigFile(cookie, secrets.password("erlang-cookie").encode(), user, user, 0o400, key_store=cookie)

@@ -144,6 +144,7 @@ class QueueCheck:
             if self._replace_members([queue for queue in scan.local_member_down if queue in down_before]):
                 scan = self.scan()
         suspects = list(dict.fromkeys([*scan.suspect, *self._stale_leaders]))
+        suspects = [(vhost, name) for vhost, name in suspects if not cluster_status.is_probe_queue(name)]
         for vhost, name in suspects[:MAX_RAFT_CHECKS]:
             problems += run_check(self._deadline, f"members of queue {name}", partial(self._check_raft, vhost, name))
         return problems + cluster_status.summarise(scan.problems) + scan.errors
@@ -160,6 +161,8 @@ class QueueCheck:
     def _scan_vhost(self, scan: Scan, vhost: str) -> list[str]:
         for row in self._list_queues(vhost):
             name, uses_our_policy = str(row.get("name")), row.get("policy") == policies.NAME
+            if cluster_status.is_probe_queue(name):
+                continue
             mirrors = self._expected_mirrors() if uses_our_policy else 1
             problem = cluster_status.queue_problem(row, self._cluster_size, self._serving, mirrors)
             if problem:

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 COLUMNS = ("name", "type", "state", "policy", "members", "online", "leader")
 MIRRORING_REMOVED_IN = (4, 0)
+PROBE_PREFIX = "quorate-probe-"
 # Versions without mirroring reject these list_queues columns.
 MIRROR_COLUMNS = ("slave_pids", "synchronised_slave_pids")
 NOT_SYNCING_STATES = ("running", "flow", "idle")
@@ -150,7 +151,12 @@ def lacks_replicas(row: Row) -> bool:
     """Return whether a ``list_queues`` row has an offline member, or mirrors of which none is synchronised."""
     replicas, usable = count_replicas(row)
     needed = 2 if is_mirrored(row) else replicas
-    return replicas > 1 and usable < needed
+    return replicas > 1 and usable < needed and not is_probe_queue(row.get("name"))
+
+
+def is_probe_queue(name: object) -> bool:
+    """Return whether queue *name* belongs to a readiness check. That replaces it when needed, so it has no value."""
+    return str(name).startswith(PROBE_PREFIX)
 
 
 def is_service_queue(name: str) -> bool:
@@ -167,7 +173,7 @@ def has_one_replica(row: Row) -> bool:
 def has_two_members(row: Row) -> bool:
     """Return whether a ``list_queues`` row is a quorum queue that stops if either of its two members fails."""
     replicas, _ = count_replicas(row)
-    return row.get("type") == "quorum" and replicas == 2
+    return row.get("type") == "quorum" and replicas == 2 and not is_probe_queue(row.get("name"))
 
 
 def is_stream_without(row: Row, broker: str) -> bool:
@@ -196,6 +202,8 @@ def has_replaceable_member(row: Row, broker: str) -> bool:
 
 def exists_only_on(row: Row, broker: str) -> bool:
     """Return whether the stopped *broker* has the only copy of a queue, given a ``list_queues`` row of another one."""
+    if is_probe_queue(row.get("name")):
+        return False
     if members := string_list(row.get("members")):
         return members == [broker]
     # A classic queue is down unless a mirror has taken over. JSON output does not name its node, so it may be another.

@@ -44,6 +44,14 @@ def require_supported(host: Host, params: Params, address: str, timeout: float) 
         raise OcfError(ERR_ARGS, problems[0])
 
 
+def configured_settings(host: Host, params: Params, timeout: float) -> dict[str, str]:
+    """Return the settings of ``rabbitmq.conf`` and ``conf.d``, or none if they are not certain."""
+    env = read_variables(host, params, PATHS, timeout)
+    if not env:
+        return {}
+    return _read_settings(host, env) or {}
+
+
 def _name_problems(env: dict[str, str]) -> Iterator[str]:
     long_names = env["USE_LONGNAME"].lower() in ("1", "true", "yes")
     hostname = env["NODENAME"].partition("@")[2] or env["host"]

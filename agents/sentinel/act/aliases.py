@@ -3,29 +3,16 @@
 from __future__ import annotations
 
 import threading
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Mapping
+from xml.etree.ElementTree import Element
 
+from quorate.agents.sentinel.observe.configuration import configured_aliases
+from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.system.cib import unmanaged_reason
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
-    from xml.etree.ElementTree import Element
-
-    from quorate.agents.sentinel.pacemaker import Cluster
 
 AGENT = "/usr/lib/ocf/resource.d/quorate/dns-alias"
 # Seconds after which an action is killed.
 TIMEOUT = 20.0
-
-
-def configured(cib: Element) -> dict[str, dict[str, str]]:
-    """Return the parameters of each dns-alias resource by its id."""
-    return {
-        primitive.get("id", ""): {
-            pair.get("name", ""): pair.get("value", "") for pair in primitive.iterfind("instance_attributes/nvpair")
-        }
-        for primitive in cib.iterfind("configuration/resources//primitive[@provider='quorate'][@type='dns-alias']")
-    }
 
 
 def start_action(cluster: Cluster, alias: str, action: str, parameters: Mapping[str, str], delay: float = 0.0) -> None:
@@ -37,6 +24,14 @@ def start_action(cluster: Cluster, alias: str, action: str, parameters: Mapping[
     timer.start()
 
 
+def monitor_now(cluster: Cluster, configured: Mapping[str, Mapping[str, str]], port: int) -> None:
+    """Run the monitor of each of the *configured* aliases whose service listens on *port*, after a withdrawal."""
+    for alias, parameters in configured.items():
+        if port and parameters.get("service_port") == str(port):
+            # Without an interval, the monitor ignores the health lease.
+            start_action(cluster, alias, "monitor", parameters)
+
+
 def notify_of_loss(cluster: Cluster, cib: Element, nodes: Collection[str], delay: float) -> None:
     """Tell each managed alias after *delay* seconds that *nodes* have left, as Pacemaker does after fencing them."""
     notification = {
@@ -45,6 +40,6 @@ def notify_of_loss(cluster: Cluster, cib: Element, nodes: Collection[str], delay
         "CRM_meta_notify_operation": "stop",
         "CRM_meta_notify_stop_uname": " ".join(sorted(nodes)),
     }
-    for alias, parameters in configured(cib).items():
+    for alias, parameters in configured_aliases(cib).items():
         if not unmanaged_reason(cib, alias, cluster.known_node):
             start_action(cluster, alias, "notify", parameters | notification, delay)

@@ -8,10 +8,10 @@ sentinel dies or hangs, the lease expires within seconds and the real monitor ru
 from __future__ import annotations
 
 import os
+from typing import TYPE_CHECKING
 
 from quorate.lib.ocf.declare import StateFile
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
@@ -27,8 +27,6 @@ LEASE_DURATION = 4
 
 class HealthLeases:
     """One file per healthy instance below *run_dir*, containing the system uptime in seconds at which it expires."""
-
-    __slots__ = ("_directory", "_granted", "_host", "_run_dir")
 
     def __init__(self, host: Host, run_dir: str) -> None:
         self._host = host

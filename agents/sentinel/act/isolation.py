@@ -13,16 +13,12 @@ from __future__ import annotations
 
 import shlex
 import time
+from collections.abc import Collection
 
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.ocf.log import Log
 from quorate.lib.system.addresses import is_ipv6
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Collection
-
-    from quorate.agents.sentinel.pacemaker import Cluster
-    from quorate.lib.ocf.log import Log
-    from quorate.lib.system.host import Result
+from quorate.lib.system.host import Result
 
 COMMAND_TIMEOUT = 3.0
 # Seconds until the rules expire. Fencing should have completed by then.
@@ -39,23 +35,22 @@ class Isolation:
     *addresses* are those of the peers. ip6tables is used only for IPv6, because it fails where that is disabled.
     """
 
-    __slots__ = ("_cluster", "_log", "_ports", "_programs")
-
     def __init__(self, ports: str, cluster: Cluster, log: Log, addresses: Collection[str] = ()) -> None:
         self._programs = {"iptables", *map(_program, addresses)}
         self._ports = ports
         self._cluster = cluster
         self._log = log
 
-    def block(self, node: str, address: str) -> bool:
-        """Block *node* and return whether that succeeded. Errors are logged."""
-        if not self._ports:
+    def block(self, node: str, address: str, ports: Collection[int] | None = None) -> bool:
+        """Block *node* on *ports*, by default the configured ones. Return whether that succeeded. Errors are logged."""
+        port_list = self._ports if ports is None else ",".join(map(str, sorted(ports)))
+        if not self._ports or not port_list:
             return False
         program = _program(address)
         self._programs.add(program)
         expiry = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + RULE_LIFETIME))
         match = [
-            *("-d", address, "-p", "tcp", "-m", "multiport", "--ports", self._ports),
+            *("-d", address, "-p", "tcp", "-m", "multiport", "--ports", port_list),
             *("-m", "time", "--datestop", expiry, "-m", "comment", "--comment", COMMENT),
         ]
         # Reject new outgoing connections immediately. On existing ones, let only RST packets through.
@@ -65,7 +60,7 @@ class Isolation:
         ):
             result = self._run(program, "-I", "OUTPUT", position, *match, *rule)
             if result.rc:
-                self._log.info(f"Cannot block lost node {node} on ports {self._ports}: {result.last_line()}")
+                self._log.info(f"Cannot block lost node {node} on ports {port_list}: {result.last_line()}")
                 return False
         return True
 
@@ -75,11 +70,20 @@ class Isolation:
 
     def unblock(self, addresses: Collection[str]) -> None:
         """Remove the rules for *addresses*. Raises OSError."""
-        for rule in self._rules():
-            if _address(rule) in addresses:
-                result = self._run(_program(_address(rule)), "-D", *rule)
-                if result.rc:
-                    raise OSError(result.last_line())
+        self._delete([rule for rule in self._rules() if _address(rule) in addresses])
+
+    def renew(self, node: str, address: str, further_ports: Collection[int]) -> None:
+        """Replace the rules for *address* without a gap, on the configured and *further_ports*. Raises OSError."""
+        outdated = [rule for rule in self._rules() if _address(rule) == address]
+        self.block(node, address)
+        self.block(node, address, further_ports)
+        self._delete(outdated)
+
+    def _delete(self, rules: Collection[list[str]]) -> None:
+        for rule in rules:
+            result = self._run(_program(_address(rule)), "-D", *rule)
+            if result.rc:
+                raise OSError(result.last_line())
 
     def _rules(self) -> list[list[str]]:
         if not self._ports:

@@ -8,22 +8,18 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import partial
 from xml.etree import ElementTree
 
 from quorate.agents.sentinel.act import aliases
-from quorate.agents.sentinel.act.isolation import RULE_LIFETIME
-from quorate.agents.sentinel.pacemaker import node_names, unclean_nodes
+from quorate.agents.sentinel.act.isolation import RULE_LIFETIME, Isolation
+from quorate.agents.sentinel.observe.membership import View
+from quorate.agents.sentinel.observe.membership import views as corosync_views
+from quorate.agents.sentinel.pacemaker import Cluster, node_names, unclean_nodes
+from quorate.lib.ocf.log import Log
 from quorate.lib.system.addresses import bracketed, lookup
 from quorate.lib.system.cib import unmanaged_reason
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping
-
-    from quorate.agents.sentinel.act.isolation import Isolation
-    from quorate.agents.sentinel.observe.membership import View
-    from quorate.agents.sentinel.pacemaker import Cluster
-    from quorate.lib.ocf.log import Log
 
 COMMAND_TIMEOUT = 5.0
 # Seconds to wait before closing connections, so that all other nodes have also blocked the lost node.
@@ -32,6 +28,8 @@ PROPAGATION_DELAY = 0.3
 RETRY_INTERVAL = 10.0
 # Seconds by which all survivors but one delay the update of the aliases, so that they repeat it only if it has failed.
 ALIAS_BACKUP_DELAY = 2.0
+# Seconds for which a stopped member that cannot be reached is blocked, so that no peer waits for a new connection.
+MEMBER_BLOCK_TIME = 15.0
 
 
 class LostNodeHandler:
@@ -39,23 +37,8 @@ class LostNodeHandler:
 
     *isolation* blocks a lost node until it rejoins. Nothing is done while the sentinel's own resource, *instance*, is
     unmanaged on this node or on the lost one. *avoid* receives the names of all lost nodes whenever they change.
-    Without quorum, there are none.
+    Without quorum, there are none. *on_absence* receives those of all nodes that have left, cleanly or not.
     """
-
-    __slots__ = (
-        "_avoid",
-        "_cluster",
-        "_instance",
-        "_isolation",
-        "_last_error",
-        "_last_unblock_error",
-        "_lock",
-        "_log",
-        "_lost",
-        "_members",
-        "_peers",
-        "_unblocked",
-    )
 
     def __init__(
         self,
@@ -65,7 +48,13 @@ class LostNodeHandler:
         log: Log,
         instance: str = "",
         avoid: Callable[[Collection[str]], None] = lambda _: None,
+        *,
+        on_absence: Callable[[Collection[str]], None] = lambda _: None,
     ) -> None:
+        self._on_absence = on_absence
+        self._absent: dict[int, str] = {}
+        # The ports of the databases and brokers, for each node that is evicted.
+        self._evicted: dict[str, Collection[int]] = {}
         self._avoid = avoid
         # Their names by node id.
         self._lost: dict[int, str] = {}
@@ -90,12 +79,30 @@ class LostNodeHandler:
         """Replace the peers. This does not wait for the lock, which is held while commands run."""
         self._peers = peers
 
-    def _run(self) -> None:
-        # Load ctypes and libquorum only if peers are configured.
-        from quorate.agents.sentinel.observe.membership import views
+    def expect_eviction(self, node: str, ports: Collection[int]) -> None:
+        """When *node* is lost, block it on *ports* too, and until it is fenced. Its members still run until then."""
+        self._evicted[node] = ports
 
+    def disconnect_member(self, node: str, ports: Collection[int]) -> None:
+        """Close the connections on *ports* to a killed member on *node*, and reject new ones for MEMBER_BLOCK_TIME.
+
+        This returns only after that time. Raises OSError.
+        """
+        addresses = self._addresses(node)
+        on_ports = " or ".join(f"sport = :{port} or dport = :{port}" for port in ports)
+        for address in addresses:
+            self._isolation.block(node, address, ports)
+            self._cluster.run(
+                ["ss", "--tcp", "--kill", f"dst {bracketed(address)} and ( {on_ports} )"], COMMAND_TIMEOUT
+            )
+        time.sleep(MEMBER_BLOCK_TIME)
+        with self._lock:
+            if node not in self._lost.values():
+                self._isolation.unblock(addresses)
+
+    def _run(self) -> None:
         while True:
-            self.follow(views)
+            self.follow(corosync_views)
             time.sleep(RETRY_INTERVAL)
 
     def follow(self, views: Callable[[], Iterator[View]]) -> None:
@@ -114,6 +121,13 @@ class LostNodeHandler:
                 self._log.error(f"Cannot handle membership changes, will retry: {error}")
         # A return would now go unnoticed.
         self._set_lost({})
+        self._set_absent({})
+
+    def _set_absent(self, absent: dict[int, str]) -> None:
+        for returned in set(self._absent.values()) - set(absent.values()):
+            self._evicted.pop(returned, None)
+        self._absent = absent
+        self._on_absence(list(absent.values()))
 
     def _set_lost(self, lost: dict[int, str]) -> None:
         if lost != self._lost:
@@ -122,8 +136,10 @@ class LostNodeHandler:
 
     def _on_membership(self, members: frozenset[int]) -> None:
         self._set_lost({number: name for number, name in self._lost.items() if number not in members})
+        self._set_absent({number: name for number, name in self._absent.items() if number not in members})
         if gone := self._members - members:
             cib = ElementTree.fromstring(self._cluster.query())
+            self._set_absent(self._absent | {number: name for number in gone for name in node_names(cib, [number])})
             is_first = self._cluster.known_node in node_names(cib, sorted(members)[:1])
             aliases.notify_of_loss(self._cluster, cib, node_names(cib, gone), 0.0 if is_first else ALIAS_BACKUP_DELAY)
             self._disconnect(cib, gone)
@@ -134,6 +150,7 @@ class LostNodeHandler:
 
     def close(self) -> None:
         """Remove all firewall rules for lost nodes."""
+        self._evicted.clear()
         try:
             self._isolation.unblock(self._isolation.blocked_addresses())
         except OSError as error:
@@ -160,9 +177,7 @@ class LostNodeHandler:
                     f"Cannot unblock rejoined nodes; the rules expire within {RULE_LIFETIME:g} s: {error}"
                 )
             if time.monotonic() < until:
-                timer = threading.Timer(RETRY_INTERVAL, self._retry_unblock, [until])
-                timer.daemon = True
-                timer.start()
+                _call_later(RETRY_INTERVAL, lambda: self._retry_unblock(until))
 
     def _retry_unblock(self, until: float) -> None:
         with self._lock:
@@ -175,10 +190,31 @@ class LostNodeHandler:
             self._lost | {number: name for number in gone for name in node_names(cib, [number]) if name in lost}
         )
         targets = [(node, address) for node in lost for address in self._addresses(node)]
-        if [node for node, address in targets if self._isolation.block(node, address)]:
+        has_blocked = False
+        for node, address in targets:
+            has_blocked |= self._isolation.block(node, address)
+            self._isolation.block(node, address, self._evicted.get(node, ()))
+        if has_blocked:
             time.sleep(PROPAGATION_DELAY)
         for node, address in targets:
             self._close_connections(node, address)
+        for node in self._evicted.keys() & lost:
+            _call_later(RULE_LIFETIME / 2, partial(self._keep_blocked, node))
+
+    def _keep_blocked(self, node: str) -> None:
+        """Renew the block of the evicted *node* until it is fenced or back."""
+        with self._lock:
+            if node not in self._evicted or node not in self._lost.values():
+                return
+            try:
+                states = ElementTree.fromstring(self._cluster.query()).iterfind("status/node_state")
+                if any(state.get("uname") == node and state.get("expected") == "down" for state in states):
+                    return
+                for address in self._addresses(node):
+                    self._isolation.renew(node, address, self._evicted.get(node, ()))
+            except (OSError, ElementTree.ParseError) as error:
+                self._log.warning(f"Cannot renew the block of the evicted node {node}: {error}")
+        _call_later(RULE_LIFETIME / 2, partial(self._keep_blocked, node))
 
     def _addresses(self, node: str) -> list[str]:
         # The peers may have been replaced since the caller looked.
@@ -206,3 +242,9 @@ class LostNodeHandler:
             self._log.warning(f"Cannot close connections to lost node {node} ({address}): {reason}")
         else:
             self._log.info(f"Closed {len(closed.out.splitlines())} connections to lost node {node}")
+
+
+def _call_later(seconds: float, function: Callable[[], None]) -> None:
+    timer = threading.Timer(seconds, function)
+    timer.daemon = True
+    timer.start()

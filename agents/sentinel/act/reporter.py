@@ -7,22 +7,21 @@ from __future__ import annotations
 
 import threading
 import traceback
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from enum import StrEnum
 from queue import Empty, SimpleQueue
+from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
-from quorate.agents.sentinel.pacemaker import report_veto
+from quorate.agents.sentinel.command import RunningCommand
+from quorate.agents.sentinel.decide.state_machine import Incident
+from quorate.agents.sentinel.pacemaker import Cluster, report_veto
+from quorate.lib.ocf.log import Log
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from quorate.agents.sentinel.command import RunningCommand
-    from quorate.agents.sentinel.decide.state_machine import Incident
-    from quorate.agents.sentinel.pacemaker import Cluster
-    from quorate.lib.ocf.log import Log
     from quorate.lib.system.host import Clock
 
-REPORTED, SUPPRESSED, FAILED, CANCELLED = "reported", "suppressed", "failed", "cancelled"
 # Seconds between attempts to get this node's name.
 NODE_NAME_RETRY_INTERVAL = 10.0
 # Seconds to wait before reading the CIB for a non-Quorate resource, whose agent does not announce a planned stop.
@@ -30,16 +29,26 @@ NODE_NAME_RETRY_INTERVAL = 10.0
 CIB_SYNC_DELAY = 0.3
 
 
+class OutcomeKind(StrEnum):
+    REPORTED = "reported"
+    SUPPRESSED = "suppressed"
+    FAILED = "failed"
+    CANCELLED = "cancelled"
+
+
+REPORTED = OutcomeKind.REPORTED
+FAILED = OutcomeKind.FAILED
+CANCELLED = OutcomeKind.CANCELLED
+
+
+@dataclass(frozen=True)
 class Outcome:
     """The result of handling an incident. *retry* is true if it was suppressed for a reason that may be temporary."""
 
-    __slots__ = ("incident", "kind", "reason", "retry")
-
-    def __init__(self, incident: Incident, kind: str, reason: str = "", *, retry: bool = False) -> None:
-        self.incident = incident
-        self.kind = kind
-        self.reason = reason
-        self.retry = retry
+    incident: Incident
+    kind: OutcomeKind
+    reason: str = ""
+    retry: bool = False
 
 
 class Reporter:
@@ -50,18 +59,6 @@ class Reporter:
         needs_delay: Returns whether to wait CIB_SYNC_DELAY before handling the incident.
         on_outcome: Receives exactly one Outcome per incident.
     """
-
-    __slots__ = (
-        "_clock",
-        "_cluster",
-        "_is_current",
-        "_last_error",
-        "_log",
-        "_needs_delay",
-        "_on_outcome",
-        "_queue",
-        "_thread",
-    )
 
     def __init__(
         self,
@@ -105,7 +102,7 @@ class Reporter:
                     ready.append(incident)
             now = self._clock.monotonic()
             ready += [incident for due, incident in delayed if due <= now]
-            delayed = [item for item in delayed if item[0] > now]
+            delayed = [(due, incident) for due, incident in delayed if due > now]
             if ready:
                 self.handle(ready)
             elif not self._cluster.known_node:
@@ -149,11 +146,11 @@ class Reporter:
         except Exception as error:
             self._log_once(f"Unexpected error while reporting a failure\n{traceback.format_exc()}")
             for incident in remaining:
-                self._on_outcome(Outcome(incident, FAILED, f"{type(error).__name__}: {error}"))
+                self._on_outcome(Outcome(incident, OutcomeKind.FAILED, f"{type(error).__name__}: {error}"))
 
     def _outcomes(self, incidents: list[Incident]) -> Iterator[Outcome]:
         active = [incident for incident in incidents if not incident.cancelled]
-        yield from (Outcome(incident, CANCELLED) for incident in incidents if incident not in active)
+        yield from (Outcome(incident, OutcomeKind.CANCELLED) for incident in incidents if incident not in active)
         if not active:
             return
         try:
@@ -162,27 +159,28 @@ class Reporter:
         except (OSError, ElementTree.ParseError) as error:
             self._log_once(f"Cannot query the CIB, leaving failures to Pacemaker's monitors: {error}")
             yield from (
-                Outcome(incident, SUPPRESSED, f"cannot query the CIB: {error}", retry=True) for incident in active
+                Outcome(incident, OutcomeKind.SUPPRESSED, f"cannot query the CIB: {error}", retry=True)
+                for incident in active
             )
             return
         self._last_error = ""
         running: list[tuple[Incident, RunningCommand]] = []
         for incident in active:
             veto = report_veto(cib, incident.key[0], node)
-            if veto:
-                yield Outcome(incident, SUPPRESSED, veto, retry=veto.retry)
+            if veto.reason:
+                yield Outcome(incident, OutcomeKind.SUPPRESSED, veto.reason, retry=veto.retry)
             elif not self._is_current(incident):
-                yield Outcome(incident, SUPPRESSED, "the process is no longer registered with the sentinel")
+                yield Outcome(incident, OutcomeKind.SUPPRESSED, "the process is no longer registered with the sentinel")
             elif incident.cancelled:
-                yield Outcome(incident, CANCELLED)
+                yield Outcome(incident, OutcomeKind.CANCELLED)
             else:
                 try:
                     running.append((incident, self._cluster.report_failure(incident.key[0])))
                 except OSError as error:
-                    yield Outcome(incident, FAILED, f"crm_resource: {error.strerror}")
+                    yield Outcome(incident, OutcomeKind.FAILED, f"crm_resource: {error.strerror}")
         for incident, command in running:
             result = command.result()
             if result.rc == 0:
-                yield Outcome(incident, REPORTED)
+                yield Outcome(incident, OutcomeKind.REPORTED)
             else:
-                yield Outcome(incident, FAILED, result.last_line())
+                yield Outcome(incident, OutcomeKind.FAILED, result.last_line())

@@ -1,111 +1,88 @@
-"""Decide from readiness checks which instance loses its traffic, and which one is restarted. There is no I/O here.
+"""Decide from its own readiness checks whether an instance withdraws itself.
 
 An instance that fails its check is *not ready*. It is *withdrawn* from HAProxy and the DNS aliases only if it is alone
 in that, because otherwise the cause is shared and moving its clients cannot help.
 
 Invariants:
-    1. An instance is withdrawn only if its check failed both before and after one that succeeded on a peer.
+    1. An instance withdraws itself only if its check failed both before and after one that succeeded on a peer.
     2. An unknown verdict withdraws nothing, and ends a withdrawal.
-    3. An instance is restarted only for a fault that its own check has found twice in a row, and only if at least as
-       many instances were known to be without such a fault as with one, both before and after the second check.
+    3. No instance withdraws itself for a failure that a sick peer explains.
 
 Times are seconds on this node's monotonic clock.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Collection
 
-if TYPE_CHECKING:
-    from collections.abc import Collection
+from quorate.agents.sentinel.decide import evidence
+from quorate.agents.sentinel.decide.evidence import Harm
+from quorate.agents.sentinel.decide.majority import SETTLE_TIME, Judgement
+from quorate.agents.sentinel.decide.reports import NEVER, NOT_CHECKED, NOT_READY, READY, Report, Situation, Verdict
 
-READY, NOT_READY, UNKNOWN = "ready", "not ready", "unknown"
-NEVER = float("-inf")
-
-# A check that timed out is taken to have met its fault within this many seconds of its start.
 ONSET = 0.5
-# Seconds for which checks must fail before a withdrawal, and succeed before it ends. The second limits flapping.
-WITHDRAW_AFTER, RETURN_AFTER = 1.0, 5.0
+"""A check that timed out is taken to have met its fault within this many seconds of its start."""
+WITHDRAW_AFTER = 1.0
+"""Seconds for which checks must fail before a withdrawal."""
+RETURN_AFTER = 5.0
+"""Seconds for which checks must succeed before a withdrawal ends. This limits flapping."""
 # A cause such as a full max_connections follows the clients. So an instance that is withdrawn again within RELAPSE
 # seconds of its return must succeed twice as long as before, up to MAX_RETURN_AFTER.
-RELAPSE, MAX_RETURN_AFTER = 30.0, 80.0
+RELAPSE = 30.0
+MAX_RETURN_AFTER = 80.0
 # The members of a cluster leave a shared stall, such as a DDL statement, at slightly different times. The last one gets
 # this share of the stall's length to catch up, and at most MAX_CATCH_UP seconds.
-CATCH_UP_SHARE, MAX_CATCH_UP = 0.25, 60.0
-FAULTS_BEFORE_RESTART = 2
-# The agents for whose services the OpenStack services wait.
-BACK_ENDS = ("galera", "ndb-sql", "rabbitmq", "keystone")
-
-
-class Verdict(NamedTuple):
-    """The result of one check. *fault* is the kind of :class:`quorate.lib.ocf.readiness.LocalFault`, if any."""
-
-    state: str
-    reason: str = ""
-    fault: str = ""
-
-
-class Report(NamedTuple):
-    """What a sentinel knows about one of its instances, and tells its peers.
-
-    Attributes:
-        agent: The name of the resource agent.
-        ready_at: When the last successful check began.
-        port: The TCP port on which the peers may test whether they reach the instance, or 0.
-        writer: A proxy's choice of a database server. See :func:`quorate.agents.network.writer.choose`.
-    """
-
-    agent: str
-    verdict: Verdict = Verdict(UNKNOWN, "Not checked yet")
-    withdrawn: bool = False
-    ready_at: float = NEVER
-    port: int = 0
-    writer: str | None = ""
+CATCH_UP_SHARE = 0.25
+MAX_CATCH_UP = 60.0
+DATABASES = ("galera", "ndb-sql")
+BACK_ENDS = (*DATABASES, "rabbitmq", "keystone")
+"""The agents for whose services the OpenStack services wait."""
 
 
 class Tracker:
-    """Follows the checks of one local instance.
+    """Follows the checks of one local instance. Its attributes are those of :class:`Report`."""
 
-    Attributes:
-        report: The current result.
-        needs_restart: Whether to report a failure to Pacemaker. Only a check sets it: between two checks, the peers
-            may recover from a shared fault before this instance has noticed its end.
-    """
-
-    def __init__(self, agent: str) -> None:
-        self.report = Report(agent)
-        self.needs_restart = False
+    def __init__(self) -> None:
+        self.verdict = NOT_CHECKED
+        self.withdrawn = False
+        self.ready_at = NEVER
         self._failing_since: float | None = None
         self._ready_since: float | None = None
-        self._faults = 0
-        self._shared_until = self._returned_at = NEVER
+        self._shared_until = NEVER
+        self._returned_at = NEVER
         self._return_after = RETURN_AFTER
 
-    def record(
-        self, verdict: Verdict, started: float, ended: float, before: Collection[Report], after: Collection[Report]
-    ) -> None:
-        """Add a check that ran from *started* to *ended*. *before* and *after* are the peers' reports then."""
-        withdrawn, ready_at = self.report.withdrawn, self.report.ready_at
-        self._faults = self._faults + 1 if verdict.fault else 0
-        self.needs_restart = self._faults >= FAULTS_BEFORE_RESTART and _is_rare(before) and _is_rare(after)
+    def record(self, verdict: Verdict, *, started: float, ended: float, peers: Collection[Report]) -> None:
+        """Add a check that ran from *started* to *ended*. *peers* are the reports to compare it with, at its start."""
+        self.verdict = verdict
         if verdict.state == NOT_READY:
-            self._ready_since = None
-            if self._failing_since is None:
-                self._failing_since = min(ended, started + ONSET)
-            elif not self.is_outdone(before):
-                self._shared_until = started
-            elif not withdrawn and ended >= self._earliest_withdrawal(self._failing_since):
-                withdrawn, has_relapsed = True, self._failing_since - self._returned_at < RELAPSE
-                self._return_after = min(2 * self._return_after, MAX_RETURN_AFTER) if has_relapsed else RETURN_AFTER
+            self._record_failure(started, ended, peers)
         elif verdict.state == READY:
-            self._failing_since, ready_at = None, started
-            self._ready_since = ended if self._ready_since is None else self._ready_since
-            if withdrawn and ended - self._ready_since >= self._return_after:
-                withdrawn, self._returned_at = False, ended
+            self._record_success(started, ended)
         else:
-            self._failing_since = self._ready_since = None
-            withdrawn = False
-        self.report = Report(self.report.agent, verdict, withdrawn, ready_at)
+            self._failing_since = None
+            self._ready_since = None
+            self.withdrawn = False
+
+    def _record_failure(self, started: float, ended: float, peers: Collection[Report]) -> None:
+        self._ready_since = None
+        if self._failing_since is None:
+            self._failing_since = min(ended, started + ONSET)
+        elif not self.is_outdone(peers):
+            self._shared_until = started
+        elif not self.withdrawn and ended >= self._earliest_withdrawal(self._failing_since):
+            self.withdrawn = True
+            has_relapsed = self._failing_since - self._returned_at < RELAPSE
+            self._return_after = min(2 * self._return_after, MAX_RETURN_AFTER) if has_relapsed else RETURN_AFTER
+
+    def _record_success(self, started: float, ended: float) -> None:
+        self._failing_since = None
+        self.ready_at = started
+        if self._ready_since is None:
+            self._ready_since = ended
+        if self.withdrawn and ended - self._ready_since >= self._return_after:
+            self.withdrawn = False
+            self._returned_at = ended
 
     def _earliest_withdrawal(self, failing_since: float) -> float:
         catch_up = min(CATCH_UP_SHARE * max(0.0, self._shared_until - failing_since), MAX_CATCH_UP)
@@ -113,12 +90,29 @@ class Tracker:
 
     def discard_failures(self) -> None:
         """Forget the current series of failures, because the sentinel itself has stalled. A withdrawal remains."""
-        self._failing_since, self._faults, self.needs_restart = None, 0, False
+        self._failing_since = None
 
     def is_outdone(self, peers: Collection[Report]) -> bool:
         """Return whether one of *peers* is ready, by a check that began after this instance had started to fail."""
         since = self._failing_since
         return since is not None and any(peer.verdict.state == READY and peer.ready_at > since for peer in peers)
+
+
+def is_failure_shared(agent: str, situation: Situation, judgement: Judgement) -> bool:
+    """Return whether a failure of this node's instance of *agent* must not be held against it.
+
+    While one member holds up its cluster, the checks on the healthy nodes succeed and fail by chance.
+    """
+    # A suspect that could not be removed must not cover up other faults for ever.
+    suspects = {
+        target.node
+        for target, case in judgement.cases.items()
+        if case.suspicion.harm != Harm.OWN_CLIENTS and case.seconds < SETTLE_TIME
+    }
+    if suspects:
+        return situation.node not in suspects
+    needed = {agent} if agent in situation.clusters() else set(DATABASES)
+    return not needed.isdisjoint(evidence.held_up(situation))
 
 
 def outage(agent: str, own: Collection[Report], peers: Collection[Report]) -> str:
@@ -132,9 +126,3 @@ def outage(agent: str, own: Collection[Report], peers: Collection[Report]) -> st
         if NOT_READY in states and READY not in states:
             return service
     return ""
-
-
-def _is_rare(peers: Collection[Report]) -> bool:
-    """Return whether the *peers* without a fault are at least as many as the instances with one, including ours."""
-    known = [bool(peer.verdict.fault) for peer in peers if peer.verdict.state != UNKNOWN]
-    return known.count(False) >= 1 + known.count(True)

@@ -2,8 +2,8 @@
 
 Invariants:
     1. Each process is reported to Pacemaker at most once, and only while it is registered.
-    2. A report needs a process exit, FAILURE_THRESHOLD errors with no successful check between them, one check that
-        got no response for the agent's full ``check_timeout``, or a fault according to :mod:`.readiness`.
+    2. A report needs a process exit, FAILURE_THRESHOLD errors with no successful check between them, or one check that
+        got no response for the agent's full ``check_timeout``.
     3. A stall of the sentinel discards failed checks, but never a process exit.
     4. An instance in a crash loop is left to Pacemaker's monitors.
 
@@ -12,22 +12,24 @@ Times are seconds on one monotonic clock. A *key* is ``(instance, pid, process s
 
 from __future__ import annotations
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    Key = tuple[str, int, int]
+from dataclasses import dataclass
+from enum import StrEnum
 
-ALIVE, SUSPECT, FAILED, UNWATCHED, SUPPRESSED = "alive", "suspect", "failed", "unwatched", "suppressed"
+Key = tuple[str, int, int]
 
 # Consecutive check errors that count as a failure.
 FAILURE_THRESHOLD = 3
 # A check that times out returns slightly early, so this fraction of the timeout counts as all of it.
 TIMEOUT_TOLERANCE = 0.99
 # Seconds between retries of a suppressed report, and until it is left to Pacemaker's monitors.
-SUPPRESSED_RETRY_INTERVAL, SUPPRESSED_RETRY_LIMIT = 2.0, 30.0
+SUPPRESSED_RETRY_INTERVAL = 2.0
+SUPPRESSED_RETRY_LIMIT = 30.0
 # Attempts if crm_resource fails, and the seconds between them.
-REPORT_ATTEMPTS, REPORT_RETRY_INTERVAL = 3, 1.0
+REPORT_ATTEMPTS = 3
+REPORT_RETRY_INTERVAL = 1.0
 # More reports than this within the window (seconds) are a crash loop. It ends after a window without an exit.
-CRASH_LOOP_REPORTS, CRASH_LOOP_WINDOW = 3, 120.0
+CRASH_LOOP_REPORTS = 3
+CRASH_LOOP_WINDOW = 120.0
 
 # Stalls detected within this many seconds count as one, because each thread detects the same stall.
 STALL_MERGE_WINDOW = 1.0
@@ -35,6 +37,18 @@ STALL_MERGE_WINDOW = 1.0
 PROCESS_EXITED = "main process exited"
 
 
+class State(StrEnum):
+    ALIVE = "alive"
+    SUSPECT = "suspect"
+    FAILED = "failed"
+    UNWATCHED = "unwatched"
+    SUPPRESSED = "suppressed"
+
+
+ALIVE = State.ALIVE
+
+
+@dataclass(eq=False)
 class Incident:
     """A failure that is to be reported to Pacemaker.
 
@@ -44,54 +58,40 @@ class Incident:
         retry_at: When to submit it again, or 0 if no retry is scheduled.
     """
 
-    __slots__ = ("at", "attempts", "cancelled", "exited", "key", "reason", "retry_at")
-
-    def __init__(self, key: Key, reason: str, at: float, exited: bool) -> None:
-        self.key = key
-        self.reason = reason
-        self.at = at
-        self.exited = exited
-        self.cancelled = False
-        self.attempts = 0
-        self.retry_at = 0.0
+    key: Key
+    reason: str
+    at: float
+    exited: bool
+    cancelled: bool = False
+    attempts: int = 0
+    retry_at: float = 0.0
 
 
+@dataclass
 class InstanceState:
-    """The state of the current process of one instance."""
+    """The state of the current process of one instance.
 
-    __slots__ = (
-        "checked_at",
-        "counts_from",
-        "dead",
-        "detail",
-        "errors",
-        "failed_checks",
-        "in_flight",
-        "incident",
-        "key",
-        "left_to_monitors",
-        "reported",
-        "suppressed",
-    )
+    Attributes:
+        counts_from: Checks that started before this time are ignored.
+        incident: The open incident.
+        in_flight: The incident that the reporter is handling, which may have been cancelled since.
+        left_to_monitors: Reporting was abandoned, until a check succeeds or the process exits.
+        suppressed: The report of the open incident was suppressed.
+        errors: The failed checks that were not timeouts.
+    """
 
-    def __init__(self, key: Key, now: float) -> None:
-        self.key = key
-        # Checks that started before this time are ignored.
-        self.counts_from = now
-        self.checked_at: float | None = None
-        self.dead = False
-        self.reported = False
-        # The open incident, and the one that the reporter is handling, which may have been cancelled since.
-        self.incident: Incident | None = None
-        self.in_flight: Incident | None = None
-        # Reporting was abandoned, until a check succeeds or the process exits.
-        self.left_to_monitors = False
-        # Whether the report of the open incident was suppressed.
-        self.suppressed = False
-        self.detail = ""
-        self.failed_checks = 0
-        # The failed checks that were not timeouts.
-        self.errors = 0
+    key: Key
+    counts_from: float
+    checked_at: float | None = None
+    dead: bool = False
+    reported: bool = False
+    incident: Incident | None = None
+    in_flight: Incident | None = None
+    left_to_monitors: bool = False
+    suppressed: bool = False
+    detail: str = ""
+    failed_checks: int = 0
+    errors: int = 0
 
     def reset_failures(self) -> None:
         """Reset the failure counters and cancel the open incident, unless it is a process exit."""
@@ -113,17 +113,6 @@ class StateMachine:
     exactly once, through ``on_reported``, ``on_suppressed``, ``on_report_failed`` or ``on_cancelled``.
     """
 
-    __slots__ = (
-        "_crash_loop_until",
-        "_report_times",
-        "_stalled_at",
-        "counts",
-        "instances",
-        "notices",
-        "reports",
-        "stall_count",
-    )
-
     def __init__(self) -> None:
         self.instances: dict[str, InstanceState] = {}
         self.reports: list[Incident] = []
@@ -144,7 +133,7 @@ class StateMachine:
             if tracked.key == key:
                 return False
             tracked.close_incident()
-        self.instances[key[0]] = InstanceState(key, now)
+        self.instances[key[0]] = InstanceState(key, counts_from=now)
         return True
 
     def forget(self, instance: str) -> None:
@@ -153,18 +142,18 @@ class StateMachine:
         if tracked is not None:
             tracked.close_incident()
 
-    def state(self, instance: str, now: float) -> str:
+    def state(self, instance: str, now: float) -> State:
         """Return ALIVE, SUSPECT (checks are failing), FAILED, SUPPRESSED (not being reported) or UNWATCHED."""
         tracked = self.instances.get(instance)
         if tracked is None:
-            return UNWATCHED
+            return State.UNWATCHED
         if tracked.reported:
-            return FAILED
+            return State.FAILED
         if tracked.left_to_monitors or tracked.suppressed or self._in_crash_loop(instance, now):
-            return SUPPRESSED
+            return State.SUPPRESSED
         if tracked.dead or tracked.incident is not None:
-            return FAILED
-        return SUSPECT if tracked.failed_checks else ALIVE
+            return State.FAILED
+        return State.SUSPECT if tracked.failed_checks else State.ALIVE
 
     def _current(self, key: Key) -> InstanceState | None:
         tracked = self.instances.get(key[0])
@@ -192,7 +181,8 @@ class StateMachine:
         elif tracked.in_flight is not None:
             # The reporter still has an incident that was cancelled. Reopen it to avoid reporting twice.
             tracked.incident = tracked.in_flight
-            tracked.incident.cancelled, tracked.incident.exited = False, True
+            tracked.incident.cancelled = False
+            tracked.incident.exited = True
         else:
             self._report(tracked, PROCESS_EXITED, now, exited=True)
 
@@ -228,14 +218,6 @@ class StateMachine:
         if tracked.errors >= FAILURE_THRESHOLD or hung:
             self._report(tracked, detail, now, exited=False)
 
-    def on_fault(self, key: Key, reason: str, now: float) -> None:
-        """Record a fault that the readiness check has found and that a restart removes. Call it while that lasts."""
-        tracked = self._current(key)
-        if tracked is None or tracked.dead or tracked.reported or tracked.incident or tracked.in_flight:
-            return
-        if not self._in_crash_loop(key[0], now):
-            self._report(tracked, reason, now, exited=False)
-
     def on_stall(self, now: float) -> None:
         """Record that the sentinel itself was paused or starved of CPU, which invalidates recent failed checks."""
         if now - self._stalled_at > STALL_MERGE_WINDOW:
@@ -262,13 +244,9 @@ class StateMachine:
         if tracked is None or tracked.incident is not incident:
             return
         tracked.suppressed = True
-        self._retry_or_abandon(
-            tracked,
-            incident,
-            now + SUPPRESSED_RETRY_INTERVAL
-            if retry and now + SUPPRESSED_RETRY_INTERVAL <= incident.at + SUPPRESSED_RETRY_LIMIT
-            else 0.0,
-        )
+        retry_at = now + SUPPRESSED_RETRY_INTERVAL
+        may_retry = retry and retry_at <= incident.at + SUPPRESSED_RETRY_LIMIT
+        self._retry_or_abandon(tracked, incident, retry_at if may_retry else 0.0)
 
     def on_report_failed(self, incident: Incident, now: float) -> None:
         """Record that ``crm_resource`` failed, and schedule a retry if attempts remain."""

@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from quorate.agents.network.dns_alias import DnsAlias
+from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from quorate.agents.sentinel.pacemaker import Cluster
-    from quorate.lib.ocf.log import Log
     from quorate.lib.system.host import Host
 
 # Seconds between the checks of an alias, and for one check.
-CHECK_INTERVAL, CHECK_TIMEOUT = 5.0, 1.0
+CHECK_INTERVAL = 5.0
+CHECK_TIMEOUT = 1.0
 
 
 class AliasChecks:
@@ -51,8 +52,6 @@ class AliasChecks:
         return {alias: now < until for alias, until in self._settled_until.items()}
 
     def _is_settled(self, alias: str, parameters: dict[str, str]) -> bool:
-        from quorate.agents.network.dns_alias import DnsAlias
-
         node = self._cluster.known_node
         context = Context(self._host, self._log, instance=alias, action="monitor", timeout=CHECK_TIMEOUT, node=node)
         try:

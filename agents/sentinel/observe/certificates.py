@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from quorate.lib.ocf.agent import Context
+from quorate.agents.certificates import certificate_files, galera_options
+from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.watch_records import WatchRecord
+from quorate.lib.system.certificates import read_expiry
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from quorate.lib.ocf.agent import Agent
-    from quorate.lib.ocf.log import Log
-    from quorate.lib.ocf.watch_records import WatchRecord
     from quorate.lib.system.host import Host
 
-# Seconds for which a result is used, and that Galera's program has to print its options.
-LIFETIME, TIMEOUT = 600.0, 20.0
+# Seconds for which a result is used.
+LIFETIME = 600.0
+# Seconds that Galera's program has to print its options.
+TIMEOUT = 20.0
 
 
 class Certificates:
@@ -39,18 +41,19 @@ class Certificates:
 
     def expiry_times(self, records: Iterable[WatchRecord]) -> dict[str, float]:
         """Return the last known ``{path: Unix time}``. If that is old or lacks one of *records*, begin to renew it."""
-        times, now = self._times, self._host.clock.monotonic()
+        times = self._times
+        now = self._host.clock.monotonic()
         ours = {record.instance: record for record in records if record.agent}
-        if (now >= self._expires or ours.keys() - self._instances) and not (self._reader and self._reader.is_alive()):
-            self._instances, self._expires = set(ours), now + LIFETIME
+        is_outdated = now >= self._expires or not self._instances.issuperset(ours)
+        is_reading = self._reader is not None and self._reader.is_alive()
+        if is_outdated and not is_reading:
+            self._instances = set(ours)
+            self._expires = now + LIFETIME
             self._reader = threading.Thread(target=self._read, args=(ours.values(),), name="certificates", daemon=True)
             self._reader.start()
         return times
 
     def _read(self, records: Iterable[WatchRecord]) -> None:
-        from quorate.agents.certificates import certificate_files, galera_options
-        from quorate.lib.system.certificates import read_expiry
-
         times = {}
         for record in records:
             try:

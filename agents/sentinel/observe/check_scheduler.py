@@ -11,23 +11,39 @@ from __future__ import annotations
 
 import random
 import threading
+from collections.abc import Callable
+from dataclasses import dataclass
 from queue import Empty, SimpleQueue
+from typing import TYPE_CHECKING
 
-TYPE_CHECKING = False
+from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
+
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
     from quorate.lib.system.host import Clock
 
 # Seconds between rounds of checks, and the random variation as a fraction of that.
-CHECK_INTERVAL, JITTER = 1.0, 0.04
+CHECK_INTERVAL = 1.0
+JITTER = 0.04
 # Check timeouts in seconds: in the shared thread, and the minimum in a dedicated thread.
-FAST_TIMEOUT, MIN_SLOW_TIMEOUT = 0.2, 1.0
+FAST_TIMEOUT = 0.2
+MIN_SLOW_TIMEOUT = 1.0
 # A sleep or check that overruns by this many seconds means that the sentinel itself was paused or starved of CPU.
 STALL_THRESHOLD = 0.5
 # Longest sleep of the shared thread, in seconds.
 HEARTBEAT_INTERVAL = 2.0
+
+
+@dataclass(frozen=True)
+class _Request:
+    """Asks the shared thread to check *instance* with *checker*, or to stop checking it if that is None.
+
+    Attributes:
+        is_returning: The checker comes back from a dedicated thread, and may have been replaced meanwhile.
+    """
+
+    instance: str
+    checker: HealthChecker | None
+    is_returning: bool = False
 
 
 class CheckScheduler:
@@ -36,26 +52,12 @@ class CheckScheduler:
     These threads call *on_result* with each CheckResult, or with None when they detect that the sentinel has stalled.
     """
 
-    __slots__ = (
-        "_checkers",
-        "_clock",
-        "_on_result",
-        "_queue",
-        "_rng",
-        "_shared",
-        "_thread",
-        "heartbeat_at",
-        "interval",
-    )
-
     def __init__(
         self, clock: Clock, on_result: Callable[[CheckResult | None], object], *, interval: float = CHECK_INTERVAL
     ) -> None:
         self._clock = clock
         self._on_result = on_result
-        # Requests to the shared thread: (instance, its checker or None to remove it, whether it is returning from a
-        # dedicated thread).
-        self._queue: SimpleQueue[tuple[str, HealthChecker | None, bool]] = SimpleQueue()
+        self._queue: SimpleQueue[_Request] = SimpleQueue()
         # All checkers by instance, and those run by the shared thread. Only that thread modifies them.
         self._checkers: dict[str, HealthChecker] = {}
         self._shared: dict[str, HealthChecker] = {}
@@ -69,11 +71,11 @@ class CheckScheduler:
 
     def add(self, checker: HealthChecker) -> None:
         """Start checking an instance, replacing its previous checker."""
-        self._queue.put((checker.watched.instance, checker, False))
+        self._queue.put(_Request(checker.watched.instance, checker))
 
     def remove(self, instance: str) -> None:
         """Stop checking *instance*."""
-        self._queue.put((instance, None, False))
+        self._queue.put(_Request(instance, checker=None))
 
     def is_running(self, now: float) -> bool:
         """Return whether the shared thread is still making progress."""
@@ -92,7 +94,7 @@ class CheckScheduler:
                 request = None
             self._heartbeat(wait)
             if request is not None:
-                self._apply_request(*request)
+                self._apply_request(request)
                 continue
             now = self.heartbeat_at
             if now >= due:
@@ -106,17 +108,20 @@ class CheckScheduler:
 
         A late heartbeat is reported as a stall. The measured intervals are contiguous, so no stall can be missed.
         """
-        before, self.heartbeat_at = self.heartbeat_at, self._clock.monotonic()
+        before = self.heartbeat_at
+        self.heartbeat_at = self._clock.monotonic()
         if self.heartbeat_at - before - planned <= STALL_THRESHOLD:
             return True
         self._on_result(None)
         return False
 
-    def _apply_request(self, instance: str, checker: HealthChecker | None, returning: bool) -> None:
+    def _apply_request(self, request: _Request) -> None:
+        instance = request.instance
+        checker = request.checker
         if checker is None:
             self._checkers.pop(instance, None)
             self._shared.pop(instance, None)
-        elif not returning:
+        elif not request.is_returning:
             self._checkers[instance] = self._shared[instance] = checker
         elif self._checkers.get(instance) is checker:
             self._shared[instance] = checker
@@ -153,7 +158,7 @@ class CheckScheduler:
             if result is not None and (duration < timeout + STALL_THRESHOLD or not result.detail):
                 self._on_result(result)
             if duration < FAST_TIMEOUT / 2:
-                self._queue.put((instance, checker, True))
+                self._queue.put(_Request(instance, checker, is_returning=True))
                 return
             # Yield to other threads even if the next check is overdue.
             self._clock.sleep(max(0.01, self._next_due(started) - self._clock.monotonic()))

@@ -1,32 +1,35 @@
-"""Exchange readiness reports between the sentinels, in one UDP datagram per peer and second.
+"""Exchange reports between the sentinels, in one UDP datagram per peer and second.
 
-Nothing here blocks, so a hung peer cannot delay a sentinel. A datagram is signed with a key that derives from
-Corosync's, which only root on a cluster node can read. It is not encrypted, and its reasons are redacted.
+Nothing here blocks, so a hung peer cannot delay a sentinel. A datagram counts only if it echoes a recent one of the
+receiver. That rules out replays and late reports without comparing the nodes' clocks.
 """
 
 from __future__ import annotations
 
-import hmac
-import json
+import os
 import re
 import socket
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorate.agents.sentinel.decide.readiness import NEVER, NOT_READY, READY, UNKNOWN, Report, Verdict
+from quorate.agents.sentinel.decide.reports import NodeReport
+from quorate.agents.sentinel.observe.datagrams import Datagram, Stamp, decode, encode
 from quorate.lib.system.addresses import is_ipv6
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from quorate.agents.sentinel.observe.reachability import View
     from quorate.lib.system.host import Clock, Files
 
-COROSYNC_CONF, COROSYNC_KEY = "/etc/corosync/corosync.conf", "/etc/corosync/authkey"
-# Seconds after which a peer's reports are unknown, and the difference between the clocks that limits a replay.
-LIFETIME, MAX_CLOCK_OFFSET = 4.0, 300.0
-# Characters of a reason, bytes of a datagram, and the datagrams read at once, which keeps a flood from stopping us.
-MAX_REASON, MAX_DATAGRAM, MAX_BATCH = 240, 32768, 64
-_SIGNATURE_SIZE = 32
+COROSYNC_CONF = "/etc/corosync/corosync.conf"
+COROSYNC_KEY = "/etc/corosync/authkey"
+LIFETIME = 4.0
+"""Seconds after which a report, or the echo in it, is outdated."""
+MAX_CLOCK_OFFSET = 300.0
+"""Seconds by which the clock of a peer with version 0.3 may differ."""
+MAX_DATAGRAM = 65535
+MAX_BATCH = 64
+"""The number of datagrams that are read at once, so that a flood does not stop the sentinel."""
 
 
 def read_key(files: Files) -> bytes:
@@ -38,59 +41,17 @@ def read_key(files: Files) -> bytes:
     return options.get(b"key") or (files.read_secret(COROSYNC_KEY) if files.exists(COROSYNC_KEY) else b"")
 
 
-def encode(
-    key: bytes, node: str, reports: Mapping[str, Report], now: float, unix_time: float, view: View | None = None
-) -> bytes:
-    """Return the datagram with the *reports* of *node* by resource id, and its *view*. *now* is the monotonic time."""
-    instances = {
-        instance: [
-            report.agent,
-            report.verdict.state,
-            report.verdict.reason[:MAX_REASON],
-            report.verdict.fault,
-            report.withdrawn,
-            None if report.ready_at == NEVER else round(now - report.ready_at, 3),
-            report.port,
-            report.writer,
-        ]
-        for instance, report in reports.items()
-    }
-    reaches = [[*pair, connects] for pair, connects in (view or {}).items()]
-    body = json.dumps({"node": node, "time": unix_time, "instances": instances, "reaches": reaches}).encode()
-    return _sign(key, body) + body
-
-
-def decode(key: bytes, datagram: bytes, now: float) -> tuple[str, float, dict[str, Report], View]:
-    """Return the sender, its Unix time, reports and view. Raises ValueError if *datagram* is forged or malformed."""
-    signature, body = datagram[:_SIGNATURE_SIZE], datagram[_SIGNATURE_SIZE:]
-    if not hmac.compare_digest(signature, _sign(key, body)):
-        raise ValueError("wrong signature")
-    try:
-        message = json.loads(body)
-        reports = {
-            instance: Report(
-                str(agent),
-                Verdict(state if state in (READY, NOT_READY) else UNKNOWN, str(reason), str(fault)),
-                bool(withdrawn),
-                NEVER if age is None else now - age,
-                int(rest[0]) if rest and rest[0] in range(65536) else 0,
-                rest[1] if rest[1:] and isinstance(rest[1], str) else None,
-            )
-            # Version 0.2.0 sends no port or writer, and a later one may append fields.
-            for instance, (agent, state, reason, fault, withdrawn, age, *rest) in message["instances"].items()
-        }
-        view = {(str(agent), str(node)): bool(connects) for agent, node, connects in message.get("reaches", ())}
-        return str(message["node"]), float(message["time"]), reports, view
-    except (AttributeError, KeyError, OverflowError, TypeError, RecursionError):
-        raise ValueError("malformed") from None
-
-
-def _sign(key: bytes, body: bytes) -> bytes:
-    return hmac.digest(hmac.digest(key, b"quorate readiness", "sha256"), body, "sha256")
+@dataclass(frozen=True)
+class _Received:
+    at: float
+    datagram: Datagram
 
 
 class Exchange:
     """The socket of *node* on its address in *peers* (``{node: IP address}``), and what it has received.
+
+    Attributes:
+        addresses: The IP address of each other node.
 
     Raises:
         OSError: The socket cannot be bound.
@@ -100,10 +61,11 @@ class Exchange:
         self._clock = clock
         self._key = key
         self._node = node
-        self._address, self._port = peers[node], port
-        # For each node: when its last datagram arrived, the time in it, and its reports.
-        self._received: dict[str, tuple[float, float, dict[str, Report]]] = {}
-        self._views: dict[str, View] = {}
+        self._address = peers[node]
+        self._port = port
+        self._run = os.urandom(8).hex()
+        self._received: dict[str, _Received] = {}
+        self._echoes: dict[str, Stamp] = {}
         self.set_peers(peers)
         self.socket = socket.socket(socket.AF_INET6 if is_ipv6(peers[node]) else socket.AF_INET, socket.SOCK_DGRAM)
         try:
@@ -117,44 +79,65 @@ class Exchange:
         """Replace the peers, and keep the reports of those that stay. Raises ValueError if that needs a new socket."""
         if peers.get(self._node) != self._address:
             raise ValueError(f"the address of {self._node} is no longer {self._address}")
-        self._peers = {name: (address, self._port) for name, address in peers.items() if name != self._node}
+        self.addresses = {name: address for name, address in peers.items() if name != self._node}
         self._received = {name: received for name, received in self._received.items() if name in peers}
 
-    def send(self, reports: Mapping[str, Report], view: View | None = None) -> None:
-        """Send *reports* and *view* to every peer. Errors are ignored, because what a peer misses is unknown to it."""
-        datagram = encode(self._key, self._node, reports, self._clock.monotonic(), self._clock.time(), view)
-        for address in self._peers.values():
-            try:
-                self.socket.sendto(datagram, address)
-            except OSError:
-                continue
+    def send(self, report: NodeReport) -> None:
+        """Send *report* to every peer. Errors are ignored, because what a peer misses is unknown to it."""
+        now = self._clock.monotonic()
+        datagram = Datagram(
+            node=self._node,
+            unix_time=self._clock.time(),
+            stamp=Stamp(self._run, now),
+            echoes=self._echoes,
+            report=report,
+        )
+        data = encode(self._key, datagram, now)
+        for address in self.addresses.values():
+            with suppress(OSError):
+                self.socket.sendto(data, (address, self._port))
 
     def receive(self) -> None:
-        """Read the waiting datagrams, and ignore those that are invalid or older than one already read."""
+        """Read the waiting datagrams, and ignore those that are invalid, outdated or older than one already read."""
         for _ in range(MAX_BATCH):
             now = self._clock.monotonic()
             try:
-                node, sent, reports, view = decode(self._key, self.socket.recv(MAX_DATAGRAM), now)
+                datagram = decode(self._key, self.socket.recv(MAX_DATAGRAM), now)
             except BlockingIOError:
                 return
             except (OSError, ValueError):
                 continue
-            arrived, previous, _ = self._received.get(node, (NEVER, NEVER, {}))
-            # After a silence, the peer's clock may have been set back.
-            is_new = sent > previous or now - arrived > LIFETIME
-            if node in self._peers and is_new and abs(sent - self._clock.time()) < MAX_CLOCK_OFFSET:
-                self._received[node] = (now, sent, reports)
-                self._views[node] = view
+            if datagram.node in self.addresses:
+                self._consider(datagram, now)
 
-    def reports(self) -> dict[str, dict[str, Report]]:
-        """Return the current reports by node and resource id. Silent peers are left out."""
-        now = self._clock.monotonic()
-        return {node: reports for node, (arrived, _, reports) in self._received.items() if now - arrived <= LIFETIME}
+    def reports(self, max_age: float | None = None) -> dict[str, NodeReport]:
+        """Return the last report of each peer that has sent one within *max_age* seconds, by default LIFETIME."""
+        oldest = self._clock.monotonic() - (LIFETIME if max_age is None else max_age)
+        return {node: received.datagram.report for node, received in self._received.items() if received.at >= oldest}
 
-    def views(self) -> dict[str, View]:
-        """Return what each peer can connect to. Silent peers are left out."""
-        return {node: self._views[node] for node in self.reports()}
+    def forget(self, node: str) -> None:
+        """Drop the last report of *node*."""
+        self._received.pop(node, None)
 
-    def address(self, node: str) -> str:
-        """Return the IP address of the peer *node*. Raises KeyError."""
-        return self._peers[node][0]
+    def _consider(self, datagram: Datagram, now: float) -> None:
+        last = self._received.get(datagram.node)
+        previous = last.datagram if last and now - last.at <= LIFETIME else None
+        is_valid = self._is_recent(datagram, now) and (previous is None or _is_later(datagram, previous))
+        if is_valid:
+            self._received[datagram.node] = _Received(now, datagram)
+        # A peer needs an echo before it can send a valid datagram. A replay must not replace that of a working peer.
+        if datagram.stamp and (is_valid or previous is None):
+            self._echoes[datagram.node] = datagram.stamp
+
+    def _is_recent(self, datagram: Datagram, now: float) -> bool:
+        if datagram.stamp is None:
+            return abs(datagram.unix_time - self._clock.time()) < MAX_CLOCK_OFFSET
+        echo = datagram.echoes.get(self._node)
+        return echo is not None and echo.run == self._run and now - echo.time <= LIFETIME
+
+
+def _is_later(datagram: Datagram, previous: Datagram) -> bool:
+    if datagram.stamp and previous.stamp:
+        # A restart of the sentinel does not reset the monotonic clock, and a reboot takes longer than LIFETIME.
+        return datagram.stamp.time > previous.stamp.time
+    return datagram.unix_time > previous.unix_time

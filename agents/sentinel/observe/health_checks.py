@@ -2,30 +2,30 @@
 
 from __future__ import annotations
 
-from quorate.lib.ocf.agent import Context
+from collections.abc import Callable
+from dataclasses import KW_ONLY, dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from quorate.agents.sentinel.decide.state_machine import Key
+from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params
+from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.system import process as processes
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import PidRecord
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import Protocol
-
-    from quorate.agents.sentinel.decide.state_machine import Key
-    from quorate.lib.ocf.agent import Agent
-    from quorate.lib.ocf.log import Log
-    from quorate.lib.ocf.watch_records import WatchRecord
     from quorate.lib.system.host import Host
 
-    class CheckableAgent(Protocol):
-        """The part of :class:`quorate.lib.ocf.daemon.Daemon` that the sentinel uses."""
 
-        deadline: Deadline
+class CheckableAgent(Protocol):
+    """The part of :class:`quorate.lib.ocf.daemon.Daemon` that the sentinel uses."""
 
-        def sentinel_check(self, deadline: Deadline) -> str: ...
-        def is_healthy(self) -> bool: ...
+    deadline: Deadline
+
+    def sentinel_check(self, deadline: Deadline) -> str: ...
+    def is_healthy(self) -> bool: ...
 
 
 # Seconds, for agents without a check_timeout parameter.
@@ -34,6 +34,7 @@ DEFAULT_CHECK_TIMEOUT = 5.0
 SKIPPED_WHILE_READY = 2
 
 
+@dataclass(frozen=True)
 class CheckResult:
     """The result of one health check.
 
@@ -46,28 +47,15 @@ class CheckResult:
         healthy: A depth-0 monitor would succeed and have no work to do, so a health lease may be granted.
     """
 
-    __slots__ = ("check_timeout", "detail", "ended", "gone", "healthy", "key", "started", "timed_out")
-
-    def __init__(
-        self,
-        key: Key,
-        started: float,
-        ended: float,
-        detail: str,
-        *,
-        gone: bool,
-        timed_out: bool,
-        check_timeout: float,
-        healthy: bool = False,
-    ) -> None:
-        self.key = key
-        self.started = started
-        self.ended = ended
-        self.detail = detail
-        self.gone = gone
-        self.timed_out = timed_out
-        self.check_timeout = check_timeout
-        self.healthy = healthy
+    key: Key
+    started: float
+    ended: float
+    detail: str
+    _: KW_ONLY
+    gone: bool
+    timed_out: bool
+    check_timeout: float
+    healthy: bool = False
 
 
 class HealthChecker:
@@ -77,19 +65,6 @@ class HealthChecker:
     otherwise ignored, because an error in the sentinel is not a failure of the service. *is_ready* returns whether
     an instance has passed its last readiness check.
     """
-
-    __slots__ = (
-        "_agent",
-        "_error_logged",
-        "_host",
-        "_is_ready",
-        "_load",
-        "_log",
-        "_record",
-        "_skips",
-        "check_timeout",
-        "watched",
-    )
 
     def __init__(
         self,
@@ -114,14 +89,18 @@ class HealthChecker:
         """Run one check with *timeout* in seconds. Return None if the check itself raised an exception."""
         clock = self._host.clock
         started = clock.monotonic()
-        detail, gone, timed_out, healthy = "", False, False, False
+        detail = ""
+        gone = False
+        timed_out = False
+        healthy = False
         process = processes.read_recorded_process(self._host, self._record)
         if process is None:
             gone = True
         elif process.stopped:
             detail = f"{process.comm} (pid {process.pid}) is suspended by SIGSTOP or a debugger"
         elif self._skips and self._is_ready(self.watched.instance):
-            self._skips, healthy = self._skips - 1, True
+            self._skips -= 1
+            healthy = True
         else:
             self._skips = 0
             try:

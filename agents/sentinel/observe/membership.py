@@ -7,15 +7,14 @@ and ``corotypes.h``, unchanged since Corosync 2.
 from __future__ import annotations
 
 import ctypes
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterator
+from collections.abc import Iterator
+from dataclasses import dataclass
 
 LIBRARY = "libquorum.so.5"
 OK = 1
 # Track the current membership and every later change.
-CS_TRACK_CURRENT, CS_TRACK_CHANGES = 1, 2
+CS_TRACK_CURRENT = 1
+CS_TRACK_CHANGES = 2
 CS_DISPATCH_ONE = 1
 
 _NOTIFY = ctypes.CFUNCTYPE(
@@ -27,14 +26,12 @@ class _Callbacks(ctypes.Structure):
     _fields_ = (("notify", _NOTIFY),)
 
 
+@dataclass(frozen=True)
 class View:
     """A membership: the ids of the *nodes* in this partition, and whether it is *quorate*."""
 
-    __slots__ = ("nodes", "quorate")
-
-    def __init__(self, nodes: frozenset[int], *, quorate: bool) -> None:
-        self.nodes = nodes
-        self.quorate = quorate
+    nodes: frozenset[int]
+    quorate: bool
 
 
 def views() -> Iterator[View]:

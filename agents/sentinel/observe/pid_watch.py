@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import os
 import select
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
 
+from quorate.agents.sentinel.decide.state_machine import Key
 from quorate.lib.system import process as processes
 from quorate.lib.system.process import PidRecord
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-
-    from quorate.agents.sentinel.decide.state_machine import Key
     from quorate.lib.system.host import Host
 
 # Seconds between checks of a process that has no pidfd.
@@ -22,8 +21,6 @@ PIDFD_OPEN: Callable[[int], int] | None = getattr(os, "pidfd_open", None)
 
 class PidWatcher:
     """Registers a pidfd for each watched process in *poll*. The caller passes ready descriptors to :meth:`exited`."""
-
-    __slots__ = ("_by_fd", "_fds", "_host", "_open", "_poll", "_polled")
 
     def __init__(self, host: Host, poll: select.poll, pidfd_open: Callable[[int], int] | None = PIDFD_OPEN) -> None:
         self._host = host

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import os
+from typing import TYPE_CHECKING
 
 from quorate.lib.system import process as processes
 from quorate.lib.system.files import RealFiles
+from quorate.lib.system.process import Process
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
-    from quorate.lib.system.process import Process
 
 MAX_SIZE = 64
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from quorate.cib.lint.rule import Rule
 from quorate.cib.lint.rules import (
+    addresses,
     clones,
     cluster,
     constraints,
@@ -28,6 +29,7 @@ THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
     ("Clones", clones.RULES),
     ("Operations", operations.RULES),
     ("Resources and their parameters", resources.RULES),
+    ("Floating addresses", addresses.RULES),
     ("MySQL Cluster", ndb.RULES),
     ("Constraints", constraints.RULES),
     ("Dependencies on clones", dependencies.RULES),

@@ -36,7 +36,6 @@ class Fleet:
         settings = context.settings
         self._context = context
         self._python = python
-        self._real_input: asyncio.StreamWriter | None = None
         self._conductors = [Conductor(context, host) for host in settings.controllers]
         # These have connections of their own, so that an unconfirmed cast delays no probe.
         self._cast_links = [Link(context, host) for host in settings.controllers]
@@ -70,13 +69,6 @@ class Fleet:
         self._context.limiter = nullcontext()
         for hypervisor in self._hypervisors:
             self._context.spawn(hypervisor.probe_forever())
-
-    def wake(self) -> None:
-        """Make every hypervisor probe within ``Settings.resolution``."""
-        for hypervisor in self._hypervisors:
-            hypervisor.wake.set()
-        if self._real_input:
-            self._real_input.write(b"\n")
 
     def fanout(self) -> set[int]:
         """Cast to all hypervisors. Return a set that fills with those that receive the message."""
@@ -114,7 +106,6 @@ class Fleet:
             "urls": urls,
             "options": self._context.oslo.options,
             "interval": settings.interval,
-            "resolution": settings.resolution,
         }
         source = Path(__file__).with_name("real_services.py").read_text(encoding="utf-8")
         process = await asyncio.create_subprocess_exec(
@@ -122,7 +113,6 @@ class Fleet:
         )
         assert process.stdin is not None
         assert process.stdout is not None
-        self._real_input = process.stdin
         other_output: deque[str] = deque(maxlen=4)
         try:
             process.stdin.write(json.dumps(job).encode() + b"\n")

@@ -1,7 +1,7 @@
 """Hypervisors that use the real oslo.messaging. This program runs in a container of the lab's node image.
 
-The first line of standard input is the job, as JSON. Each further line makes all hypervisors probe soon, and the end of
-the input ends the program. Each line of output is a JSON list: the kind of an event, and its values.
+The first line of standard input is the job, as JSON. The end of the input ends the program.
+Each line of output is a JSON list: the kind of an event, and its values.
 """
 # mypy: disable-error-code="import-not-found"
 
@@ -41,8 +41,6 @@ class Hypervisor:
     """An RPC server and client with a transport of their own. It probes like ``service.Hypervisor``."""
 
     def __init__(self, job: dict[str, Any], number: int) -> None:
-        self.wake = threading.Event()
-        self.answered = 0.0
         self._job = job
         self._number = number
         conf = cfg.ConfigOpts()
@@ -55,7 +53,9 @@ class Hypervisor:
         transport = messaging.get_rpc_transport(conf, job["urls"][str(number)])
         target = messaging.Target("nova", "compute", server=f"hv{number}")
         self._server = messaging.get_rpc_server(transport, target, [self], executor="threading")
-        self._client = messaging.RPCClient(transport, messaging.Target("nova", "conductor"), timeout=job["resolution"])
+        # A call that gets no answer must end before the next one is due.
+        timeout = 0.9 * job["interval"]
+        self._client = messaging.RPCClient(transport, messaging.Target("nova", "conductor"), timeout=timeout)
 
     def probe(self, context: object, **arguments: object) -> object:
         return arguments
@@ -64,22 +64,17 @@ class Hypervisor:
         emit("cast", self._number, token)
 
     def run(self, turn: float) -> None:
-        interval, resolution = self._job["interval"], self._job["resolution"]
+        interval = self._job["interval"]
         time.sleep(turn * min(interval, 10))
         self._server.start()
         while True:
-            since = time.monotonic()
-            while self.answered < since:
-                try:
-                    self._client.call({}, "probe", number=self._number, sent=time.monotonic())
-                except messaging.MessagingTimeout:
-                    pass
-                except _BROKER_ERRORS as error:
-                    logging.error("a call failed: %s", error)
-                    time.sleep(resolution)
-            if self.wake.wait((turn * interval - time.monotonic()) % interval):
-                self.wake.clear()
-                time.sleep(turn * resolution)
+            time.sleep((turn * interval - time.monotonic()) % interval)
+            try:
+                self._client.call({}, "probe", number=self._number, sent=time.monotonic())
+            except messaging.MessagingTimeout:
+                pass
+            except _BROKER_ERRORS as error:
+                logging.error("a call failed: %s", error)
 
 
 def report_lag() -> None:
@@ -104,7 +99,6 @@ def main() -> None:
     def observe(waiters: object, msg_id: str, reply: dict[str, Any]) -> None:
         """Record a reply even after the probe's short timeout, because Nova would still be waiting for it."""
         if result := reply.get("result"):
-            hypervisors[result["number"]].answered = result["sent"]
             emit("answer", result["number"], result["sent"], time.monotonic())
         deliver(waiters, msg_id, reply)
 
@@ -115,9 +109,7 @@ def main() -> None:
     threading.Thread(target=report_lag, daemon=True).start()
     for index, hypervisor in enumerate(hypervisors.values()):
         threading.Thread(target=hypervisor.run, args=(index / len(hypervisors),), daemon=True).start()
-    for _line in sys.stdin:
-        for hypervisor in hypervisors.values():
-            hypervisor.wake.set()
+    sys.stdin.read()
     os._exit(0)  # An orderly shutdown would wait for the brokers.
 
 

@@ -97,7 +97,7 @@ def _summary_table(report: Report) -> Table:
         ["oslo.messaging", f"{report.oslo.version}, {settings.client_settings} settings"],
         *([name, value] for name, value in report.oslo.options.items()),
         ["all connected after", _seconds(report.connected_s)],
-        ["resolution of recovery times", _seconds(settings.resolution)],
+        ["resolution of recovery times", _seconds(settings.interval)],
         ["CPU of the simulated services", f"{100 * report.cpu:.0f} % of a core"],
         *([f"worst lag of the {kind} services", _seconds(lag)] for kind, lag in report.lag.items()),
     ]

@@ -109,7 +109,7 @@ class _Run:
         report.unknown += [
             f"the {kind} services ran up to {lag:.1f} s late; use fewer of them, or an idle machine"
             for kind, lag in events.lag.items()
-            if lag > max(self._settings.resolution, _TOLERATED_LAG)
+            if lag > max(self._settings.interval, _TOLERATED_LAG)
         ]
         for (phase, since), (_, until) in itertools.pairwise([*self._phases, ("", now)]):
             latencies = events.latencies(since, until)
@@ -152,7 +152,11 @@ class _Run:
         if self._going_well:
             await self._begin_phase("steady load")
             self._events.lag.clear()
+            # A round sends the same casts, so the fault does not raise the load.
+            senders = [self._fleet.start_casts(fanout=False), self._fleet.start_casts(fanout=True)]
             await asyncio.sleep(settings.before)
+            for sender in senders:
+                sender.stop()
 
     async def _round(self, fault: str, node: str) -> None:
         fleet, report = self._fleet, self._report
@@ -165,7 +169,6 @@ class _Run:
         fanouts = fleet.start_casts(fanout=True)
         since = self._last_fault = time.monotonic()
         report.rounds.append(result)
-        fleet.wake()
 
         def evaluate() -> None:
             for kind, hosts in fleet.groups.items():
@@ -205,7 +208,6 @@ class _Run:
 
     async def _check_fleet(self) -> int | None:
         """Require a new answer from every hypervisor, and then that all receive a fanout. Return how many did not."""
-        self._fleet.wake()
         if not await self._wait_for_answers(time.monotonic(), "with all brokers running"):
             return None
         reached, total = self._fleet.fanout(), self._settings.hypervisors
@@ -254,7 +256,7 @@ class _Run:
             earlier = events.errors.copy()
             await asyncio.sleep(_PROGRESS_INTERVAL)
             now, (phase, began) = time.monotonic(), self._phases[-1]
-            since = max(self._last_fault, now - settings.interval - 2 * settings.resolution)
+            since = max(self._last_fault, now - 2 * settings.interval)
             groups = (
                 f"{events.answering(hosts, since)}/{len(hosts)} {kind}" for kind, hosts in self._fleet.groups.items()
             )

@@ -11,7 +11,7 @@ import random
 import time
 from collections import deque
 from collections.abc import Callable, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from tests.bench.amqp_scale.connection import (
@@ -149,18 +149,15 @@ class Conductor:
 
     def _on_request(self, body: bytes) -> None:
         context, key = self._context, f"compute.hv{decode(body)['args']['number']}"
-        context.spawn(self.send(context.oslo.exchange, key, body, context.settings.resolution))
+        context.spawn(self.send(context.oslo.exchange, key, body, context.settings.interval))
 
 
 class Hypervisor:
-    """A nova-compute with three connections. Set *wake* to make it probe soon. ``real_services.py`` has its twin."""
+    """A nova-compute with three connections. ``real_services.py`` has its twin."""
 
     def __init__(self, context: Context, number: int) -> None:
-        self.wake = asyncio.Event()
         self._context = context
         self._number = number
-        self._since = 0.0
-        self._answered = asyncio.Event()
         self._reply_queue = context.oslo.transient_queue("reply")
         host = f"hv{number}"
         self._sender = Link(context, host)
@@ -171,17 +168,12 @@ class Hypervisor:
         )
 
     async def probe_forever(self) -> None:
-        """Probe once in each interval, and repeat until an answer arrives. The hypervisors take turns."""
+        """Probe once in each interval, whether or not answers arrive. The hypervisors take turns."""
         settings = self._context.settings
         turn = self._number / settings.simulated
         while True:
-            if await _wait(self.wake, (turn * settings.interval - time.monotonic()) % settings.interval):
-                self.wake.clear()
-                await asyncio.sleep(turn * settings.resolution)
-            self._since = time.monotonic()
-            self._answered.clear()
-            while not self._answered.is_set():
-                await self._probe(settings.resolution)
+            await asyncio.sleep((turn * settings.interval - time.monotonic()) % settings.interval)
+            await self._probe(settings.interval)
 
     async def _probe(self, timeout: float) -> None:
         for link in self.links:
@@ -189,7 +181,6 @@ class Hypervisor:
         arguments = {"number": self._number, "sent": time.monotonic()}
         body = encode({"method": "probe", "args": arguments, "_reply_q": self._reply_queue.name})
         await self._sender.publish(self._context.oslo.exchange, "conductor", body, timeout)
-        await _wait(self._answered, timeout)
 
     def _on_request(self, body: bytes) -> None:
         request = decode(body)
@@ -207,12 +198,3 @@ class Hypervisor:
     def _on_reply(self, body: bytes) -> None:
         sent = decode(body)["result"]["sent"]
         self._context.events.answers[self._number].append((sent, time.monotonic()))
-        if sent >= self._since:
-            self._answered.set()
-
-
-async def _wait(event: asyncio.Event, timeout: float) -> bool:
-    with suppress(TimeoutError):
-        async with asyncio.timeout(timeout):
-            await event.wait()
-    return event.is_set()

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from quorate.lib.errors import Problem
 
 KILL, POWER_OFF = "kill", "power-off"
-_PROBES_PER_SECOND = 200
 
 
 @dataclass(frozen=True)
@@ -22,12 +21,11 @@ class Settings:
     kill: str = ""
     power_off: str = ""
     rounds: int = 1
-    interval: float = 60.0
-    before: float = 20.0
+    interval: float = 10.0
+    before: float = 60.0
     recovery_timeout: float = 300.0
     concurrency: int = 32
     conductors: int = 6
-    best_resolution: float = 3.0
 
     def __post_init__(self) -> None:
         for name in ("hypervisors", "rounds", "interval", "recovery_timeout", "concurrency"):
@@ -48,11 +46,6 @@ class Settings:
     def controllers(self) -> list[str]:
         """The host names of the conductors."""
         return [f"controller{number}" for number in range(self.conductors)]
-
-    @property
-    def resolution(self) -> float:
-        """Seconds after which an unanswered probe is repeated. It grows with the fleet, to limit the load."""
-        return max(self.best_resolution, self.hypervisors / _PROBES_PER_SECOND)
 
     @property
     def faults(self) -> list[tuple[str, str]]:

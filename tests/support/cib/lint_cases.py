@@ -72,6 +72,11 @@ PAIRS: dict[str, tuple[str, str]] = {
         f"{N3}{FENCE}{A.replace('meta', 'meta requires=fencing')}",
     ),
     "fencing-not-required-for-data": (f"{N3}{FENCE}{BROKER}\nrsc_defaults requires=quorum", f"{N3}{FENCE}{BROKER}"),
+    "address-without-link-check": (
+        ADDRESS,
+        f"{ADDRESS}\nprimitive link ocf:quorate:carrier params addresses=192.0.2.9\nclone links link\n"
+        "location l vip rule 20000: not_defined quorate-no-carrier-192.0.2.9",
+    ),
     "address-waits-for-fencing": (ADDRESS, f"{ADDRESS} meta requires=quorum"),
     "fencing-shares-power": (f"{BMC_AND_PDU}fencing_topology n1: bmc,f", f"{BMC_AND_PDU}fencing_topology n1: bmc f"),
     "fencing-action-parameter": (f"{N3}{FENCE.replace('params', 'params action=off')}", f"{N3}{FENCE}"),

@@ -186,4 +186,6 @@ def test_estimate_of_a_rolling_restart_counts_every_node() -> None:
 @pytest.mark.parametrize(("group", "measured_minutes"), [("smoke", 8), ("drill", 14), ("cloud", 33)])
 def test_estimate_matches_a_run_on_two_cores(group: str, measured_minutes: int) -> None:
     runs = [each for each in scenarios.select([group]) if "ndb" not in each.name]
+    # The measured run did not have this scenario.
+    runs = [run for run in runs if run.name != "servers-hung-node"]
     assert suite.estimate(runs) / 60 == pytest.approx(measured_minutes, rel=0.15)

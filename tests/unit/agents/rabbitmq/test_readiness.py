@@ -6,12 +6,15 @@ import pytest
 from pika import spec
 
 from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.agents.rabbitmq.checks.amqp_check import QUEUE_LIFETIME, STUCK_TIME
+from quorate.agents.rabbitmq.stop import critical_queues
 from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
-from quorate.lib.ocf.readiness import ACTION, BROKEN_SERVICE, HUNG_DISK, Unverified
+from quorate.lib.ocf.readiness import ACTION, Unverified
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS, OcfError
 from quorate.lib.system.disk import DiskProblem
+from quorate.lib.system.host import Result
 from tests.support.calling import context
 from tests.support.fake_amqp import REPLIES, FakeAmqpBroker
 from tests.support.fake_host import FakeCluster
@@ -58,7 +61,7 @@ def test_overlapping_checks_have_their_own_queues(site: Site) -> None:
 def test_alarm_is_no_reason_for_a_restart(site: Site) -> None:
     site.broker.instead = {spec.Basic.Publish: [spec.Connection.Blocked("low on memory")], spec.Basic.Get: []}
     agent = site.agent()
-    assert assess(agent) == (NOT_READY, "Publishers are blocked by an alarm: low on memory", "")
+    assert assess(agent).reason == "Publishers are blocked by an alarm: low on memory"
     assert agent.gauges["rabbitmq_alarm"] == 1
     assert [site.monitor()[0] for _ in range(3)] == [DEGRADED] * 3
     site.broker.connections[0].reply(spec.Connection.Unblocked(), spec.Basic.Ack(1), *REPLIES[spec.Basic.Get])
@@ -66,22 +69,23 @@ def test_alarm_is_no_reason_for_a_restart(site: Site) -> None:
 
 
 @pytest.mark.parametrize(
-    ("method", "close", "state", "fault", "rc"),
+    ("method", "close", "state", "rc"),
     [
-        (spec.Connection.Open, (541, "vhost '/' is down", 10, 40), NOT_READY, BROKEN_SERVICE, ERR_GENERIC),
-        (spec.Basic.Publish, (541, "INTERNAL_ERROR", 0, 0), NOT_READY, "", DEGRADED),
-        (spec.Basic.Publish, (320, "CONNECTION_FORCED", 0, 0), NOT_READY, "", DEGRADED),
-        (spec.Connection.StartOk, (403, "ACCESS_REFUSED", 0, 0), UNKNOWN, "", DEGRADED),
-        (spec.Connection.Open, (530, "NOT_ALLOWED", 10, 40), UNKNOWN, "", DEGRADED),
+        (spec.Connection.Open, (541, "vhost '/' is down", 10, 40), NOT_READY, ERR_GENERIC),
+        (spec.Basic.Publish, (541, "INTERNAL_ERROR", 0, 0), NOT_READY, DEGRADED),
+        (spec.Basic.Publish, (320, "CONNECTION_FORCED", 0, 0), NOT_READY, DEGRADED),
+        (spec.Connection.StartOk, (403, "ACCESS_REFUSED", 0, 0), UNKNOWN, DEGRADED),
+        (spec.Connection.Open, (530, "NOT_ALLOWED", 10, 40), UNKNOWN, DEGRADED),
     ],
 )
 def test_only_a_virtual_host_that_is_down_needs_a_restart(
-    site: Site, method: type, close: tuple[int, str, int, int], state: str, fault: str, rc: int
+    site: Site, method: type, close: tuple[int, str, int, int], state: str, rc: int
 ) -> None:
     site.broker.instead[method] = [spec.Connection.Close(*close)]
     agent = site.agent()
     verdict = assess(agent)
-    assert (verdict.state, verdict.fault, close[1] in verdict.reason) == (state, fault, True)
+    assert verdict.state == state
+    assert close[1] in verdict.reason
     assert [site.monitor()[0] for _ in range(2)] == [rc] * 2
     site.broker.instead.clear()
     assert assess(agent).state == READY
@@ -91,17 +95,19 @@ def test_only_a_virtual_host_that_is_down_needs_a_restart(
 def test_only_a_timeout_keeps_the_connection(site: Site, reply: list[object], connections_used: int) -> None:
     site.broker.instead[spec.Basic.Publish] = reply
     agent = site.agent()
-    assert [assess(agent)[::2] for _ in range(2)] == [(NOT_READY, "")] * 2
+    assert [assess(agent).state for _ in range(2)] == [NOT_READY] * 2
     assert len(site.broker.connections) == connections_used
 
 
-@pytest.mark.parametrize(("hung", "fault"), [(True, HUNG_DISK), (False, "")])
+@pytest.mark.parametrize("hung", [True, False])
 @pytest.mark.parametrize("credentials_file", [LOGIN, ""])
 def test_disk_is_checked_even_without_an_account(
-    site: Site, disk_problems: list[DiskProblem], hung: bool, fault: str, credentials_file: str
+    site: Site, disk_problems: list[DiskProblem], hung: bool, credentials_file: str
 ) -> None:
     disk_problems.append(DiskProblem("late", hung=hung))
-    assert assess(site.agent(credentials_file=credentials_file)) == (NOT_READY, "late", fault)
+    verdict = assess(site.agent(credentials_file=credentials_file))
+    assert verdict.state == NOT_READY
+    assert verdict.reason == "late"
 
 
 def test_status_without_an_account_is_unverified_unless_it_finds_a_problem(site: Site) -> None:
@@ -127,3 +133,72 @@ def test_a_monitor_leaves_the_disk_to_the_sentinel(site: Site, disk_problems: li
     """It could not exit during a stall of shared storage, so every broker would fail at once."""
     disk_problems.append(DiskProblem("late", hung=True))
     assert "late" not in assess(site.agent("monitor")).reason
+
+
+@pytest.mark.parametrize(
+    ("version", "line", "kind"),
+    [("3.10.8", "", "classic"), ("4.0.5", "", "quorum"), ("3.10.8", "queue_type = quorum", "quorum")],
+)
+def test_only_the_sentinel_uses_a_replicated_queue(site: Site, version: str, line: str, kind: str) -> None:
+    site.broker.version = version
+    site.node.host.files.put(LOGIN, f"username = probe\npassword = sesame\n{line}", 0o600)
+    assess(site.agent())
+    site.monitor()
+    of_sentinel, of_monitor = site.broker.all(spec.Queue.Declare)
+    assert of_sentinel.arguments == {"x-queue-type": kind, "x-expires": 30000}
+    assert of_sentinel.durable == (kind == "quorum")
+    assert not of_sentinel.exclusive
+    assert of_monitor.exclusive
+
+
+def test_slow_declaration_is_not_repeated(site: Site) -> None:
+    site.broker.instead[spec.Queue.Declare] = []
+    agent = site.agent()
+    assert [assess(agent).state for _ in range(2)] == [NOT_READY] * 2
+    site.broker.connections[0].reply(*REPLIES[spec.Queue.Declare])
+    assert assess(agent).state == READY
+
+
+@pytest.mark.parametrize("event", ["peer leaves", "time passes", "queue expires"])
+def test_stuck_queue_is_replaced_within_one_check(site: Site, event: str) -> None:
+    host, agent = site.node.host, site.agent()
+    host.files.put("/proc/net/tcp", connections(TO_N2, FROM_N3))
+    site.broker.instead[spec.Basic.Publish] = []
+    assert assess(agent).state == NOT_READY
+    site.broker.instead.clear()
+    if event == "peer leaves":
+        host.files.put("/proc/net/tcp", connections(TO_N2))
+    elif event == "time passes":
+        host.clock.sleep(STUCK_TIME)
+    else:
+        site.broker.connections[0].reply(spec.Channel.Close(404, "NOT_FOUND", 60, 70))
+    before = host.clock.monotonic()
+    assert assess(agent).state == READY
+    assert host.clock.monotonic() - before < 2
+    old, _ = site.broker.all(spec.Queue.Declare)
+    assert site.broker.all(spec.Queue.Delete) == [spec.Queue.Delete(queue=old.queue)]
+
+
+def test_blocked_check_waits_for_its_deadline_and_keeps_its_connection(site: Site) -> None:
+    agent, clock = site.agent(), site.node.host.clock
+    site.broker.instead[spec.Basic.Publish] = [spec.Connection.Blocked("low on disk")]
+    before = clock.monotonic()
+    for _ in range(10):
+        assess(agent)
+    assert clock.monotonic() - before == pytest.approx(10 * agent.readiness_timeout(), abs=0.5)
+    assert len(site.broker.connections) == 1
+
+
+def test_old_queue_is_renewed(site: Site) -> None:
+    agent = site.agent()
+    assess(agent)
+    site.node.host.clock.sleep(QUEUE_LIFETIME)
+    assert [assess(agent).state for _ in range(3)] == [READY] * 3
+    assert len(site.broker.all(spec.Queue.Declare)) == 2
+
+
+@pytest.mark.parametrize(("name", "matters"), [("quorate-probe-n2-0f", False), ("conductor", True)])
+def test_monitor_and_stop_ignore_test_queues(site: Site, name: str, matters: bool) -> None:
+    site.node.queues = [{"name": name, "type": "classic", "state": "down"}]
+    assert site.node.act("monitor", depth=20)[0] == (DEGRADED if matters else SUCCESS)
+    assert bool(critical_queues(Result(69, "", f'{{"queues": [{{"name": "{name}"}}]}}'))) == matters

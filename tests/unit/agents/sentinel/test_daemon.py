@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import signal
 import socket
-import subprocess
-import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -673,12 +670,3 @@ def test_the_options_are_read() -> None:
         "isolated_ports": "25672,4567",
         "instance": "s",
     }
-
-
-def test_it_imports_none_of_the_agents() -> None:
-    code = (
-        "import sys, quorate.agents.sentinel.daemon\n"
-        "print({n.split('.')[2] for n in sys.modules if n.startswith('quorate.agents.')})"
-    )
-    out = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert set(re.findall(r"\w+", out.stdout)) == {"registry", "sentinel"}

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
 import time
 from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.sentinel import command
-from quorate.agents.sentinel.command import RunningCommand, find, run
+from quorate.agents.sentinel.command import RunningCommand, run
 from quorate.agents.sentinel.pacemaker import Cluster, Veto, report_veto
 from tests.support.sentinel_node import STARTED, Node, cib, operation
 
@@ -57,7 +57,7 @@ def pending(name: str, interval: int = 0) -> str:
 )
 def test_active_resource_may_be_reported(history: str) -> None:
     veto = veto_for(cib(("keystone", history)), "keystone", "n1")
-    assert veto == ""
+    assert veto.reason == ""
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_active_resource_may_be_reported(history: str) -> None:
 def test_pending_operation_is_a_temporary_veto(history: str) -> None:
     for text in (history, STARTED + history, history + STARTED):
         veto = veto_for(cib(("keystone", text)), "keystone", "n1")
-        assert veto.endswith(" of keystone is pending on n1")
+        assert veto.reason.endswith(" of keystone is pending on n1")
         assert veto.retry
 
 
@@ -74,7 +74,7 @@ def test_pending_operation_is_recognised_by_return_code() -> None:
     """Before Pacemaker 2.1 it was -1."""
     for code in (-1, 193):
         veto = veto_for(cib(("keystone", STARTED + operation("stop", 20, code))), "keystone", "n1")
-        assert veto == "a stop of keystone is pending on n1"
+        assert veto.reason == "a stop of keystone is pending on n1"
 
 
 @pytest.mark.parametrize(
@@ -90,7 +90,7 @@ def test_pending_operation_is_recognised_by_return_code() -> None:
 )
 def test_inactive_resource_is_not_reported(history: str) -> None:
     veto = veto_for(cib(("keystone", history)), "keystone", "n1")
-    assert veto
+    assert veto.reason
     assert not veto.retry
 
 
@@ -109,14 +109,14 @@ def test_inactive_resource_is_not_reported(history: str) -> None:
 )
 def test_known_failure_is_not_reported_again(history: str) -> None:
     veto = veto_for(cib(("keystone", history)), "keystone", "n1")
-    assert veto == "a failure of keystone on n1 is already recorded"
+    assert veto.reason == "a failure of keystone on n1 is already recorded"
     assert not veto.retry
 
 
 @pytest.mark.parametrize("value", ["true", "TRUE", "yes", "on", "1", "y"])
 def test_maintenance_of_the_cluster(value: str) -> None:
     veto = veto_for(cib(("keystone", STARTED), properties=f"maintenance-mode={value}"), "keystone", "n1")
-    assert veto == "the cluster is in maintenance mode"
+    assert veto.reason == "the cluster is in maintenance mode"
     assert veto.retry
 
 
@@ -140,7 +140,7 @@ def test_maintenance_of_the_cluster(value: str) -> None:
 )
 def test_maintenance_and_management(settings: dict[str, str], reason: str) -> None:
     veto = veto_for(cib(("keystone", STARTED), **settings), "keystone", "n1")
-    assert veto == reason
+    assert veto.reason == reason
     assert veto.retry == bool(reason)
 
 
@@ -154,7 +154,7 @@ def test_meta_attributes_are_inherited_from_a_cloned_group() -> None:
             "</meta_attributes></group>",
         )
     )
-    assert veto_for(text, "keystone", "n1") == "keystone is in maintenance"
+    assert veto_for(text, "keystone", "n1").reason == "keystone is in maintenance"
 
 
 def test_meta_attributes_are_inherited_from_a_template() -> None:
@@ -163,7 +163,7 @@ def test_meta_attributes_are_inherited_from_a_template() -> None:
         "<nvpair id='t-m' name='is-managed' value='false'/></meta_attributes></template>"
     )
     text = cib(("keystone", STARTED)).replace("<resources>", template).replace("<primitive", "<primitive template='t'")
-    assert veto_for(text, "keystone", "n1") == "keystone is not managed"
+    assert veto_for(text, "keystone", "n1").reason == "keystone is not managed"
 
 
 def test_the_highest_score_decides_and_references_are_followed() -> None:
@@ -173,9 +173,9 @@ def test_the_highest_score_decides_and_references_are_followed() -> None:
         "</meta_attributes>"
     )
     text = cib(("keystone", STARTED)).replace("<rsc_defaults>", sets)
-    assert veto_for(text, "keystone", "n1") == ""
+    assert veto_for(text, "keystone", "n1").reason == ""
     referring = text.replace('type="keystone"><', 'type="keystone"><meta_attributes id-ref="low"/><', 1)
-    assert veto_for(referring, "keystone", "n1") == "keystone is not managed"
+    assert veto_for(referring, "keystone", "n1").reason == "keystone is not managed"
 
 
 def test_set_with_a_rule_applies_only_if_restrictive() -> None:
@@ -184,30 +184,30 @@ def test_set_with_a_rule_applies_only_if_restrictive() -> None:
             "<rsc_defaults><meta_attributes id='r' score='9'><rule id='rule' score='0'/>"
             f"<nvpair id='1' name='is-managed' value='{value}'/></meta_attributes>"
         )
-        assert veto_for(cib(("keystone", STARTED)).replace("<rsc_defaults>", sets), "keystone", "n1") == reason
+        assert veto_for(cib(("keystone", STARTED)).replace("<rsc_defaults>", sets), "keystone", "n1").reason == reason
 
 
 def test_unknown_resource_or_node_is_not_reported() -> None:
     text = cib(("keystone", STARTED))
-    assert veto_for(text, "nova", "n1") == "nova is not in the cluster's configuration"
+    assert veto_for(text, "nova", "n1").reason == "nova is not in the cluster's configuration"
     # Only primitives can be reported.
-    assert veto_for(text, "cl-keystone", "n1") == "cl-keystone is not in the cluster's configuration"
-    assert veto_for(text, "keystone", "n9") == "node n9 is not in the cluster"
+    assert veto_for(text, "cl-keystone", "n1").reason == "cl-keystone is not in the cluster's configuration"
+    assert veto_for(text, "keystone", "n9").reason == "node n9 is not in the cluster"
     # It runs elsewhere, not here.
-    assert "is not active" in veto_for(text, "keystone", "n2")
+    assert "is not active" in veto_for(text, "keystone", "n2").reason
 
 
 def test_history_matches_numbered_clone_instances() -> None:
     text = cib(("keystone:0", STARTED), ("keystone-db", operation("stop", 3)))
-    assert veto_for(text, "keystone", "n1") == ""
-    assert "is not active" in veto_for(text, "keystone-db", "n1")
+    assert veto_for(text, "keystone", "n1").reason == ""
+    assert "is not active" in veto_for(text, "keystone-db", "n1").reason
     both = cib(("keystone:0", STARTED), ("keystone:1", operation("stop", 4)))
-    assert veto_for(both, "keystone", "n1") == ""
+    assert veto_for(both, "keystone", "n1").reason == ""
 
 
 @pytest.mark.parametrize("text", ["<cib/>", "<cib><configuration/></cib>"])
 def test_incomplete_cib_vetoes_the_report(text: str) -> None:
-    assert veto_for(text, "keystone", "n1")
+    assert veto_for(text, "keystone", "n1").reason
 
 
 # --- the commands
@@ -225,7 +225,7 @@ def test_cluster_uses_pacemaker_tools_and_caches_the_node_name(node: Node) -> No
     assert cluster.node() == "n1"
     node.program("crm_node", "exit 1")
     assert cluster.node() == "n1"
-    assert veto_for(cluster.query(), "a", "n1") == ""
+    assert veto_for(cluster.query(), "a", "n1").reason == ""
     assert cluster.report_failure("a").result().rc == 0
     assert node.reported() == ["--fail -r a -N n1"]
 
@@ -252,10 +252,23 @@ def test_large_stdout_is_captured_separately_from_stderr(node: Node) -> None:
     assert (result.rc, len(result.out), result.err) == (3, 3_000_000, "oops\n")
 
 
-@pytest.mark.parametrize("with_pidfd", [True, False])
-def test_a_command_that_hangs_is_killed(node: Node, with_pidfd: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    if not with_pidfd:
-        monkeypatch.delattr(command.os, "pidfd_open", raising=False)
+def test_a_command_that_cannot_be_killed_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+    survivors: list[subprocess.Popen[bytes]] = []
+    monkeypatch.setattr(subprocess.Popen, "send_signal", lambda process, _: survivors.append(process))
+    assert run(["/bin/sleep", "20"], 0.1, {}).rc == 124
+    monkeypatch.undo()
+    (survivor,) = survivors
+    survivor.kill()
+    assert survivor.wait() == -signal.SIGKILL
+
+
+def test_a_result_can_be_collected_after_the_deadline() -> None:
+    running = RunningCommand(["/bin/echo", "done"], 0.1, {})
+    time.sleep(0.5)
+    assert running.result().out == "done\n"
+
+
+def test_a_command_that_hangs_is_killed(node: Node) -> None:
     node.program("cibadmin", f"echo $$ > {node.directory}/pid; exec /bin/sleep 60")
     started_at = time.monotonic()
     result = run(["cibadmin"], 0.3, {"PATH": str(node.bin)})
@@ -275,7 +288,7 @@ def test_commands_leave_no_descriptor_and_inherit_none(node: Node) -> None:
     result = RunningCommand(
         ["readlink", *[f"/proc/self/fd/{fd}" for fd in (0, 1, 2, secret)]], 5, {"PATH": "/usr/bin"}
     ).result()
-    assert [line.partition(" ")[0] for line in result.out.splitlines()] == ["/dev/null", "/memfd:out", "/memfd:err"]
+    assert [line.partition(":")[0] for line in result.out.splitlines()] == ["/dev/null", "pipe", "pipe"]
     run(["nothing"], 5, {"PATH": str(node.bin)})
     assert set(os.listdir("/proc/self/fd")) == before
     os.close(secret)
@@ -291,5 +304,5 @@ def test_programs_are_found_in_the_order_of_the_path(node: Node, tmp_path: Path)
     other = tmp_path / "other"
     other.mkdir()
     (other / "cibadmin").write_text("not executable")
-    assert find("cibadmin", f"/nonexistent:{other}:{node.bin}") == f"{node.bin}/cibadmin"
-    assert find("nothing", str(node.bin)) == "nothing"
+    node.program("cibadmin", "exit 5")
+    assert run(["cibadmin"], 5, {"PATH": f"/nonexistent:{other}:{node.bin}"}).rc == 5

@@ -36,7 +36,7 @@ from tests.support.fake_broker import Broker
 
 ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
 WAIT_TIMEOUT = 60.0
-SMALL = Settings(4, conductors=2, interval=0.1, best_resolution=0.1, before=0.1, recovery_timeout=WAIT_TIMEOUT)
+SMALL = Settings(4, conductors=2, interval=0.1, before=0.1, recovery_timeout=WAIT_TIMEOUT)
 DIRECT = replace(SMALL, client_settings="stock", client_options=("kombu_reconnect_delay=0.01",))
 
 
@@ -290,7 +290,13 @@ def test_dead_real_services_make_the_result_unknown(lab: Any, monkeypatch: pytes
 
 def test_lag_makes_the_result_unknown(lab: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run, "_TOLERATED_LAG", 0.1)
-    monkeypatch.setattr(Fleet, "wake", lambda self: time.sleep(0.5))
+    fanout = Fleet.fanout
+
+    def slow_fanout(fleet: Fleet) -> set[int]:
+        time.sleep(0.5)
+        return fanout(fleet)
+
+    monkeypatch.setattr(Fleet, "fanout", slow_fanout)
     assert "s late" in measure(lab, kill="n2").unknown[0]
 
 

@@ -77,6 +77,7 @@ def test_remote_nodes(topology: Topology, root: etree._Element) -> None:
 def test_services_stay_on_their_nodes(root: etree._Element) -> None:
     counts = {clone.get("id"): pairs(clone, "meta_attributes").get("clone-max") for clone in root.iterfind(".//clone")}
     assert counts == {
+        "carrier-clone": "3",
         "galera-clone": "3",
         "rabbitmq-clone": "3",
         "keystone-clone": "3",

@@ -13,7 +13,7 @@ from quorate.cib.lint.rules import BY_ID, RULES, THEMES
 from quorate.cib.lint.run import Finding, lint
 from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, Metadata, parse_metadata
 from quorate.cib.sources.document import parse_document
-from tests.support.cib.lint_cases import FENCE, N3, PAIRS, A, B, xml
+from tests.support.cib.lint_cases import ADDRESS, FENCE, N3, PAIRS, A, B, xml
 
 _ACTIONS = "".join(f'<action name="{name}" timeout="40s"/>' for name in ("start", "stop", "monitor"))
 _OPTIONAL_ACTIONS = "".join(
@@ -69,6 +69,22 @@ def test_rule_reports_only_the_violating_example(name: str) -> None:
 def test_settings_without_effect_are_not_reported(rule: str, text: str) -> None:
     """One node cannot be partitioned, a disabled monitor cannot fail, and without fencing a failed stop blocks."""
     assert run_rules(text, rule) == []
+
+
+@pytest.mark.parametrize(
+    ("check", "location", "is_reported"),
+    [
+        ("ethmonitor params interface=eth1", "vip rule -inf: ethmonitor-eth1 ne 1", False),
+        ("ethmonitor params interface=eth1", "ac rule -inf: ethmonitor-eth1 ne 1", False),
+        ("ethmonitor params interface=eth1", "vip 100: n1", True),
+        ("ethmonitor params interface=eth0", "vip rule -inf: ethmonitor-eth0 ne 1", True),
+        ("ocf:pacemaker:ping params host_list=192.0.2.1", "vip rule -inf: pingd lt 1", False),
+        ("ocf:quorate:carrier params addresses=::2", "vip rule 200: not_defined quorate-no-carrier-192.0.2.9", True),
+    ],
+)
+def test_link_check_must_cover_the_address(check: str, location: str, is_reported: bool) -> None:
+    text = f"{ADDRESS} nic=eth1\nprimitive link {check}\nclone links link\nlocation l {location}"
+    assert bool(run_rules(text, "address-without-link-check")) == is_reported
 
 
 def test_every_rule_has_examples_and_a_unique_id() -> None:

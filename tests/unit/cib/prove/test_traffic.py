@@ -47,7 +47,7 @@ def prove_losses(cib: etree._Element, only: str = "loss of *") -> Proof:
 def test_only_the_services_wait(frontend: str) -> None:
     proof = prove_losses(generated(frontend), "loss of a")
     assert proof.proven
-    assert set(proof.waiting_for_fencing) - {"dns-id"} == {"galera", "haproxy", "keystone"}
+    assert set(proof.waiting_for_fencing) - {"dns-id"} == {"carrier", "galera", "haproxy", "keystone"}
 
 
 def test_address_that_requires_fencing_is_a_violation() -> None:

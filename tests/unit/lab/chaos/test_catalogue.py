@@ -45,12 +45,18 @@ def shortcomings(scenario: Scenario) -> list[str]:
     return [f"{scenario.name} lacks {what}" for what, holds in checks.items() if not holds]
 
 
-@pytest.mark.parametrize("group", scenarios.GROUPS)
+@pytest.mark.parametrize("group", [group for group in scenarios.GROUPS if group != "harmless"])
 def test_every_fault_of_one_controller_is_judged(group: str) -> None:
     _, members = scenarios.GROUPS[group]
     judged = [scenario for scenario in members if hits_one_controller(scenario)]
     assert judged
     assert [text for scenario in judged for text in shortcomings(scenario)] == []
+
+
+def test_harmless_faults_are_judged_by_an_audit_instead() -> None:
+    for scenario in scenarios.select(["harmless"]):
+        assert scenario.restraint
+        assert scenario.audit
 
 
 def test_a_relapse_after_twenty_seconds_fits_into_the_hold() -> None:

@@ -62,13 +62,13 @@ def test_persistent_messages_go_through_an_exclusive_queue_with_confirms(client:
 @pytest.mark.parametrize(
     ("refused", "close"), [(spec.Connection.Open, spec.Connection.Close), (spec.Queue.Declare, spec.Channel.Close)]
 )
-def test_refusal_has_the_code_and_method_and_closes_the_socket(client: Client, refused: type, close: type) -> None:
+def test_refusal_has_the_code_and_method(client: Client, refused: type, close: type) -> None:
     client.broker.instead[refused] = [close(403, "ACCESS_REFUSED", 50, 10)]
     with pytest.raises(amqp.Closed) as caught:
-        client.connect()
+        client.connect().round_trip(client.deadline())
     assert (caught.value.code, caught.value.method) == (403, (50, 10))
     assert caught.value.detail == "ACCESS_REFUSED (reply code 403)"
-    assert client.broker.connections[0].closed
+    assert client.broker.connections[0].closed == (refused is spec.Connection.Open)
 
 
 @pytest.mark.parametrize(

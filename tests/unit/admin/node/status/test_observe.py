@@ -209,3 +209,11 @@ def test_a_late_cib_keeps_what_pacemaker_and_the_sentinel_know(host: FakeHost, m
     serve_verdict(host, state="ready", age=0.5)
     result = observed(host, evidence=Evidence.RECENT)
     assert (result.node, result.late, result.crm_mon, result.readiness["n1"]["db"].age) == ("n1", True, "<r/>", 0.5)
+
+
+def test_a_node_passes_on_the_findings_that_it_understands(host: FakeHost) -> None:
+    findings = [{"node": "n2", "step": "stop"}, {"node": "n1", "step": "from a later version"}, {}]
+    host.serve(f"{RUN_DIR}/sentinel.sock", json.dumps({"majority": {"findings": findings}}).encode() + b"\n")
+    majority = observed(host).majority
+    assert majority is not None
+    assert [finding.node for finding in majority.findings] == ["n2"]

@@ -1,0 +1,172 @@
+"""Name the node that the majority of the sentinels finds sick, and attribute to it what the others suffer. No I/O.
+
+Invariants: one node's word alone accuses no other node. A past decision changes no verdict. A dead process on a healthy
+node, and diverged data anywhere, remain root causes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from quorate.admin.node.status.causes import needs, service_of
+from quorate.admin.node.status.findings import Decision, Finding, Majority, Step
+from quorate.admin.node.status.model import CLUSTER, NO_SERVER, SICK, Row, Verdict, cluster_row
+from quorate.admin.node.status.observation import Observation
+from quorate.agents import registry
+from quorate.agents.common.clustered import Clustered
+from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, ClusterStatus
+
+STILL_WITHDRAWN = "It is ready again, but still withdrawn"
+
+
+def agreed(observations: Sequence[Observation]) -> Majority:
+    """Combine the sentinels' documents. The result has the most severe finding first, and only the open decisions."""
+    documents = {observation.node: observation.majority for observation in observations if observation.majority}
+    confirmed = [
+        finding for document in documents.values() for finding in document.findings if _is_confirmed(finding, documents)
+    ]
+    confirmed.sort(key=lambda finding: (-list(Step).index(finding.step), bool(finding.service)))
+    findings: dict[tuple[str, str], Finding] = {}
+    for finding in confirmed:
+        findings.setdefault((finding.node, finding.service), finding)
+    sick = {finding.node for finding in confirmed}
+    trusted = documents.keys() - sick or documents.keys()
+    decisions: dict[tuple[str, str, Step], Decision] = {}
+    for reporter, document in documents.items():
+        for decision in document.decisions:
+            if decision.is_open and (reporter in trusted or reporter == decision.node):
+                decisions[decision.node, decision.service, decision.step] = decision
+    held_up = {service for reporter in trusted for service in documents[reporter].held_up}
+    return Majority(sorted(held_up), list(findings.values()), list(decisions.values()))
+
+
+def _is_confirmed(finding: Finding, documents: Mapping[str, Majority]) -> bool:
+    """Return whether most of the sentinels that were asked name that node. Its own denial does not count."""
+    agreeing = {
+        reporter
+        for reporter, document in documents.items()
+        if any(other.node == finding.node for other in document.findings)
+    }
+    disagreeing = documents.keys() - agreeing - {finding.node}
+    is_lone_accusation = len(agreeing.union(finding.witnesses)) == 1 and finding.node not in agreeing
+    return len(agreeing) > len(disagreeing) and not is_lone_accusation
+
+
+def without_sick_claims(observations: Sequence[Observation], majority: Majority) -> list[Observation]:
+    """Return *observations* without what a sick node says about the others, if a healthy node has answered."""
+    sick = {finding.node for finding in majority.findings if finding.is_about_node}
+    if not any(observation.crm_mon for observation in observations if observation.node not in sick):
+        return list(observations)
+    return [
+        _only_about_itself(observation) if observation.node in sick else observation for observation in observations
+    ]
+
+
+def _only_about_itself(observation: Observation) -> Observation:
+    return replace(
+        observation,
+        crm_mon="",
+        checks={name: replace(check, peers={}, backends=[]) for name, check in observation.checks.items()},
+        symptoms=[symptom for symptom in observation.symptoms if symptom.node == observation.node],
+        readiness={node: verdicts for node, verdicts in observation.readiness.items() if node == observation.node},
+        aliases={},
+    )
+
+
+def with_finding(row: Row, agent: str, majority: Majority) -> Row:
+    """Return the *row* of an instance of *agent*, which is not usable if the majority says so."""
+    if row.verdict in (Verdict.WARNING, Verdict.CRITICAL) and row.cause != STILL_WITHDRAWN:
+        return row
+    for finding in majority.findings:
+        if finding.node == row.node and (finding.is_about_node or finding.service == service_of(agent)):
+            return replace(row, verdict=Verdict.WARNING, cause=_cause(finding), advice=_advice(finding))
+    return row
+
+
+def finding_row(finding: Finding, majority: Majority) -> Row:
+    """Return the row that names the sick node. It is CRITICAL if the sentinels say that clients suffer from it."""
+    row = cluster_row(SICK, Verdict.WARNING, _cause(finding), _advice(finding), finding.node)
+    if held_up := [service for service in majority.held_up if _can_hold_up(finding, service)]:
+        return replace(row, verdict=Verdict.CRITICAL, cause=f"{row.cause}; the clients of {', '.join(held_up)} wait")
+    return replace(row, verdict=Verdict.CRITICAL) if finding.step is Step.EVICT else row
+
+
+def _cause(finding: Finding) -> str:
+    subject = f"Its {finding.service}" if finding.service else "The node"
+    witnesses = ", ".join(finding.witnesses) or "the sentinels"
+    return f"{subject} is sick, according to {witnesses}: {finding.evidence.removesuffix('.')}"
+
+
+def _advice(finding: Finding) -> str:
+    if finding.obstacle:
+        return "correct the cause on {node}, or take it out yourself; see 'A node is sick' in the troubleshooting guide"
+    if finding.step is Step.WITHDRAW:
+        return "correct the cause on {node}; it then gets its clients back by itself"
+    return f"wait a few seconds for the sentinels to {finding.step} it, and then correct the cause on {{node}}"
+
+
+def _can_hold_up(finding: Finding, service: str) -> bool:
+    """Return whether the instances of *service* on the other nodes depend on what is sick."""
+    if service not in registry.CLASSES:
+        return False
+    is_clustered = issubclass(registry.load(service), Clustered)
+    if finding.is_about_node:
+        return is_clustered or bool(needs(service))
+    return finding.service in needs(service) or (is_clustered and finding.service == service)
+
+
+def with_sick_nodes(
+    view: ClusterStatus,
+    rows: Sequence[Row],
+    unavailable: Collection[str],
+    observations: Mapping[str, Observation],
+    majority: Majority,
+) -> list[Row]:
+    """Return *rows* and a row for each sick node, which becomes the root cause of the problems that follow from it."""
+    services = {instance.resource: service_of(instance.agent) for instance in view.instances}
+
+    def follows_from(finding: Finding, row: Row) -> bool:
+        if not row.verdict or (row.verdict is Verdict.CRITICAL and row.pacemaker != NO_SERVER):
+            return False
+        resource = row.concerns or row.resource
+        if resource == CLUSTER:
+            return row.pacemaker == NO_SERVER and finding.is_about_node
+        if row.node == finding.node:
+            return finding.is_about_node or row.cause == _cause(finding)
+        check = observations[row.node].checks.get(resource) if row.node in observations else None
+        is_running = check.running if check else bool(row.concerns) or row.pacemaker in ACTIVE_ROLES
+        # An error that only this instance answers with is its own.
+        is_shared = resource in unavailable or services[resource] in majority.held_up
+        return is_running and _can_hold_up(finding, services[resource]) and (is_shared or not row.answers)
+
+    result = list(rows)
+    # Pacemaker's state says more about a node that has left.
+    remaining = {node.name for node in view.nodes if node.online and not node.unclean and not node.standby}
+    for finding in majority.findings:
+        root = finding_row(finding, majority)
+        is_one_instance = finding.step is Step.WITHDRAW and finding.service in registry.CLASSES
+        if finding.node not in remaining or (is_one_instance and root.verdict is Verdict.WARNING):
+            continue
+        remaining.remove(finding.node)
+        affected = [row for row in result if not row.affected_by and follows_from(finding, row)]
+        labels = {row.label for row in affected}
+        affected += [row for row in result if row.affected_by in labels]
+        if failing := sorted({row.resource for row in affected}.intersection(unavailable)):
+            cause = f"{_cause(finding)}; no usable instance of {', '.join(failing)}"
+            root = replace(root, verdict=Verdict.CRITICAL, cause=cause)
+        elif any(row.verdict is Verdict.CRITICAL for row in affected):
+            root = replace(root, verdict=Verdict.CRITICAL)
+        result = [replace(row, affected_by=root.label) if row in affected else row for row in result]
+        result.append(root)
+    return result
+
+
+def held_up_resources(view: ClusterStatus, rows: Sequence[Row], majority: Majority) -> Iterator[str]:
+    """Yield the resources whose clients wait, if most instances fail their checks too. One slow check is no outage."""
+    agents = {instance.resource: instance.agent for instance in view.instances}
+    for resource, agent in agents.items():
+        active = [row for row in rows if row.resource == resource and row.pacemaker in ACTIVE_ROLES]
+        failing = [row for row in active if row.verdict is Verdict.WARNING]
+        if service_of(agent) in majority.held_up and 2 * len(failing) > len(active):
+            yield resource

@@ -1,0 +1,59 @@
+"""What the sentinel asks the brokers while something is wrong. None of it appears in their logs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from quorate.agents.rabbitmq.checks.alarms import AlarmWatch
+from quorate.agents.rabbitmq.server.broker import Broker
+from quorate.lib.ocf.symptoms import Examination
+from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.system.deadline import Deadline
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+
+def probe_vm(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> None:
+    """Check that the Erlang VM at the distribution *endpoint* closes an empty connection. Raises HealthCheckError.
+
+    The kernel accepts a connection for a hung process too, but does not close it. This is the same with TLS.
+    """
+    with Connection(host, endpoint, deadline) as connection:
+        try:
+            connection.finish_sending()
+            connection.receive(1)
+        except HealthCheckError as error:
+            if error.timed_out:
+                raise
+
+
+class Examiner:
+    """Examines the local *broker* repeatedly."""
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+        self._alarms: AlarmWatch | None = None
+
+    def examine(self, deadline: Deadline, *, is_blocked: bool) -> Examination:
+        """See :meth:`Daemon.examine`. is_blocked: An alarm of some broker blocks the readiness check."""
+        broker, state = self._broker, self._broker.state
+        if not is_blocked:
+            # The next alarm may be another broker's, so no answer is kept for it.
+            self._alarms = None
+        try:
+            Connection(broker.host, broker.endpoint(), deadline).close()
+        except HealthCheckError as error:
+            if not error.refused:
+                raise
+            is_booting = state.is_booting() or state.background_boot.exists() or state.joining.exists()
+            return Examination(is_current=False, task="is booting and restoring its replicas" if is_booting else "")
+        probe_vm(broker.host, broker.endpoint("distribution_port"), deadline)
+        is_current = not state.minority.exists()
+        if not is_blocked:
+            return Examination(is_current=is_current)
+        self._alarms = self._alarms or AlarmWatch(broker)
+        symptoms = self._alarms.symptoms(deadline.remaining() / 2)
+        if symptoms is None:
+            return Examination(is_current=False)
+        return Examination(is_current=is_current, symptoms=symptoms)

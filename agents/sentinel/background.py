@@ -1,0 +1,69 @@
+"""Keep whatever can block away from the sentinel's event loop. On a sick node, that includes writing to the log."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Hashable
+from contextlib import suppress
+from queue import Full, Queue
+
+from quorate.lib.ocf.log import Log
+
+MAX_WAITING_MESSAGES = 1000
+
+
+class BackgroundLog(Log):
+    """A log that a thread writes. While syslog or the file blocks, messages beyond MAX_WAITING_MESSAGES are dropped."""
+
+    def __init__(self, name: str, environ: dict[str, str]) -> None:
+        super().__init__(name, environ)
+        self._queue: Queue[tuple[int, str, str] | None] = Queue(MAX_WAITING_MESSAGES)
+        self._thread = threading.Thread(target=self._run, name="log", daemon=True)
+        self._thread.start()
+
+    def close(self, timeout: float = 2.0) -> None:
+        """Wait up to *timeout* seconds until the messages are written. Later ones are dropped."""
+        with suppress(Full):
+            self._queue.put_nowait(None)
+        self._thread.join(timeout)
+
+    def _write(self, level: int, label: str, message: str) -> None:
+        with suppress(Full):
+            self._queue.put_nowait((level, label, message))
+
+    def _run(self) -> None:
+        while entry := self._queue.get():
+            super()._write(*entry)
+
+
+class Tasks:
+    """Runs functions in threads, but only one for each key, so that those which hang do not pile up."""
+
+    def __init__(self, log: Log) -> None:
+        self._log = log
+        self._running: set[Hashable] = set()
+        self._errors: dict[Hashable, str] = {}
+
+    def start(self, key: Hashable, function: Callable[[], object]) -> None:
+        """Run *function*, unless the last one for *key* is still running. An error is logged if it is a new one."""
+        if key in self._running:
+            return
+        self._running.add(key)
+        try:
+            threading.Thread(target=self._run, args=(key, function), name=str(key), daemon=True).start()
+        except RuntimeError:
+            self._running.discard(key)
+            raise
+
+    def _run(self, key: Hashable, function: Callable[[], object]) -> None:
+        try:
+            function()
+        except Exception as error:
+            text = f"{type(error).__name__}: {error}"
+            if self._errors.get(key) != text:
+                self._log.error(f"The task '{key}' has failed: {text}")
+            self._errors[key] = text
+        else:
+            self._errors.pop(key, None)
+        finally:
+            self._running.discard(key)

@@ -1,0 +1,215 @@
+"""Find what stands out in the reports of one moment. :mod:`.majority` decides what follows from it.
+
+There is one test for every illness: a measurement is abnormal on one node, and far better on a majority. So a cause
+that all nodes share names none of them, and what a single node says about the others counts for nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from quorate.agents.sentinel.decide.reports import WHOLE_NODE, Member, Path, Probe, Reach, Situation, Target
+from quorate.lib.ocf.symptoms import Cause
+
+CONTRAST = 4.0
+"""How many times worse than on the other nodes a measurement must be."""
+SLOW_ANSWER = 0.5
+"""Seconds from which the answer to a probe is abnormal. A probe needs no other member and no disk."""
+SLOW_WORK = 0.7
+"""Seconds from which a replicated write or message counts as held up. A client's request needs several of them."""
+CATCH_UP_TIME = 30.0
+"""Seconds after its start for which a member may be slow."""
+
+_SLOWNESS = (Cause.UNRESPONSIVE, Cause.CPU, Cause.DISK, Cause.FLOW_CONTROL)
+"""The causes that a task of the member can explain."""
+
+
+class Harm(Enum):
+    """Whose clients suffer."""
+
+    OWN_CLIENTS = auto()
+    """Only those that are sent to it, so a withdrawal is enough."""
+    LED_DATA = auto()
+    """Also those that use the queues or partitions that it leads."""
+    ALL_CLIENTS = auto()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Suspicion:
+    """The *evidence* that the *witnesses* have against a *target* at one moment."""
+
+    target: Target
+    cause: Cause
+    evidence: str
+    witnesses: tuple[str, ...]
+    harm: Harm
+
+
+def suspicions(situation: Situation) -> list[Suspicion]:
+    """Return all that stands out. A target can appear once for each cause, with the most telling one first."""
+    found: list[Suspicion] = []
+    targets = sorted({target for report in situation.reports.values() for target in report.probes})
+    for node in situation.nodes:
+        own_targets = [target for target in targets if target.node == node]
+        found += _hung_or_cut_off(situation, node, own_targets)
+        for service in situation.clusters():
+            found += _harmful_member(situation, Target(node, service))
+        for target in own_targets:
+            found += _unreachable_for_clients(situation, target)
+    return found
+
+
+def needs_investigation(situation: Situation) -> bool:
+    """Return whether the sentinels should examine their members, and send requests to each other's."""
+    if any(report.instances for report in situation.silent.values()):
+        return True
+    return any(
+        instance.member and (instance.member.wait >= SLOW_WORK or instance.verdict.is_broken)
+        for report in situation.reports.values()
+        for instance in report.instances.values()
+    )
+
+
+def held_up(situation: Situation) -> list[str]:
+    """Return the services whose clients wait on every member that reports."""
+    return [service for service in situation.clusters() if _all_wait(situation.members(service).values())]
+
+
+def is_starved(situation: Situation, node: str) -> bool:
+    """Return whether *node* alone lacks CPU time even for its sentinel, so that Pacemaker cannot work there."""
+    if node not in situation.reports:
+        return False
+    others = [report.starvation for name, report in situation.reports.items() if name != node]
+    return _stands_out(situation.reports[node].starvation, others)
+
+
+def is_majority(part: Collection[str], configured: Collection[str]) -> bool:
+    """Return whether *part* has more than half of the *configured* nodes."""
+    return 2 * len(set(part).intersection(configured)) > len(configured)
+
+
+def _stands_out(severity: float, others: Collection[float]) -> bool:
+    return bool(others) and severity >= 1 and severity >= CONTRAST * max(others)
+
+
+def _all_wait(members: Collection[Member]) -> bool:
+    return bool(members) and all(member.wait >= SLOW_WORK for member in members)
+
+
+def _hung_or_cut_off(situation: Situation, node: str, targets: Collection[Target]) -> Iterator[Suspicion]:
+    """Yield a node of which neither the sentinel nor any service answers. A silent sentinel alone is no evidence."""
+    if node in situation.reports or any(node in report.hears for report in situation.reports.values()):
+        return
+    failing: dict[str, Cause] = {}
+    witnesses: set[str] = set()
+    for target in targets:
+        if target.path != Path.CLIENT:
+            continue
+        probes = _probes_of(situation, target).values()
+        if any(probe.seconds is not None and probe.seconds < SLOW_ANSWER for probe in probes):
+            return
+        for cause in (Cause.UNREACHABLE, Cause.UNRESPONSIVE):
+            if seen_by := _witnesses(situation, target, cause):
+                failing[target.service] = cause
+                witnesses.update(seen_by)
+    if not failing:
+        return
+    is_hung = Cause.UNRESPONSIVE in failing.values()
+    # A node that has been cut off since it joined Corosync is in no other cluster, so evicting it would gain nothing.
+    has_served = node in situation.silent and bool(situation.silent[node].instances)
+    yield Suspicion(
+        target=Target(node, WHOLE_NODE),
+        cause=Cause.UNRESPONSIVE if is_hung else Cause.UNREACHABLE,
+        evidence=f"Its sentinel is silent, and there is no {'answer from' if is_hung else 'connection to'} "
+        + ", ".join(failing),
+        witnesses=tuple(sorted(witnesses)),
+        harm=Harm.ALL_CLIENTS if has_served else Harm.OWN_CLIENTS,
+    )
+
+
+def _unreachable_for_clients(situation: Situation, target: Target) -> Iterator[Suspicion]:
+    """Yield a link, or an instance that works for its own node, to which the other nodes cannot connect."""
+    report = situation.reports.get(target.node)
+    if report is None or target.path == Path.CLUSTER:
+        return
+    works = any(instance.agent == target.service and instance.is_steady for instance in report.instances.values())
+    if target.path == Path.CLIENT and not works:
+        return
+    if witnesses := _witnesses(situation, target, Cause.UNREACHABLE, counts_refusals=True):
+        problem = f"get no traffic through its {target.service}" if target.path == Path.LINK else "cannot connect to it"
+        yield Suspicion(
+            target=target,
+            cause=Cause.UNREACHABLE,
+            evidence=f"Unreachable: {' and '.join(witnesses)} {problem}",
+            witnesses=witnesses,
+            harm=Harm.OWN_CLIENTS,
+        )
+
+
+def _harmful_member(situation: Situation, target: Target) -> Iterator[Suspicion]:
+    """Yield a member that stands out while the clients of other members wait."""
+    report = situation.reports.get(target.node) or situation.silent.get(target.node)
+    member = report.members().get(target.service) if report else None
+    others = situation.members(target.service)
+    others.pop(target.node, None)
+    if member is None or not is_majority(others, member.nodes):
+        return
+    has_task = situation.now - member.since < CATCH_UP_TIME or bool(member.examination and member.examination.task)
+    for cause, evidence in _evidence_against(situation, target, others.values()):
+        if has_task and cause in _SLOWNESS:
+            continue
+        if cause == Cause.BROKEN or _all_wait(others.values()):
+            harm = Harm.ALL_CLIENTS
+        elif member.leads_data and member.wait >= SLOW_WORK:
+            harm = Harm.LED_DATA
+        else:
+            continue
+        yield Suspicion(target=target, cause=cause, evidence=evidence, witnesses=tuple(sorted(others)), harm=harm)
+
+
+def _evidence_against(situation: Situation, target: Target, others: Collection[Member]) -> Iterator[tuple[Cause, str]]:
+    member = situation.members(target.service).get(target.node)
+    examinations = [other.examination for other in others if other.examination]
+    if member and member.examination and len(examinations) == len(others):
+        elsewhere = [symptom for examination in examinations for symptom in examination.symptoms]
+        for symptom in member.examination.symptoms:
+            severities = [other.severity for other in elsewhere if other.cause == symptom.cause]
+            if _stands_out(symptom.severity, [0.0, *severities]):
+                yield symptom.cause, symptom.evidence
+    if _witnesses(situation, target, Cause.UNRESPONSIVE):
+        yield Cause.UNRESPONSIVE, f"It does not answer within {SLOW_ANSWER:g} s, although the other members do"
+    if _witnesses(situation, Target(target.node, target.service, Path.CLUSTER), Cause.UNREACHABLE):
+        yield Cause.UNREACHABLE, "The other members cannot connect to its port for replication"
+
+
+def _probes_of(situation: Situation, target: Target) -> dict[str, Probe]:
+    return {
+        node: report.probes[target]
+        for node, report in situation.reports.items()
+        if node != target.node and target in report.probes
+    }
+
+
+def _witnesses(situation: Situation, target: Target, cause: Cause, *, counts_refusals: bool = False) -> tuple[str, ...]:
+    """Return the nodes whose probes show *cause* for *target* and not for a third node, if they are a majority."""
+    witnesses = []
+    for node, probe in _probes_of(situation, target).items():
+        elsewhere = [
+            other
+            for probed, other in situation.reports[node].probes.items()
+            if probed.service == target.service and probed.path == target.path
+            if probed.node not in (node, target.node) and other.reach == Reach.CONNECTED
+        ]
+        if cause == Cause.UNREACHABLE:
+            fails = probe.reach == Reach.UNREACHABLE or (counts_refusals and probe.reach == Reach.REFUSED)
+            is_witness = fails and bool(elsewhere)
+        else:
+            answers = [other.seconds / SLOW_ANSWER for other in elsewhere if other.seconds is not None]
+            is_witness = _stands_out((probe.seconds or 0.0) / SLOW_ANSWER, answers)
+        if is_witness:
+            witnesses.append(node)
+    members = situation.clusters().get(target.service, situation.nodes)
+    has_majority = is_majority(witnesses, members) or is_majority(witnesses, situation.nodes)
+    return tuple(sorted(witnesses)) if has_majority else ()

@@ -1,0 +1,112 @@
+"""The sentinel's copy of the CIB. A Pacemaker that fails or hangs neither takes it away nor delays its readers."""
+
+from __future__ import annotations
+
+import os
+import threading
+from contextlib import suppress
+from typing import TYPE_CHECKING
+from xml.etree import ElementTree
+
+from quorate.agents.sentinel.observe.links import floating_addresses
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.system.cib import fencing_enabled, unmanaged_reason
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+CIB_FILE = "/var/lib/pacemaker/cib/cib.xml"
+"""Pacemaker rewrites this file after each change of the configuration."""
+CIB_LIFETIME = 60.0
+"""Seconds until the CIB is read again in any case, because the status section is not in that file."""
+CIB_RETRY = 5.0
+READ_WAIT = 1.0
+"""Seconds for which a reader may wait for a changed CIB."""
+
+
+def configured_aliases(cib: ElementTree.Element) -> dict[str, dict[str, str]]:
+    """Return the parameters of each dns-alias resource by its id."""
+    return {
+        primitive.get("id", ""): {
+            pair.get("name", ""): pair.get("value", "") for pair in primitive.iterfind("instance_attributes/nvpair")
+        }
+        for primitive in cib.iterfind("configuration/resources//primitive[@provider='quorate'][@type='dns-alias']")
+    }
+
+
+class Settings:
+    """What the sentinel needs from one version of the *cib*. In an empty one, nothing is managed."""
+
+    def __init__(self, cib: ElementTree.Element) -> None:
+        # Most of the CIB is operation history, which is of no use here.
+        for state in cib.iterfind("status/node_state"):
+            for history in state.findall("lrm"):
+                state.remove(history)
+        self._cib = cib
+        self._unmanaged: dict[tuple[str, str], str] = {}
+        self.aliases = configured_aliases(cib)
+        self.addresses = floating_addresses(cib)
+        self.can_fence = fencing_enabled(cib)
+        self.node_ids = {node.get("uname", ""): node.get("id", "") for node in cib.iterfind("configuration/nodes/node")}
+
+    def unmanaged_reason(self, resource: str, node: str) -> str:
+        """Return why *resource* must not be changed on *node*, or ""."""
+        if not len(self._cib):
+            return "Pacemaker does not respond"
+        if (resource, node) not in self._unmanaged:
+            self._unmanaged[resource, node] = unmanaged_reason(self._cib, resource, node)
+        return self._unmanaged[resource, node]
+
+
+class Configuration:
+    """Keeps *settings* current. Thread-safe."""
+
+    def __init__(self, host: Host, cluster: Cluster) -> None:
+        self.settings = Settings(ElementTree.Element("cib"))
+        self._host = host
+        self._cluster = cluster
+        self._lock = threading.Lock()
+        self._version: tuple[int, int] | None = None
+        self._expires = 0.0
+        self._reader: threading.Thread | None = None
+        self._wait_until = 0.0
+
+    def expire(self) -> None:
+        """Make the next :meth:`refresh` read the CIB."""
+        self._expires = 0.0
+
+    def refresh(self) -> None:
+        """Begin to read the CIB in the background, if it may have changed."""
+        try:
+            status = os.stat(CIB_FILE)
+            version = (status.st_ino, status.st_mtime_ns)
+        except OSError:
+            version = None
+        now = self._host.clock.monotonic()
+        with self._lock:
+            if (version == self._version and now < self._expires) or (self._reader and self._reader.is_alive()):
+                return
+            self._version = version
+            self._expires = now + CIB_RETRY
+            self._wait_until = now + READ_WAIT
+            reader = threading.Thread(target=self._read, name="cib", daemon=True)
+            reader.start()
+            self._reader = reader
+
+    def current(self) -> Settings:
+        """Refresh the settings, and return them. This waits for at most READ_WAIT."""
+        self.refresh()
+        if self._reader and (remaining := self._wait_until - self._host.clock.monotonic()) > 0:
+            self._reader.join(remaining)
+        return self.settings
+
+    def _read(self) -> None:
+        try:
+            self._cluster.node()
+            self.settings = Settings(ElementTree.fromstring(self._cluster.query()))
+            self._expires = self._host.clock.monotonic() + CIB_LIFETIME
+        except (OSError, ElementTree.ParseError):
+            # The file still shows whether maintenance has begun. Without it, the last settings stay.
+            with suppress(OSError, ElementTree.ParseError):
+                if self._cluster.known_node:
+                    self.settings = Settings(ElementTree.fromstring(self._host.files.read(CIB_FILE)))

@@ -1,0 +1,114 @@
+"""Faults that can look like a sick controller, but for which no node must be evicted."""
+
+from __future__ import annotations
+
+import random
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+
+from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.faults.operations import Standby, await_state
+from quorate.lab.faults.sick import MAX_SECONDS
+from quorate.lab.interrupt import is_interrupted
+
+_BUSY_PROCESSES = 4
+_CPU_SHARE = 0.2
+_STALL_SECONDS = 2.0
+_SECONDS_BETWEEN_STALLS = 5.0
+
+
+@dataclass(frozen=True)
+class BusyHost:
+    """The processes end by themselves if this program dies."""
+
+    name = "busy-processes"
+    description = f"run {_BUSY_PROCESSES} busy processes on the lab's host"
+    needs_machines = True
+
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return ""
+
+    @contextmanager
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        argv = ["timeout", f"{MAX_SECONDS:g}", "sh", "-c", "while :; do :; done"]
+        with ExitStack() as running:
+            processes = []
+            for _ in range(_BUSY_PROCESSES):
+                process = running.enter_context(subprocess.Popen(argv))
+                running.callback(process.terminate)
+                processes.append(process)
+            yield Injected(cluster.nodes, f"{len(processes)} processes are busy")
+            if any(process.poll() is not None for process in processes):
+                raise NotInjected("a busy process has ended early")
+
+
+@dataclass(frozen=True)
+class AllNodesSlow:
+    """No node is slower than its peers."""
+
+    name = "slow-nodes"
+    description = f"on every node, everything but Corosync gets {_CPU_SHARE * 100:g} % of a core"
+    needs_machines = True
+
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return cluster.require_machines().missing_cpu_limit_reason(cluster.any_node())
+
+    @contextmanager
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        machines = cluster.require_machines()
+        with ExitStack() as limits:
+            for node in cluster.nodes:
+                limits.enter_context(machines.limit_cpu(node, (), share=_CPU_SHARE, seconds=MAX_SECONDS))
+            yield Injected(cluster.nodes, self.description)
+
+
+@dataclass(frozen=True)
+class Stalls:
+    """All stalls happen during the injection."""
+
+    name = "stalls"
+    description = f"everything but Corosync stalls for {_STALL_SECONDS:g} s, twice on each node in turn"
+    needs_machines = True
+
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        return cluster.require_machines().missing_host_access_reason(cluster.any_node())
+
+    @contextmanager
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        for node in sorted(2 * cluster.nodes):
+            if is_interrupted():
+                break
+            with cluster.require_machines().hang(node, seconds=_STALL_SECONDS):
+                time.sleep(_STALL_SECONDS)
+            time.sleep(_SECONDS_BETWEEN_STALLS)
+        yield Injected(cluster.nodes, self.description)
+
+
+@dataclass(frozen=True)
+class HangDuringStandby:
+    """The clients suffer, but an eviction would leave only one member."""
+
+    name = "hang-during-standby"
+    description = "put one node in standby, and then let a second one hang"
+    needs_machines = True
+
+    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
+        if len(cluster.nodes) < 3:
+            return "requires three nodes"
+        return cluster.require_machines().missing_host_access_reason(cluster.any_node())
+
+    @contextmanager
+    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
+        with Standby().inject(cluster, rng) as standby:
+            (idle,) = standby.nodes
+            await_state(
+                f"node {idle} without services",
+                lambda: all(instance.node != idle for instance in cluster.health().instances),
+            )
+            hung = rng.choice([node for node in cluster.nodes if node != idle])
+            with cluster.require_machines().hang(hung, seconds=MAX_SECONDS):
+                yield Injected((idle, hung), f"{idle} is in standby, and {hung} hangs")

@@ -1,0 +1,92 @@
+"""The evidence that a broker gives to the majority."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from quorate.agents.rabbitmq.checks import alarms
+from quorate.lib.ocf.symptoms import Cause, Examination
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import Result
+from tests.unit.agents.rabbitmq.test_readiness import Site
+
+DISTRIBUTION = ("127.0.0.1", 25672)
+
+
+class Member:
+    def __init__(self) -> None:
+        site = Site()
+        self.agent = site.agent()
+        self.host = site.node.host
+        self.host.serve(DISTRIBUTION, closes=True)
+        self.host.ran.clear()
+
+    def examine(self, *, is_blocked: bool = False) -> Examination:
+        self.agent.gauges["rabbitmq_alarm"] = is_blocked
+        return self.agent.examine(Deadline(self.host.clock, 20))
+
+    def severities(self) -> dict[Cause, float]:
+        return {each.cause: each.severity for each in self.examine(is_blocked=True).symptoms}
+
+
+@pytest.fixture
+def member() -> Member:
+    return Member()
+
+
+def test_alarms_are_read_only_while_publishers_are_blocked_and_then_forgotten(member: Member) -> None:
+    member.host.commands["erl_call"] = Result(0, '{ok, [{memory, false, "50", "100"}, {disk, true, "1", "9"}]}', "")
+    for _ in range(2):
+        assert member.severities() == {Cause.MEMORY_ALARM: 0.25, Cause.DISK_ALARM: 1}
+    assert member.examine() == Examination(is_current=True)
+    assert [argv[0] for argv in member.host.ran] == ["erl_call"]
+    assert member.host.ran_as["erl_call"] == "rabbitmq"
+    del member.host.commands["erl_call"]
+    assert member.examine(is_blocked=True) == Examination(is_current=False)
+
+
+def test_rabbitmqctl_is_the_fallback_and_the_alarm_of_a_peer_does_not_count(member: Member) -> None:
+    status = {
+        "alarms": [{"node": "rabbit@n2", "resource": "memory"}, {"node": "rabbit@n1", "resource": "disk"}],
+        "memory": {"strategy": "rss", "total": {"rss": 101}},
+        "vm_memory_high_watermark_limit": 100,
+    }
+    member.host.commands[member.agent.params.text("ctl")] = Result(0, json.dumps(status), "")
+    assert member.severities() == {Cause.MEMORY_ALARM: alarms.MAX_NEARNESS, Cause.DISK_ALARM: 1}
+
+
+def test_closed_broker_has_a_task_only_while_it_boots(member: Member) -> None:
+    del member.host.sockets["127.0.0.1", 5672]
+    assert member.examine() == Examination(is_current=False)
+    member.agent.state.background_boot.write("1")
+    assert member.examine().task
+
+
+def test_connection_that_only_the_kernel_accepts_is_no_answer(member: Member) -> None:
+    member.host.serve(DISTRIBUTION)
+    with pytest.raises(HealthCheckError) as caught:
+        member.agent.probe_peer("127.0.0.1", Deadline(member.host.clock, 1))
+    assert caught.value.timed_out
+
+
+@pytest.mark.parametrize(
+    ("settings", "limit"),
+    [
+        ({}, 50_000_000),
+        ({"disk_free_limit.absolute": "2GB"}, 2 * 10**9),
+        ({"disk_free_limit.absolute": "2GiB"}, 2 << 30),
+        ({"disk_free_limit.relative": "1.5"}, 1_536_000),
+    ],
+)
+def test_cause_remains_below_the_configured_limit(
+    member: Member, monkeypatch: pytest.MonkeyPatch, settings: dict[str, str], limit: int
+) -> None:
+    monkeypatch.setattr(alarms, "configured_settings", lambda *_: settings)
+    member.host.files.put("/proc/meminfo", "MemTotal:   1000 kB\n")
+    member.host.files.free_bytes = limit - 1
+    assert "disk_free_limit" in member.agent.remaining_cause()
+    member.host.files.free_bytes = limit
+    assert alarms.expected_disk_alarm(member.agent.broker) == ""

@@ -1,0 +1,261 @@
+"""The link probes and the address claims, on real interfaces: each host is a network namespace on one bridge."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import shutil
+import socket
+import subprocess
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from unittest.mock import Mock
+from xml.etree.ElementTree import fromstring
+
+import pytest
+
+from quorate.agents.sentinel.act import address_claims
+from quorate.agents.sentinel.act.address_claims import AddressClaims
+from quorate.agents.sentinel.observe import links
+from quorate.agents.sentinel.observe.links import FloatingAddress, Links, floating_addresses
+from quorate.agents.sentinel.pacemaker import Cluster
+
+NODES = ("n1", "n2", "n3")
+IPV4, IPV6 = "192.0.2.10", "2001:db8::10"
+HEALTHY = {("link eth1", "n2"): True, ("link eth1", "n3"): True}
+N3_FAILED = HEALTHY | {("link eth1", "n3"): False}
+EVERYONE = ("eth1", links.ETHERTYPE, 0, 0, links.BROADCAST)
+CLONE_NEWNET = 0x40000000
+LIBC = ctypes.CDLL(None)
+
+
+class Network:
+    """Three nodes and a switch, with a simulated clock."""
+
+    def __init__(self) -> None:
+        self.now = 0.0
+        self.addresses = [FloatingAddress(IPV4, "eth1")]
+        self.links = {node: Links(Mock(), b"key", node) for node in NODES}
+        self.views: dict[str, dict[tuple[str, str], bool]] = {}
+        self.namespaces = {"home": os.open("/proc/thread-self/ns/net", os.O_RDONLY)}
+        for host in ("switch", *NODES):
+            if LIBC.unshare(CLONE_NEWNET):
+                pytest.skip("needs network namespaces")
+            self.namespaces[host] = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+            assert LIBC.setns(self.namespaces["home"], CLONE_NEWNET) == 0
+        self.sh("switch", "ip link add br0 up type bridge mcast_snooping 0")
+        for node in NODES:
+            self.connect(node)
+
+    def connect(self, node: str) -> None:
+        namespace = f"/proc/{os.getpid()}/fd/{self.namespaces[node]}"
+        self.sh("switch", f"ip link add {node} up master br0 type veth peer name eth1 netns {namespace}")
+        self.sh(node, f"ip link set eth1 address 02:00:00:00:00:0{node[1]} up")
+        self.sh("switch", f"timeout 5 sh -c 'until ip -d link show {node} | grep -q forwarding; do sleep 0.05; done'")
+
+    def add_own_addresses(self) -> None:
+        for node in NODES:
+            self.sh(node, f"ip a add 192.0.2.{node[1]}/24 dev eth1; ip a add 2001:db8::{node[1]}/64 dev eth1 nodad")
+
+    @contextmanager
+    def on(self, host: str) -> Iterator[None]:
+        assert LIBC.setns(self.namespaces[host], CLONE_NEWNET) == 0
+        try:
+            yield
+        finally:
+            assert LIBC.setns(self.namespaces["home"], CLONE_NEWNET) == 0
+
+    def sh(self, host: str, script: str) -> str:
+        with self.on(host):
+            return subprocess.check_output(["sh", "-ec", script], text=True, timeout=20)
+
+    def drop(self, host: str, family: str, hook: str, match: str) -> None:
+        self.sh(
+            host, f"nft 'table {family} fault {{ chain c {{ type filter hook {hook} priority 0; {match} drop; }}; }}'"
+        )
+
+    def run(self, seconds: int, nodes: Sequence[str] = NODES) -> dict[tuple[str, str], bool]:
+        """Run one round a second on *nodes*, and return what n1 sees."""
+        for _ in range(seconds):
+            self.now += 1
+            for node in nodes:
+                with self.on(node):
+                    self.views[node] = self.links[node].observe(self.addresses, NODES)
+                time.sleep(0.002)
+        return self.views["n1"]
+
+    def resolve(self, ip: str) -> str:
+        """Return the node that a new client on n2 finds at *ip*, or ""."""
+        self.sh("n2", "ip neighbour flush dev eth1")
+        with self.on("n2"), socket.socket(socket.AF_INET6 if ":" in ip else socket.AF_INET, socket.SOCK_DGRAM) as sock:
+            sock.sendto(b"", (ip, 9))
+        time.sleep(0.05)
+        _, found, rest = self.sh("n2", f"ip neighbour show {ip}").partition("02:00:00:00:00:0")
+        return f"n{rest[0]}" if found else ""
+
+
+@pytest.fixture
+def network(monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
+    if not shutil.which("nft") or not shutil.which("ip"):
+        pytest.skip("needs nftables and iproute2")
+    network = Network()
+    monkeypatch.setattr(links, "monotonic", lambda: network.now)
+    monkeypatch.setattr(address_claims, "monotonic", lambda: network.now)
+    yield network
+    for probes in network.links.values():
+        probes.close()
+    for descriptor in network.namespaces.values():
+        os.close(descriptor)
+
+
+def test_only_valid_addresses_that_float_are_read() -> None:
+    def primitive(**values: str) -> str:
+        pairs = "".join(f'<nvpair name="{name}" value="{value}"/>' for name, value in values.items())
+        return f'<primitive type="IPaddr2"><instance_attributes>{pairs}</instance_attributes></primitive>'
+
+    cib = fromstring(f"""<cib><configuration><resources>
+        {primitive(ip=IPV4, nic="eth1:0")} <group>{primitive(ip="2001:DB8:0::10%; flush ruleset")}</group>
+        {primitive(ip="nonsense")} <clone>{primitive(ip="192.0.2.11")}</clone>
+    </resources></configuration></cib>""")
+    assert floating_addresses(cib) == (FloatingAddress(IPV4, "eth1"), FloatingAddress(IPV6))
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("direction", ["iifname", "oifname"])
+def test_a_port_that_drops_one_direction_fails_until_it_is_repaired(network: Network, direction: str) -> None:
+    assert network.run(1) == {}
+    assert network.run(2) == HEALTHY
+    network.drop("switch", "bridge", "forward", f"{direction} n3")
+    assert network.run(5) == N3_FAILED
+    assert network.views["n2"] == {("link eth1", "n1"): True, ("link eth1", "n3"): False}
+    network.sh("switch", "nft flush ruleset")
+    assert network.run(2) == HEALTHY
+
+
+@pytest.mark.root
+def test_an_interface_that_is_created_again_is_used(network: Network) -> None:
+    network.run(3)
+    network.sh("n3", "ip link delete eth1")
+    assert network.run(12) == N3_FAILED
+    network.connect("n3")
+    assert network.run(12) == HEALTHY
+
+
+@pytest.mark.root
+def test_a_stall_and_a_restart_with_an_earlier_clock_fail_nothing(
+    network: Network, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    network.run(3)
+    assert network.run(2, ["n1", "n2"]) == HEALTHY
+    for _ in range(3):
+        assert network.run(1) == HEALTHY
+        assert all(network.views["n3"].values())
+    network.links["n3"].close()
+    monkeypatch.setattr(links, "time_ns", lambda: 1000)
+    network.links["n3"] = Links(Mock(), b"key", "n3")
+    for _ in range(8):
+        assert network.run(1) == HEALTHY
+        assert all(network.views["n3"].values())
+
+
+@pytest.mark.root
+def test_frames_with_another_key_are_ignored(network: Network) -> None:
+    network.links["n3"] = Links(Mock(), b"other", "n3")
+    assert network.run(7) == N3_FAILED
+
+
+@pytest.mark.root
+def test_a_replay_proves_nothing_and_a_flood_accuses_nobody(network: Network) -> None:
+    network.run(3)
+    with network.on("n2"):
+        attacker = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(links.ETHERTYPE))
+    with attacker:
+        attacker.settimeout(5)
+        network.run(1, ["n3"])
+        recorded = attacker.recv(1500)
+        network.sh("switch", "ip link set n3 down")
+        for _ in range(5):
+            attacker.sendto(recorded, EVERYONE)
+            network.run(1)
+        assert network.views["n1"] == N3_FAILED
+        for _ in range(6):
+            for _ in range(2000):
+                attacker.sendto(bytes(100), EVERYONE)
+            assert all(network.run(1, ["n2", "n1"]).values())
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("ip", [IPV4, IPV6])
+def test_the_route_gives_the_interface_and_pings_find_a_new_firewall_rule(network: Network, ip: str) -> None:
+    network.add_own_addresses()
+    network.addresses = [FloatingAddress(ip)]
+    network.drop("n2", "inet", "input", "icmp type echo-request")
+    frames = {(f"link {ip}", "n2"): True, (f"link {ip}", "n3"): True}
+    assert network.run(4) == frames | {(f"link {ip} (IP)", "n3"): True}
+    network.drop("n3", "inet", "input", "iifname eth1")
+    assert network.run(5) == frames | {(f"link {ip} (IP)", "n3"): False}
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("ip", [IPV4, IPV6])
+def test_a_claim_silences_the_named_node_for_a_while(
+    network: Network, ip: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(address_claims, "CLAIM_LIFETIME", 2)
+    network.add_own_addresses()
+    addresses = [FloatingAddress(IPV4), FloatingAddress(IPV6)]
+    log = Mock()
+    claims = {node: AddressClaims(Cluster(), log, node) for node in NODES}
+    add = f"ip address add {ip} dev eth1 nodad"
+    remove = f"ip address flush to {ip}"
+    network.sh("n3", add)
+    with network.on("n3"):
+        claims["n3"].prepare(addresses)
+        claims["n3"].close()
+    with network.on("n1"):
+        claims["n1"].prepare(addresses)
+        claims["n1"].announce(addresses, ["n3"])
+    network.sh("n1", add)
+    with network.on("n1"):
+        claims["n1"].announce(addresses, ["n4"])
+    network.sh("n1", remove)
+    log.warning.assert_not_called()
+    assert network.resolve(ip) == "n3"
+
+    network.sh("n1", add)
+    with network.on("n1"):
+        claims["n1"].announce(addresses, ["n3"])
+    assert "02:00:00:00:00:01" in network.sh("n2", f"ip neighbour show {ip}")
+    assert network.resolve(ip) == "n1"
+    network.sh("n1", remove)
+    assert network.resolve(ip) == ""
+    assert network.resolve(ip.removesuffix("10") + "3") == "n3"
+    time.sleep(2)
+    assert network.resolve(ip) == "n3"
+
+
+@pytest.mark.root
+def test_the_rules_are_loaded_once_restored_after_a_flush_and_removed(network: Network) -> None:
+    cluster = Mock(wraps=Cluster())
+    claims = AddressClaims(cluster, Mock(), "n1")
+    for script, runs in (("true", 1), ("true", 1), ("nft flush ruleset", 2)):
+        network.sh("n1", script)
+        network.now += address_claims.CHECK_INTERVAL
+        with network.on("n1"):
+            claims.prepare(network.addresses)
+            claims.announce(network.addresses, [])
+        assert cluster.run.call_count == runs
+        assert IPV4 in network.sh("n1", "nft list ruleset")
+    with network.on("n1"):
+        claims.close()
+    assert network.sh("n1", "nft list ruleset") == ""
+
+
+def test_a_missing_nft_is_logged_once() -> None:
+    log = Mock()
+    claims = AddressClaims(Cluster(path="/nonexistent"), log, "n1")
+    claims.prepare([FloatingAddress(IPV4)])
+    claims.prepare([FloatingAddress(IPV6)])
+    log.warning.assert_called_once()
+    assert "install nftables" in log.warning.call_args.args[0]

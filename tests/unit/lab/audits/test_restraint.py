@@ -1,0 +1,70 @@
+"""The audit of the group ``harmless``, and forgetting stops between scenarios."""
+
+from __future__ import annotations
+
+import json
+import time
+
+import pytest
+
+from quorate.lab.audits.restraint import Restraint, snapshot
+from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
+from quorate.lab.docker import restore
+from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.remote import FakeRemote
+
+
+def status(step: str, *, at: float = 1e12, is_open: bool = False) -> str:
+    decision = {"at": at, "node": "n3", "step": step, "evidence": "slow", "is_open": is_open}
+    return json.dumps({"majority": {"decisions": [decision]}})
+
+
+@pytest.fixture
+def remote() -> FakeRemote:
+    return FakeRemote(default="").on("sh", "galera.pid:1 1\n").on("quorate-sentinel", status("evict", at=1))
+
+
+@pytest.mark.parametrize(
+    ("restraint", "node", "command", "answer", "expected"),
+    [
+        (Restraint(), "n1", "ls", "galera.pid\n", VALID),
+        (Restraint(), "n1", "quorate-sentinel", status("stop"), INVALID),
+        (Restraint(), "n1", "quorate-sentinel", "{}", UNKNOWN),
+        (Restraint(), "n3", "sh", "galera.pid:2 2\n", INVALID),
+        (Restraint(restarts="galera"), "n3", "sh", "galera.pid:2 2\n", VALID),
+        (Restraint(restarts="galera"), "n1", "sh", "galera.pid:2 2\n", INVALID),
+        (Restraint(restarts="*"), "n3", "ls", "galera.stopped\n", INVALID),
+        (Restraint(allows_stops=True), "n1", "quorate-sentinel", status("stop"), VALID),
+        (Restraint(allows_stops=True), "n1", "quorate-sentinel", status("evict"), INVALID),
+    ],
+)
+def test_verdict(remote: FakeRemote, restraint: Restraint, node: str, command: str, answer: str, expected: str) -> None:
+    cluster = fake_cluster(remote)
+    before = {name: snapshot(cluster, name) for name in cluster.nodes}
+    remote.on(command, answer, node=node)
+    assert restraint.audit(cluster, before, hit=["n3"]).value == expected
+
+
+def test_a_reboot_is_invalid_even_if_no_sentinel_answers(remote: FakeRemote) -> None:
+    cluster = fake_cluster(remote)
+    before = {"n1": snapshot(cluster, "n1")}
+    cluster.power.off("n1")
+    cluster.power.on("n1")
+    remote.on("quorate-sentinel", "")
+    assert Restraint(allows_stops=True).audit(cluster, before, hit=["n1"]).value == INVALID
+
+
+def test_only_stopped_resources_are_cleaned_up(remote: FakeRemote) -> None:
+    remote.on("ls", "galera.pid\nrabbitmq.stopped\n", node="n2")
+    restore.forget_stops(fake_cluster(remote))
+    assert [line for line in remote.lines() if "recover" in line] == ["quorate-recover rabbitmq --cleanup"]
+
+
+def test_the_next_scenario_waits_for_an_open_decision(remote: FakeRemote, monkeypatch: pytest.MonkeyPatch) -> None:
+    answers = [status("stop"), status("stop", is_open=True)]
+    remote.on("quorate-sentinel", lambda call: answers.pop(), node="n2")
+    monkeypatch.setattr(time, "sleep", lambda seconds: None)
+    assert restore.wait_for_closed_decisions(fake_cluster(remote))
+    assert answers == []
+    remote.on("quorate-sentinel", status("stop", is_open=True))
+    assert not restore.wait_for_closed_decisions(fake_cluster(remote), timeout=0)
