@@ -168,9 +168,15 @@ class Clustered(Daemon):
             reason = stopped_member.slow_disk(self.data_path())
         else:
             reason = self.remaining_cause()
-        if reason and 2 * len(self.serving_peers()) > len(self.peers()):
+        if reason and self._does_majority_serve():
             raise OcfError(ERR_GENERIC, reason)
         self.best_effort("recording the return", lambda: stopped_member.record_return(self.host, instance, stop))
+
+    def _does_majority_serve(self) -> bool:
+        try:
+            return 2 * len(self.serving_peers()) > len(self.peers())
+        except OcfError:
+            return False
 
     # --- hooks for the sentinels, which compare the members while the cluster is slow
 

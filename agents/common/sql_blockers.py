@@ -36,6 +36,8 @@ _TABLE_LOCKS = {
     "EXCLUSIVE": "exclusive lock",
 }
 _TABLE_WAIT = re.compile(r"Waiting for table (metadata lock|level lock|flush)")
+# An applier gets this state once it has found that it may not abort the holder of LOCK TABLES (MariaDB 10.11).
+_APPLIER_WAIT = "Waiting to execute in isolation"
 _GALERA_WAIT = re.compile(r"Waiting for (certification|TOI DDL|flow control)")
 _COMMIT_WAIT = re.compile(rf"Waiting for (backup|global read|commit) lock|{_GALERA_WAIT.pattern}")
 
@@ -65,7 +67,7 @@ class Session(NamedTuple):
     @property
     def waits_for_table(self) -> bool:
         """Whether it waits for a lock on a whole table."""
-        return bool(_TABLE_WAIT.match(self.state))
+        return bool(_TABLE_WAIT.match(self.state)) or (self.user == APPLIER and self.state == _APPLIER_WAIT)
 
     @property
     def waits_to_commit(self) -> bool:

@@ -23,7 +23,7 @@ from quorate.agents.ndb.client import STARTED
 from quorate.agents.ndb.state import SqlNodeStore
 from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes import mysql
-from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, accepts
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system.addresses import connectable, numeric
 from quorate.lib.system.deadline import Deadline
@@ -250,6 +250,12 @@ class NdbSql(NdbNode):
             raise explain_wait(self, error, self._waits().of_write) from None
         if epoch in ("", "0"):
             raise OcfError(DEGRADED, "A test write did not reach the data nodes: its table must have ENGINE=NDB")
+
+    def serving_peers(self) -> list[str]:
+        """Return the other SQL nodes that accept connections. They publish no state."""
+        port = self.params.number("port")
+        others = {node: address for node, address in self.peers().items() if node != self.node()}
+        return [node for node, address in others.items() if accepts(self.host, (address, port), 1.0)]
 
     def probe_peer(self, address: str, deadline: Deadline) -> None:
         from quorate.agents.common.sql_readiness import probe_server

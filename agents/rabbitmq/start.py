@@ -487,12 +487,15 @@ class Start:
         return True
 
     def _require_links(self) -> None:
-        """Raise OcfError if a peer serves clients, but packets to its distribution port get no answer.
+        """Raise OcfError if a peer is running, but packets to its distribution port get no answer.
 
         Mnesia would join the other peers, and that one would report a partition even after the link is repaired.
+        If it reaches none, it creates empty tables for the transient queues, and keeps them when the links return.
         """
         port = self._broker.params.number("distribution_port")
-        for node in self._broker.serving_peers():
+        states = self._state.published_states()
+        running = [node for node in self._others if states.get(node) == RUN]
+        for node in running:
             if tcp_check(self._broker.host, (self._others[node], port), self._deadline.at_most(LINK_TIMEOUT)) is None:
                 raise OcfError(ERR_GENERIC, f"Cannot reach port {port} of the broker on {node}: check the firewall")
 

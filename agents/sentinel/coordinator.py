@@ -73,6 +73,7 @@ class _Network:
     exchange: Exchange
     links: Links
     claims: AddressClaims
+    has_key: bool
 
 
 class Coordinator:
@@ -147,7 +148,8 @@ class Coordinator:
             # Then Corosync itself trusts the network, so this is no reason to do without steering.
             self._log.warning(f"Corosync has no key, so anyone who reaches UDP port {port} can forge readiness")
         claims = AddressClaims(self._cluster, self._log, node)
-        self._network = _Network(exchange=exchange, links=Links(self._log, key, node), claims=claims)
+        links = Links(self._log, key, node)
+        self._network = _Network(exchange=exchange, links=links, claims=claims, has_key=bool(key))
         return exchange.socket.fileno()
 
     def set_peers(self, peers: Mapping[str, str]) -> None:
@@ -178,6 +180,12 @@ class Coordinator:
                 for node in self._absent.symmetric_difference(nodes):
                     self._network.exchange.forget(node)
             self._absent = frozenset(nodes)
+            self._sick_nodes.note_absence(nodes)
+
+    def clear_history(self) -> None:
+        """Forget the earlier stops and evictions of nodes that are fully back."""
+        with self._lock:
+            self._sick_nodes.clear_history()
 
     def watch(self, record: WatchRecord) -> None:
         """Begin to check the instance in *record*, if its agent has a readiness check."""
@@ -369,6 +377,8 @@ class Coordinator:
     def _restriction(self) -> str:
         if self._options.reports_only:
             return "the sentinel's parameter sick_nodes is 'report'"
+        if self._network and not self._network.has_key:
+            return "Corosync has no key, so votes could be forged"
         settings = self.configuration.settings
         for resource in (self._options.instance, *self._instances):
             for node in self._peers:

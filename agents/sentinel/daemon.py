@@ -35,7 +35,7 @@ from quorate.agents.sentinel.options import Options, parse_options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.server import Server, SocketInUseError
 from quorate.agents.sentinel.status import ReportEntry
-from quorate.lib.ocf import watch_records
+from quorate.lib.ocf import sentinel_client, watch_records
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
 from quorate.lib.ocf.log import Log
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 NAME = "quorate-sentinel"
-USAGE = f"usage: {NAME} {{daemon [OPTION]... | status [--json]}}\n"
+USAGE = f"usage: {NAME} {{daemon [OPTION]... | status [--json] | clear-history}}\n"
 
 # Seconds between ticks of the event loop, normally and while the sentinels investigate.
 TICK_INTERVAL = 1.0
@@ -515,6 +515,9 @@ class Sentinel:
                 reply = "pong" if problem is None else f"error: {problem}"
             case ["status"]:
                 reply = json.dumps(self._document())
+            case ["clear-history"]:
+                self._coordinator.clear_history()
+                reply = "ok"
             case ["port", port] if port.isdecimal():
                 is_withdrawn = self._cluster.known_node in self._coordinator.withdrawn_nodes(int(port[:6]))
                 reply = "withdrawn" if is_withdrawn else "ok"
@@ -537,7 +540,7 @@ class Sentinel:
                 return self._set_peers(dict(pair.split("=", 1) for pair in pairs))
             case _:
                 reply = (
-                    "error: expected ping, status, port|withdrawn PORT, outage AGENT, peers NODE=ADDRESS..., "
+                    "error: expected ping, status, clear-history, port|withdrawn PORT, outage AGENT, peers NODE=ADDRESS..., "
                     "or ready|watch|forget ID"
                 )
         return f"{reply}\n".encode()
@@ -604,6 +607,11 @@ def main(
     """Run ``quorate-sentinel`` with the arguments *argv* and return its exit status. See :class:`Sentinel`."""
     if argv[:1] == ["status"] and argv[1:] in ([], ["--json"]):
         return show_status(run_dir + watch_records.SOCKET.removeprefix(RUN_DIR), as_json=argv[1:] == ["--json"])
+    if argv == ["clear-history"]:
+        if sentinel_client.ask(RealHost(), "clear-history", run_dir) == "ok":
+            return 0
+        sys.stderr.write(f"{NAME}: the local sentinel has not confirmed the request\n")
+        return 1
     if argv[:1] != ["daemon"]:
         sys.stderr.write(USAGE)
         return 2

@@ -19,6 +19,7 @@ def argument_parser() -> argparse.ArgumentParser:
         epilog="Exit code: 0 success, 1 the daemon cannot be reached or started, 2 wrong usage.",
     )
     parser.add_argument("status", help="show the resources that the local sentinel watches, and its recent reports")
+    parser.add_argument("clear-history", help="forget the evictions of nodes that are back; run it on every node")
     parser.add_argument("daemon", help="run in the foreground; the ocf:quorate:sentinel agent sets the options")
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     return parser

@@ -34,6 +34,12 @@ def forget_stops(lab: ClusterUnderTest) -> None:
             lab.exec(node, ["quorate-recover", resource, "--cleanup"], timeout=health.RECOVERY_TIMEOUT)
 
 
+def forget_evictions(lab: ClusterUnderTest) -> None:
+    """Clear the sentinels' history, because a third eviction would put a node in standby. Not every lab has any."""
+    for node in lab.nodes:
+        lab.exec(node, ["quorate-sentinel", "clear-history"], check=False)
+
+
 def wait_for_closed_decisions(lab: ClusterUnderTest, timeout: float = _DECISION_TIMEOUT) -> bool:
     """Wait until no sentinel shows an open decision. Return False if one still does after *timeout* seconds."""
     deadline = time.monotonic() + timeout
@@ -110,6 +116,8 @@ class LabRestorer:
                 reason = "" if audited else self._new_findings(cib_before)
             if not reason and not wait_for_closed_decisions(self._lab):
                 self._progress.note("warning: a sentinel still has an open decision, so it will act on no other node")
+            if not reason:
+                forget_evictions(self._lab)
         if reason:
             self._rebuild(reason)
         return reason

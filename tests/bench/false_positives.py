@@ -376,7 +376,7 @@ class Phase:
 PHASES = (
     Phase("cpu-saturation", _run_cpu_saturation),
     Phase("node-pause", partial(_run_node_pauses, (0.5, 1.5))),
-    # After the agent's suspect_timeout of 2 s, Galera drops the server. Its clients must move, but nothing may restart.
+    # The server may be withdrawn during such a pause. Its clients then move, but nothing may restart.
     Phase("long-node-pause", partial(_run_node_pauses, (2.0, 3.0)), stops_database=True),
     Phase("planned-restart", _run_planned_restarts, stops_database=True),
     Phase("rolling-restart", _run_rolling_restarts, stops_database=True),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -13,6 +14,8 @@ from quorate.cli.main import quorate_command
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.report.model import read_report
+from quorate.lib.rc import SUCCESS
+from tests.support.lab.agent_actions import run_action
 from tests.support.lab.queues import (
     assert_one_broker_cluster,
     await_leader,
@@ -160,8 +163,22 @@ def test_ten_total_outages_in_a_row_lose_no_message(lab: Lab) -> None:
     assert_one_broker_cluster(lab)
 
 
+@pytest.fixture
+def short_suspect_timeout(lab: Lab) -> Iterator[None]:
+    """Give the running servers a suspect timeout of 2 s, and afterwards Galera's default."""
+
+    def apply(timeout: str) -> None:
+        for node in lab.nodes:
+            result = run_action(lab, "galera", "reload-agent", params={"suspect_timeout": timeout}, node=node)
+            assert result.rc == SUCCESS, result.err
+
+    apply("2s")
+    yield
+    apply("5s")
+
+
 # Keep this test last: the polling fixture stays in effect until the end of the module.
-@pytest.mark.usefixtures("polling")
+@pytest.mark.usefixtures("polling", "short_suspect_timeout")
 @pytest.mark.timeout(360)
 def test_suspect_timeout_shortens_the_commit_stall_after_a_crash(lab: Lab) -> None:
     """By default Galera blocks commits for 5 s. Run without the sentinel, which would evict the member sooner."""

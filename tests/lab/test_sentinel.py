@@ -207,7 +207,7 @@ def test_commits_stall_only_briefly_after_a_galera_crash(ready: Lab) -> None:
             waits.append(time.monotonic() - started_at)
             time.sleep(0.01)
     print(f"healthy again after {recovery.result().recovered_s:.1f} s, longest wait {max(waits):.2f} s")
-    # Without the sentinel, Galera takes 2.8 s to evict the member.
+    # Without the sentinel, Galera takes more than 5 s to evict the member.
     assert max(waits) < 2
 
 

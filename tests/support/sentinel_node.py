@@ -14,7 +14,7 @@ from pathlib import Path
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
-from quorate.lib.ocf.readiness import HUNG_DISK, LocalFault
+from quorate.lib.ocf.readiness import LocalFault
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes import http
 from quorate.lib.probes.tcp import HealthCheckError
@@ -61,7 +61,7 @@ class DiskAgent(HttpAgent):
 
     def check_readiness(self, deadline: Deadline) -> None:
         if self.host.files.exists(self.params.text("hung")):
-            raise LocalFault("The disk hangs", HUNG_DISK)
+            raise LocalFault("The disk hangs")
 
 
 def load(name: str) -> type[Agent]:

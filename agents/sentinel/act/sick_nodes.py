@@ -33,6 +33,8 @@ DECISIONS = StateFile(
 )
 MAX_DECISIONS = 20
 COMMAND_TIMEOUT = 3.0
+MAX_EVICTIONS = 3
+"""The number of evictions within ``stopped_member.RELAPSE_TIME`` after which a node stays in standby."""
 REPEAT_AFTER = 8.0
 """Seconds after which the same votes are a new decision. They stay in the reports for a while after their effect."""
 
@@ -45,6 +47,7 @@ class Decision:
     at: float
     undo: str
     is_open: bool = True
+    has_left_corosync: bool = False
     monotonic_time: float = NEVER
 
 
@@ -81,6 +84,7 @@ class SickNodes:
             for entry in json.loads(host.files.read(DECISIONS.path(run=run_dir))):
                 finding = decode_finding(entry)
                 decision = Decision(finding=finding, at=entry["at"], undo=entry["undo"], is_open=entry["is_open"])
+                decision.has_left_corosync = True
                 self._decisions.append(decision)
 
     def removed(self) -> list[Finding]:
@@ -93,6 +97,17 @@ class SickNodes:
             vars(decision.finding) | {"at": decision.at, "undo": decision.undo, "is_open": decision.is_open}
             for decision in self._decisions
         ]
+
+    def note_absence(self, nodes: Collection[str]) -> None:
+        """Record that *nodes* have left Corosync. Until then, further votes only repeat their last eviction."""
+        latest = {each.finding.node: each for each in self._decisions if each.finding.step == Step.EVICT}
+        for node in latest.keys() & set(nodes):
+            latest[node].has_left_corosync = True
+
+    def clear_history(self) -> None:
+        """Forget the decisions whose nodes are fully back."""
+        self._decisions = deque((each for each in self._decisions if each.is_open), maxlen=MAX_DECISIONS)
+        self._save()
 
     def close_decisions(self, node: str) -> None:
         """Record that *node* is fully back, or is no longer configured."""
@@ -165,7 +180,7 @@ class SickNodes:
     def _begin_eviction(self, finding: Finding, situation: Situation, members: Collection[Clustered]) -> str:
         """Return how the node gets back."""
         node = finding.node
-        is_repeated = any(earlier.node == node and earlier.step == Step.EVICT for earlier in self.removed())
+        is_repeated = self._has_relapsed(node)
         if node != situation.node:
             ports = {port for agent in members for port in (agent.params.number("port"), *agent.cluster_ports())}
             self._lost_nodes.expect_eviction(node, ports)
@@ -176,6 +191,16 @@ class SickNodes:
                 f"crm_standby --node {node} --delete"
             )
         return f"Pacemaker fences it. If it does not rejoin, reboot {node} and run there: systemctl start pacemaker"
+
+    def _has_relapsed(self, node: str) -> bool:
+        """Return whether *node* has not been fully back since its last eviction, or keeps falling sick."""
+        earlier = [
+            decision
+            for decision in self._decisions
+            if decision.finding.node == node and decision.finding.step == Step.EVICT and decision.has_left_corosync
+        ]
+        recent = [each for each in earlier if self._host.clock.time() - each.at < stopped_member.RELAPSE_TIME]
+        return any(decision.is_open for decision in earlier) or len(recent) + 1 >= MAX_EVICTIONS
 
     def _evict(self, node: str, *, with_standby: bool) -> None:
         """Make Corosync on *node* exit. Every sentinel of the majority does this, so a later one may find it gone."""

@@ -17,8 +17,10 @@ CONTRAST = 4.0
 """How many times worse than on the other nodes a measurement must be."""
 SLOW_ANSWER = 0.5
 """Seconds from which the answer to a probe is abnormal. A probe needs no other member and no disk."""
-SLOW_WORK = 0.7
+SLOW_WORK = 0.5
 """Seconds from which a replicated write or message counts as held up. A client's request needs several of them."""
+STALLED_DISK = 1.5
+"""The same where only the disk is slow, because a check writes to it even if the clients do not."""
 CATCH_UP_TIME = 30.0
 """Seconds after its start for which a member may be slow."""
 
@@ -117,15 +119,20 @@ def _hung_or_cut_off(situation: Situation, node: str, targets: Collection[Target
     if not failing:
         return
     is_hung = Cause.UNRESPONSIVE in failing.values()
-    # A node that has been cut off since it joined Corosync is in no other cluster, so evicting it would gain nothing.
-    has_served = node in situation.silent and bool(situation.silent[node].instances)
+    if node in situation.silent and situation.silent[node].instances:
+        does_harm = True
+    else:
+        # A node that has been cut off since it joined Corosync is in no other cluster, so an eviction gains nothing.
+        # But it may be too slow to report, or this sentinel may have restarted and have to rely on its peers' memory.
+        has_vote = any(vote.node == node for report in situation.reports.values() for vote in report.votes)
+        does_harm = has_vote or any(failing.get(service) == Cause.UNRESPONSIVE for service in held_up(situation))
     yield Suspicion(
         target=Target(node, WHOLE_NODE),
         cause=Cause.UNRESPONSIVE if is_hung else Cause.UNREACHABLE,
         evidence=f"Its sentinel is silent, and there is no {'answer from' if is_hung else 'connection to'} "
         + ", ".join(failing),
         witnesses=tuple(sorted(witnesses)),
-        harm=Harm.ALL_CLIENTS if has_served else Harm.OWN_CLIENTS,
+        harm=Harm.ALL_CLIENTS if does_harm else Harm.OWN_CLIENTS,
     )
 
 
@@ -156,17 +163,39 @@ def _harmful_member(situation: Situation, target: Target) -> Iterator[Suspicion]
     others.pop(target.node, None)
     if member is None or not is_majority(others, member.nodes):
         return
-    has_task = situation.now - member.since < CATCH_UP_TIME or bool(member.examination and member.examination.task)
+    excused = _excused_causes(situation, target, member, others.values())
     for cause, evidence in _evidence_against(situation, target, others.values()):
-        if has_task and cause in _SLOWNESS:
+        if cause in excused:
             continue
         if cause == Cause.BROKEN or _all_wait(others.values()):
             harm = Harm.ALL_CLIENTS
-        elif member.leads_data and member.wait >= SLOW_WORK:
+        elif member.leads_data and member.wait >= (STALLED_DISK if cause == Cause.DISK else SLOW_WORK):
             harm = Harm.LED_DATA
         else:
             continue
         yield Suspicion(target=target, cause=cause, evidence=evidence, witnesses=tuple(sorted(others)), harm=harm)
+
+
+def _excused_causes(situation: Situation, target: Target, member: Member, others: Collection[Member]) -> set[Cause]:
+    """Return the causes that ordinary work explains, such as a state transfer, a backup or a schema change."""
+    excused: set[Cause] = set()
+    report = situation.reports.get(target.node)
+    if _has_task(member) or situation.now - member.since < CATCH_UP_TIME:
+        excused.update(_SLOWNESS)
+    if report and any(map(_has_task, report.members().values())):
+        # The members on a node share these.
+        excused.update((Cause.CPU, Cause.DISK))
+    if any(map(_has_task, others)):
+        # That task can be why the clients wait, while a firewall refuses only new connections.
+        excused.add(Cause.UNREACHABLE)
+        if report is None:
+            # It may take part in that task, and cannot say so.
+            excused.update(_SLOWNESS)
+    return excused
+
+
+def _has_task(member: Member) -> bool:
+    return bool(member.examination and member.examination.task)
 
 
 def _evidence_against(situation: Situation, target: Target, others: Collection[Member]) -> Iterator[tuple[Cause, str]]:

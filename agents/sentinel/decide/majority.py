@@ -34,6 +34,8 @@ LINK_RETURN_AFTER = 12.0
 STOP_AFTER = {Harm.ALL_CLIENTS: 3.0, Harm.LED_DATA: 6.0}
 FLOW_CONTROL_STOP_AFTER = 20.0
 """Applies if nothing explains a member's flow control. It may only be the last to finish a large transaction."""
+CPU_STOP_AFTER = 6.0
+"""Applies if a member still answers. On hosts that are all busy, any of them can be unlucky for a few seconds."""
 EVICT_AFTER = 6.0
 """Seconds that a node gets to carry out a stop."""
 SETTLE_TIME = 15.0
@@ -71,7 +73,7 @@ class Judgement:
         started_at: When this sentinel started.
         findings: All that is withdrawn, each with the furthest step that is due.
         votes: The stops and evictions that nothing forbids.
-        dispensable: The members that do harm and could be stopped safely, even if that is not due yet.
+        dispensable: The withdrawn members that do harm and could be stopped safely, even if that is not due yet.
         voted_against: The node of the last vote, which was cast at *voted_at*.
     """
 
@@ -106,10 +108,12 @@ def judge(situation: Situation, previous: Judgement, removed: Collection[Finding
         if target in harmful:
             step = _due_step(situation, case)
             obstacle = next(_obstacles(situation, previous, case, step=step, harmful=harmful), "")
-            if not obstacle:
+            if case.is_withdrawn and not obstacle:
                 dispensable.add(target)
         if case.is_withdrawn:
             findings.append(_finding(case.suspicion, step, obstacle))
+    evicted = {finding.node: finding for finding in findings if finding.step == Step.EVICT and not finding.obstacle}
+    findings = [*evicted.values(), *(finding for finding in findings if finding.node not in evicted)]
     votes = tuple(
         finding
         for finding in findings
@@ -157,7 +161,7 @@ def _updated_cases(situation: Situation, previous: Judgement, removed: Collectio
     current: dict[Target, Suspicion] = {}
     for suspicion in sorted(evidence.suspicions(situation), key=_stop_after):
         current.setdefault(suspicion.target, suspicion)
-    stops = {Target(stop.node, stop.service) for stop in agreed(situation) if stop.step == Step.STOP}
+    stops = {target for target in current if _is_asked_to_stop(situation, target)}
     cases = {}
     for target, case in previous.cases.items():
         if target in current:
@@ -166,8 +170,21 @@ def _updated_cases(situation: Situation, previous: Judgement, removed: Collectio
             cases[target] = _weakened(case, elapsed)
     for target, suspicion in current.items():
         if target not in cases:
-            cases[target] = Case(suspicion=suspicion, seen_at=now, follows_clients=_follows(suspicion, removed))
+            cases[target] = Case(suspicion=suspicion, seen_at=now)
+        if _follows(suspicion, removed):
+            cases[target] = replace(cases[target], follows_clients=True)
     return cases
+
+
+def _is_asked_to_stop(situation: Situation, target: Target) -> bool:
+    """A vote for the eviction counts too, because the voters do not move on to it at the same moment."""
+    voters = [
+        voter
+        for voter, report in situation.reports.items()
+        for vote in report.votes
+        if voter != target.node and vote.node == target.node and vote.service in (target.service, WHOLE_NODE)
+    ]
+    return is_majority(voters, situation.nodes)
 
 
 def _strengthened(case: Case, suspicion: Suspicion, *, now: float, elapsed: float, is_asked: bool) -> Case:
@@ -195,6 +212,8 @@ def _weakened(case: Case, elapsed: float) -> Case:
 def _stop_after(suspicion: Suspicion) -> float:
     if suspicion.cause == Cause.FLOW_CONTROL:
         return FLOW_CONTROL_STOP_AFTER
+    if suspicion.cause == Cause.CPU:
+        return CPU_STOP_AFTER
     return STOP_AFTER.get(suspicion.harm, float("inf"))
 
 
@@ -240,13 +259,17 @@ def _obstacles(
     """Yield each reason for which a stop or an eviction would break an invariant."""
     target = case.suspicion.target
     others = [node for node in situation.nodes if node != target.node]
-    for report in (*situation.reports.values(), *situation.silent.values()):
+    for report in situation.reports.values():
         if report.restriction:
             yield report.restriction
+    for node, report in (*situation.reports.items(), *situation.silent.items()):
+        if report.is_older_version:
+            yield f"the sentinel on {node} has an older version"
     if step == Step.EVICT and not situation.can_fence:
         yield "fencing is disabled"
-    suspect = situation.reports.get(target.node) or situation.silent[target.node]
-    for service, member in suspect.members().items():
+    suspect = situation.reports.get(target.node) or situation.silent.get(target.node)
+    members = (suspect or situation.reports[situation.node]).members()
+    for service, member in members.items():
         is_affected = step == Step.EVICT or service == target.service
         if is_affected and not is_majority(others, member.nodes):
             yield f"{service} cannot do without {target.node}"

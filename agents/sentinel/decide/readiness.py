@@ -5,7 +5,7 @@ in that, because otherwise the cause is shared and moving its clients cannot hel
 
 Invariants:
     1. An instance withdraws itself only if its check failed both before and after one that succeeded on a peer.
-    2. An unknown verdict withdraws nothing, and ends a withdrawal.
+    2. A check that ends as unknown withdraws nothing, and ends a withdrawal. One that hangs changes nothing.
     3. No instance withdraws itself for a failure that a sick peer explains.
 
 Times are seconds on this node's monotonic clock.

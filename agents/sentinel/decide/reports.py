@@ -136,6 +136,7 @@ class NodeReport:
         starvation: How late its own work was, as the severity of a symptom. It is 0 unless it is investigating.
         restriction: Why it allows no stop and no eviction, or "".
         votes: The stops and evictions to which it agrees.
+        is_older_version: It has version 0.3, which reports no members and obeys no votes.
     """
 
     instances: Mapping[str, Report]
@@ -144,6 +145,7 @@ class NodeReport:
     starvation: float = 0.0
     restriction: str = ""
     votes: tuple[Finding, ...] = ()
+    is_older_version: bool = False
 
     def members(self) -> dict[str, Member]:
         """Return its members of clusters by the name of their agent."""

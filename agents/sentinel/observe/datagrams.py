@@ -131,7 +131,8 @@ def _decode_report(message: Mapping[str, Any], now: float) -> NodeReport:
         probes=probes,
         hears=frozenset(map(str, message.get("hears", ()))),
         starvation=float(message.get("starvation", 0)),
-        restriction=str(message.get("restriction", f"the sentinel on {message['node']} has an older version")),
+        restriction=str(message.get("restriction", "")),
+        is_older_version="votes" not in message,
         votes=tuple(map(decode_finding, message.get("votes", ()))),
     )
 

@@ -90,7 +90,7 @@ class Examiner:
         self._symptoms: dict[Cause, tuple[float, Symptom]] = {}
         self._disk: DiskProbe | None = None
         self._pids: list[int] = []
-        self._samples: deque[CpuSample] = deque(maxlen=3 * SAMPLES_PER_ROUND)
+        self._samples: deque[CpuSample] = deque(maxlen=5 * SAMPLES_PER_ROUND)
         self._delays: deque[float] = deque(maxlen=3)
         self._examined_at = NEVER
 

@@ -50,8 +50,13 @@ class Probes:
 
     def results(self, now: float) -> dict[Target, Probe]:
         """Return the results that are still current at the monotonic time *now*."""
-        requests = {target: probe for target, (until, probe) in self._requests.copy().items() if now <= until}
-        return (self._connections if now <= self._connections_until else {}) | requests
+        results = dict(self._connections) if now <= self._connections_until else {}
+        for target, (until, probe) in self._requests.copy().items():
+            # A broker gets its request on another port, so its answer does not show that clients can connect.
+            hides_failure = probe.reach == Reach.CONNECTED and results.get(target, probe).reach != Reach.CONNECTED
+            if now <= until:
+                results[target] = Probe(results[target].reach, probe.seconds) if hides_failure else probe
+        return results
 
     def test_connections(self, situation: Situation, addresses: Mapping[str, str], proxies: Collection[Daemon]) -> None:
         """Connect to the instances on the nodes in *addresses* for which *proxies* have no result, if that is due."""

@@ -116,7 +116,7 @@ class CheckedInstance:
             Verdict(UNKNOWN, "The readiness check has not returned") if is_overdue else self.tracker.verdict,
             withdrawn=self.tracker.withdrawn,
             ready_at=self.tracker.ready_at,
-            port=self.port,
+            port=self.port if self.agent.ignores_empty_connections else 0,
             writer=self.writer,
             is_steady=self.tracker.verdict.state != NOT_READY and now - self._works_since >= STEADY_AFTER,
             member=member,
@@ -164,7 +164,9 @@ class CheckedInstance:
             return False
         if unmanaged or NOT_READY in (verdict.state, self.tracker.verdict.state):
             self._works_since = ended
-        if agent.ignores_empty_connections:
+        # The DNS aliases need the port of every service. Galera runs a command for it, so it is asked only once.
+        if agent.ignores_empty_connections or not self.port:
+            agent.deadline = Deadline(self._clock, agent.readiness_timeout())
             with suppress(OcfError, OSError):
                 self.port = (agent.listens_on() or ("", 0))[1]
         if peers and not self._comparable_peers():

@@ -6,11 +6,11 @@ import pytest
 
 from quorate.agents.galera.agent import Galera
 from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Verdict
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.params import Params
-from quorate.lib.ocf.readiness import ACTION, HUNG_DISK, Unverified
+from quorate.lib.ocf.readiness import ACTION, Unverified
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.disk import DiskProblem
 from tests.support.calling import context, run_action
@@ -93,7 +93,9 @@ def test_unprivileged_account_writes_its_nodes_row_with_limited_waits(database: 
 
 def test_write_that_is_not_replicated_is_not_enough(database: Database) -> None:
     database.replicates = False
-    assert assess(database.agent)[::2] == (NOT_READY, "")
+    verdict = assess(database.agent)
+    assert verdict.state == NOT_READY
+    assert not verdict.is_broken
 
 
 @pytest.mark.parametrize(
@@ -111,7 +113,9 @@ def test_failed_write_is_not_ready_but_restarts_nothing(
 ) -> None:
     setattr(database, step, answer)
     verdict = assess(database.agent)
-    assert (verdict.state, verdict.fault, reason in verdict.reason) == (NOT_READY, "", True)
+    assert verdict.state == NOT_READY
+    assert not verdict.is_broken
+    assert reason in verdict.reason
     assert (database.monitor(0)[0], database.monitor(10)[0]) == (SUCCESS, DEGRADED)
 
 
@@ -155,12 +159,12 @@ def test_galera_stays_diverged_if_only_the_readiness_check_saw_replication_off(g
 
 
 def test_galera_blames_its_disk_only_after_a_timeout(galera: Database, disk_problems: list[DiskProblem]) -> None:
-    disk_problems.append(DiskProblem("hung", hung=True))
+    disk_problems.append(DiskProblem("hung"))
     assert assess(galera.agent).state == READY
     galera.write = None
-    assert assess(galera.agent) == (NOT_READY, "hung", HUNG_DISK)
+    assert assess(galera.agent) == Verdict(NOT_READY, "hung")
     galera.server.answer = lambda user, statement: None
-    assert assess(galera.agent).fault == HUNG_DISK
+    assert assess(galera.agent) == Verdict(NOT_READY, "hung")
     disk_problems.clear()
     assert "did not answer" in assess(galera.agent).reason
 

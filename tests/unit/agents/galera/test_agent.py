@@ -501,25 +501,25 @@ def test_crashed_server_rejoins_only_after_the_suspect_timeout(cluster: FakeClus
     node.host.serve(("10.0.0.2", 4567))
     joined: list[float] = []
     node.host.on_spawn = lambda process: (joined.append(cluster.clock.now), node.set_status())
-    assert node.act("start") == (SUCCESS, "")
+    assert node.act("start", suspect_timeout="2s") == (SUCCESS, "")
     node.host.files.put("/var/lib/mysql/gvwstate.dat", gvwstate(A))
     assert node.act("stop") == (SUCCESS, "")
     stopped = cluster.clock.now
     cluster.clock.sleep(2)
     # A second stop, as after a failed start, must not restart the timer.
     assert node.act("stop") == (SUCCESS, "")
-    assert node.act("start") == (SUCCESS, "")
+    assert node.act("start", suspect_timeout="2s") == (SUCCESS, "")
     assert 3.5 <= joined[1] - stopped < 4.5
     # There is no wait after a clean shutdown, or after a crash that predates a reboot.
     node.host.files.remove("/var/lib/mysql/gvwstate.dat")
     node.act("stop")
     stopped = cluster.clock.now
-    assert node.act("start") == (SUCCESS, "")
+    assert node.act("start", suspect_timeout="2s") == (SUCCESS, "")
     assert joined[2] - stopped < 1
     node.act("stop")
     node.host.files.put("/run/quorate/galera.crashed", "5000000.000\n")
     stopped = cluster.clock.now
-    assert node.act("start") == (SUCCESS, "")
+    assert node.act("start", suspect_timeout="2s") == (SUCCESS, "")
     assert joined[3] - stopped < 1
 
 
@@ -582,7 +582,7 @@ def test_rejoin_waits_for_a_peer_that_has_not_confirmed_the_eviction(cluster: Fa
     node = killed(cluster)
     stopped(member(cluster, "n2", ALIVE, THIRD), "n1")
     before = cluster.clock.now
-    assert node.act("start") == (SUCCESS, "")
+    assert node.act("start", suspect_timeout="2s") == (SUCCESS, "")
     assert 3 < cluster.clock.now - before < 5
 
 
@@ -628,14 +628,14 @@ def test_eviction_is_not_confirmed_while_the_member_stays_in_the_view(
     assert ("quorate-galera-evicted", "n2") not in cluster.views["n2"]
 
 
-def test_suspect_timeout_zero_uses_the_galera_default(cluster: FakeCluster) -> None:
+def test_suspect_timeout_is_left_to_galera_by_default(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
     cluster.write("n2", "quorate-galera", f"run:{U}")
     node.host.serve(("10.0.0.2", 4567))
     node.host.files.put("/run/quorate/galera.crashed", f"{cluster.clock.monotonic():.3f}\n")
     before = cluster.clock.now
-    assert node.act("start", suspect_timeout="0") == (SUCCESS, "")
+    assert node.act("start") == (SUCCESS, "")
     assert 6.5 <= cluster.clock.now - before < 7.5
     assert "wsrep_provider_options" not in node.sent_sql()
 
@@ -644,9 +644,9 @@ def test_probe_does_not_configure_an_unmanaged_galera_server(cluster: FakeCluste
     node = GaleraNode(cluster)
     node.grastate(12, 0)
     others_wait_at(cluster, 11)
-    assert node.act("start", suspect_timeout="0") == (SUCCESS, "")
+    assert node.act("start") == (SUCCESS, "")
     node.host.attributes.unmanaged = "galera is not managed"
-    assert node.act("monitor", probe=True) == (SUCCESS, "")
+    assert node.act("monitor", probe=True, suspect_timeout="2s") == (SUCCESS, "")
     assert "SET GLOBAL" not in node.sent_sql()
 
 
@@ -654,7 +654,7 @@ def test_suspect_timeout_is_applied_on_start_and_reload(cluster: FakeCluster) ->
     node = GaleraNode(cluster)
     node.grastate(12, 0)
     others_wait_at(cluster, 11)
-    assert node.act("start") == (SUCCESS, "")
+    assert node.act("start", suspect_timeout="2s") == (SUCCESS, "")
     expected = (
         "SET GLOBAL wsrep_provider_options="
         "'evs.keepalive_period=PT{0}S;evs.join_retrans_period=PT{0}S;evs.suspect_timeout=PT{1}S'"
@@ -700,7 +700,7 @@ def test_suspect_timeout_falls_back_to_separate_variables(cluster: FakeCluster) 
         return refusing()
 
     node.host.sockets[socket_path] = refuse_once
-    assert node.act("reload-agent") == (SUCCESS, "")
+    assert node.act("reload-agent", suspect_timeout="2s") == (SUCCESS, "")
     expected = (
         "SET GLOBAL wsrep_provider_evs_keepalive_period=0.400, GLOBAL wsrep_provider_evs_join_retrans_period=0.400, "
         "GLOBAL wsrep_provider_evs_suspect_timeout=2.000"

@@ -11,11 +11,13 @@ from quorate.agents.ndb.client import ManagementClient
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
 from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.sentinel.decide.readiness import READY, UNKNOWN
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Verdict
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.params import Params
-from quorate.lib.ocf.readiness import ACTION, HUNG_DISK
+from quorate.lib.ocf.readiness import ACTION
+from quorate.lib.ocf.symptoms import Examination
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, OcfError, Rc
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.disk import DiskProblem
@@ -404,12 +406,28 @@ def test_only_the_sentinel_checks_the_disk_of_a_data_node(site: Site, disk_probl
         context(running_node(site), ACTION, instance="ndb-data", node="n1"), Params(NdbData.parameters, PEERS)
     )
     assert assess(agent).state == READY
-    disk_problems.append(DiskProblem("hung", hung=True))
-    assert assess(agent).fault == HUNG_DISK
+    disk_problems.append(DiskProblem("hung"))
+    assert assess(agent) == Verdict(NOT_READY, "hung")
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     disk_problems.clear()
     agent.management_client = lambda: ManagementClient(agent.host, [], "")
     assert assess(agent).state == UNKNOWN
+
+
+def test_only_a_started_data_node_is_current(site: Site) -> None:
+    clock = running_node(site).clock
+    agent = site.data_node()
+    assert agent.examine(Deadline(clock, 1)) == Examination(is_current=True)
+    site.states[11] = "STARTING"
+    assert agent.examine(Deadline(clock, 1)) == Examination(is_current=False, task="copies the data from its peers")
+    site.states[11] = "NO_CONTACT"
+    with pytest.raises(HealthCheckError, match="not connected"):
+        agent.examine(Deadline(clock, 1))
+
+
+@pytest.mark.parametrize(("replicas", "nodes"), [("3", NAMES), ("1", ())])
+def test_data_nodes_replace_each_other_only_with_replicas(site: Site, replicas: str, nodes: tuple[str, ...]) -> None:
+    assert site.data_node(peers=PEERS | {"replicas": replicas}).replica_nodes() == nodes
 
 
 def test_no_rolling_restart_without_attrd(site: Site) -> None:

@@ -113,3 +113,29 @@ def test_only_the_sentinels_withdrawal_removes_an_address_that_accepts_connectio
     assert monitor(reply) == (SUCCESS if published else DEGRADED, published)
     assert b"port 5000\n" in [each.sent for each in host.opened]
     assert monitor(b"ok\n") == (SUCCESS, True)
+
+
+@pytest.mark.parametrize(
+    ("reply", "remaining"),
+    [
+        (b"nodes n3\n", {"192.0.2.1", "192.0.2.2"}),
+        (b"nodes\n", {"192.0.2.1", "192.0.2.2", "192.0.2.3"}),
+        (b"error: n3\n", {"192.0.2.1", "192.0.2.2", "192.0.2.3"}),
+    ],
+)
+def test_peer_that_still_publishes_its_address_is_removed_only_if_the_sentinel_has_withdrawn_it(
+    monkeypatch: pytest.MonkeyPatch, reply: bytes, remaining: set[str]
+) -> None:
+    host = FakeHost("n1", FakeCluster(("n1", "n2", "n3")))
+    records = {"192.0.2.2": 5, "192.0.2.3": 5}
+    given = GIVEN | {"addresses": "n1=192.0.2.1 n2=192.0.2.2 n3=192.0.2.3", "service_port": "5000", "ttl": "5"}
+    serve_records(monkeypatch, records)
+    host.cluster.write("n2", "quorate-r1", "192.0.2.2")
+    host.cluster.write("n3", "quorate-r1", "192.0.2.3")
+    host.serve(("192.0.2.1", 5000))
+    assert run_action(DnsAlias, host, "start", given)[0] == SUCCESS
+    assert run_action(DnsAlias, host, "monitor", given, recurring=True)[0] == SUCCESS
+    host.serve("/run/quorate/sentinel.sock", reply)
+    assert run_action(DnsAlias, host, "monitor", given, recurring=True)[0] == SUCCESS
+    assert set(records) == remaining
+    assert b"withdrawn 5000\n" in [each.sent for each in host.opened]

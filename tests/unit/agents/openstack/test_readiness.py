@@ -12,7 +12,7 @@ from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.openstack.service_token import RENEW_AFTER, RETRY_AFTER_ERROR, RETRY_AFTER_REFUSAL, ServiceToken
-from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION
@@ -90,7 +90,9 @@ def test_token_is_exchanged_every_minute_and_replaced_before_it_expires(nova: No
 )
 def test_answer_to_a_valid_token(nova: Nova, answer: bytes, state: str) -> None:
     nova.authenticated = answer
-    assert assess(nova.checked)[::2] == (state, "")
+    verdict = assess(nova.checked)
+    assert verdict.state == state
+    assert not verdict.is_broken
 
 
 def test_keystone_validates_the_token_of_another_check_and_needs_its_keys(nova: Nova) -> None:

@@ -7,7 +7,7 @@ import pytest
 from quorate.admin.node.status.observe import _check_instance
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.openstack.keystone import Keystone
-from quorate.agents.sentinel.decide.readiness import NOT_READY, UNKNOWN
+from quorate.agents.sentinel.decide.reports import NOT_READY, UNKNOWN
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS

@@ -8,7 +8,7 @@ from pika import spec
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks.amqp_check import QUEUE_LIFETIME, STUCK_TIME
 from quorate.agents.rabbitmq.stop import critical_queues
-from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION, Unverified
@@ -99,12 +99,11 @@ def test_only_a_timeout_keeps_the_connection(site: Site, reply: list[object], co
     assert len(site.broker.connections) == connections_used
 
 
-@pytest.mark.parametrize("hung", [True, False])
 @pytest.mark.parametrize("credentials_file", [LOGIN, ""])
 def test_disk_is_checked_even_without_an_account(
-    site: Site, disk_problems: list[DiskProblem], hung: bool, credentials_file: str
+    site: Site, disk_problems: list[DiskProblem], credentials_file: str
 ) -> None:
-    disk_problems.append(DiskProblem("late", hung=hung))
+    disk_problems.append(DiskProblem("late"))
     verdict = assess(site.agent(credentials_file=credentials_file))
     assert verdict.state == NOT_READY
     assert verdict.reason == "late"
@@ -131,7 +130,7 @@ def test_unmanaged_broker_gets_no_message_and_its_alarm_is_still_reported(site: 
 
 def test_a_monitor_leaves_the_disk_to_the_sentinel(site: Site, disk_problems: list[DiskProblem]) -> None:
     """It could not exit during a stall of shared storage, so every broker would fail at once."""
-    disk_problems.append(DiskProblem("late", hung=True))
+    disk_problems.append(DiskProblem("late"))
     assert "late" not in assess(site.agent("monitor")).reason
 
 

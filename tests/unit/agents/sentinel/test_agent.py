@@ -54,6 +54,12 @@ def test_isolated_ports_are_passed_with_peers(host: FakeHost, ports: str, expect
     assert host.spawned[0][6:] == ["--readiness", "5404", *expected]
 
 
+@pytest.mark.parametrize(("mode", "reports_only"), [("act", False), ("report", True)])
+def test_sick_nodes_is_passed_to_the_daemon(host: FakeHost, mode: str, reports_only: bool) -> None:
+    started(host, sick_nodes=mode)
+    assert ("--report-only" in host.spawned[0]) == reports_only
+
+
 def test_reload_hands_the_peers_to_the_running_daemon(host: FakeHost) -> None:
     process = started(host, peers="n1=10.0.0.1")
     host.serve(SOCKET, b"ok\n", closes=True)

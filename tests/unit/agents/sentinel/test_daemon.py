@@ -15,7 +15,8 @@ from pathlib import Path
 import pytest
 
 from quorate.agents.sentinel.act.health_lease import LEASE_DURATION
-from quorate.agents.sentinel.daemon import USAGE, main, parse_options
+from quorate.agents.sentinel.daemon import USAGE, main
+from quorate.agents.sentinel.options import Options, parse_options
 from quorate.lib.ocf.agent import Agent
 from tests.support.sentinel_node import STARTED, Node, operation, until
 
@@ -98,7 +99,7 @@ def test_process_exit_is_reported_once(node: Node) -> None:
     assert status["node"] == "n1"
     assert status["reports"][0]["outcome"] == "reported"
     assert_no_new_reports(node, 1.5)
-    assert node.cib_queries() == 1
+    assert node.cib_queries() == 2, "one for the settings, and one for the report"
 
 
 def test_planned_stop_is_not_reported(node: Node) -> None:
@@ -112,7 +113,8 @@ def test_planned_stop_is_not_reported(node: Node) -> None:
         child.wait()
     assert_no_new_reports(node, 0.5)
     assert node.reported() == []
-    assert node.cib_queries() == 0
+    until(node.cib_queries)
+    assert node.cib_queries() == 1, "only the one for the settings"
     assert node.status()["watched"] == []
 
 
@@ -134,7 +136,7 @@ def test_reused_pid_counts_as_an_exit(node: Node) -> None:
     foreign = node.child()
     node.register("a", foreign.pid, notify=False, start=node.key("a", foreign.pid)[2] - 1)
     node.start()
-    until(node.cib_queries)
+    until(lambda: node.cib_queries() >= 2)
     # The resource is stopped according to the CIB, so neither exit is reported.
     foreign.kill()
     assert_no_new_reports(node, 0.5)
@@ -341,7 +343,7 @@ def test_report_for_an_inactive_resource_is_not_retried(node: Node) -> None:
     child.kill()
     until(lambda: node.state("a") == "suppressed")
     time.sleep(2.8)
-    assert node.cib_queries() == 1
+    assert node.cib_queries() == 2, "one for the settings, and one for the report"
     assert node.reported() == []
 
 
@@ -406,7 +408,7 @@ def test_simultaneous_exits_are_batched(node: Node) -> None:
         child.kill()
     until(lambda: len(node.reported()) == 6)
     assert sorted(node.reported()) == [f"--fail -r {name} -N n1" for name in names]
-    assert node.cib_queries() < 6
+    assert node.cib_queries() < 1 + len(names)
 
 
 # --- invalid and missing records
@@ -596,7 +598,7 @@ def test_metrics_port_in_use_is_not_fatal(node: Node) -> None:
         taken.listen()
         node.start("--metrics", str(taken.getsockname()[1]))
         assert node.request("ping") == "pong\n"
-    assert node.logged("Metrics disabled")
+    until(lambda: node.logged("Metrics disabled"))
 
 
 def test_a_second_daemon_leaves_the_first_alone(node: Node) -> None:
@@ -639,9 +641,6 @@ def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> N
 @pytest.mark.parametrize(
     "argv",
     [
-        [],
-        ["help"],
-        ["status", "--xml"],
         ["daemon", "--watch"],
         ["daemon", "--watch", "a=relative"],
         ["daemon", "--watch", "/x=/y"],
@@ -654,6 +653,14 @@ def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> N
         ["daemon", "now"],
     ],
 )
+def test_invalid_option_is_named(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit) as raised:
+        main(argv, fail_on_load, "1", run_dir="/nonexistent")
+    assert raised.value.code == 2
+    assert argv[1] in capsys.readouterr().err.splitlines()[-1]
+
+
+@pytest.mark.parametrize("argv", [[], ["help"], ["status", "--xml"]])
 def test_invalid_arguments_print_usage(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     assert main(argv, fail_on_load, "1", run_dir="/nonexistent") == 2
     assert capsys.readouterr().err == USAGE
@@ -661,12 +668,12 @@ def test_invalid_arguments_print_usage(argv: list[str], capsys: pytest.CaptureFi
 
 def test_the_options_are_read() -> None:
     options = ["--watch", "a=/run/a.pid", "--metrics", "9000", "--peer", "n2=10.0.0.2", "--watch", "b=/run/b=.pid"]
-    assert parse_options([*options, "--isolated", "25672,4567", "--instance", "s", "--readiness", "5404"]) == {
-        "pid_files": {"a": "/run/a.pid", "b": "/run/b=.pid"},
-        "metrics_port": 9000,
-        "readiness_port": 5404,
-        "metrics_address": "127.0.0.1",
-        "peers": {"n2": "10.0.0.2"},
-        "isolated_ports": "25672,4567",
-        "instance": "s",
-    }
+    assert parse_options([*options, "--isolated", "25672,4567", "--instance", "s", "--readiness", "5404"]) == Options(
+        pid_files={"a": "/run/a.pid", "b": "/run/b=.pid"},
+        metrics_port=9000,
+        readiness_port=5404,
+        metrics_address="127.0.0.1",
+        peers={"n2": "10.0.0.2"},
+        isolated_ports="25672,4567",
+        instance="s",
+    )

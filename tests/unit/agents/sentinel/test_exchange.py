@@ -3,30 +3,45 @@
 from __future__ import annotations
 
 import hmac
+import json
 import select
+import socket
 from collections.abc import Iterator
 
 import pytest
 
-from quorate.agents.sentinel.decide.readiness import NOT_READY, READY, UNKNOWN, Report, Verdict
+from quorate.agents.sentinel.decide.reports import (
+    NOT_READY,
+    READY,
+    UNKNOWN,
+    Finding,
+    Member,
+    NodeReport,
+    Path,
+    Probe,
+    Reach,
+    Report,
+    Step,
+    Target,
+    Verdict,
+)
+from quorate.agents.sentinel.observe.datagrams import MAX_REASON, Datagram, Stamp, decode, encode
 from quorate.agents.sentinel.observe.exchange import (
     COROSYNC_CONF,
     COROSYNC_KEY,
     LIFETIME,
     MAX_BATCH,
     MAX_CLOCK_OFFSET,
-    MAX_REASON,
     Exchange,
-    decode,
-    encode,
     read_key,
 )
+from quorate.lib.ocf.symptoms import Cause, Examination, Symptom
 from tests.support.fake_host import FakeClock, FakeHost
 
 KEY = b"corosync"
 PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
-GOOD = {"db": Report("galera", Verdict(READY), ready_at=999.0)}
-BAD = {"db": Report("galera", Verdict(NOT_READY, "hung", "disk"), withdrawn=True)}
+GOOD = NodeReport(instances={"db": Report("galera", Verdict(READY), ready_at=999.0)})
+BAD = NodeReport(instances={"db": Report("galera", Verdict(NOT_READY, "hung", is_broken=True), withdrawn=True)})
 
 
 class Pair:
@@ -37,11 +52,42 @@ class Pair:
         self.n1 = Exchange(self.clock, KEY, "n1", PEERS, 0)
         self.address = self.n1.socket.getsockname()
         self.n2 = Exchange(self.clock, KEY, "n2", {"unreachable": "::1", **PEERS}, self.address[1])
+        # It must know the port in order to send.
+        self.restart_n1()
+        self.greet()
 
-    def datagram(self, reports: dict[str, Report], *, key: bytes = KEY, node: str = "n2", offset: float = 0) -> bytes:
-        return encode(key, node, reports, self.clock.monotonic(), self.clock.time() + offset)
+    def restart_n1(self) -> None:
+        self.n1.socket.close()
+        self.n1 = Exchange(self.clock, KEY, "n1", PEERS, self.address[1])
 
-    def deliver(self, *datagrams: bytes) -> dict[str, dict[str, Report]]:
+    def greet(self) -> Datagram:
+        """Send a datagram from n1 to n2, and keep its stamp as the echo."""
+        self.n1.send(GOOD)
+        assert select.select([self.n2.socket], [], [], 60)[0]
+        sent = decode(KEY, self.n2.socket.recv(65535, socket.MSG_PEEK), 0)
+        self.n2.receive()
+        assert sent.stamp
+        self.echo = sent.stamp
+        return sent
+
+    def datagram(self, report: NodeReport, *, key: bytes = KEY, node: str = "n2", offset: float = 0) -> bytes:
+        now = self.clock.monotonic()
+        datagram = Datagram(
+            node=node,
+            unix_time=self.clock.time() + offset,
+            stamp=Stamp("run", now),
+            echoes={"n1": self.echo},
+            report=report,
+        )
+        return encode(key, datagram, now)
+
+    def datagram_of_0_3(self, *, offset: float = 0) -> bytes:
+        instances = {"db": ["galera", NOT_READY, "hung", "disk", True, None, 0, ""]}
+        return signed(
+            json.dumps({"node": "n2", "time": self.clock.time() + offset, "instances": instances, "reaches": []})
+        )
+
+    def deliver(self, *datagrams: bytes) -> dict[str, NodeReport]:
         for datagram in datagrams:
             self.n2.socket.sendto(datagram, self.address)
         assert select.select([self.n1.socket], [], [], 60)[0]
@@ -52,8 +98,9 @@ class Pair:
 @pytest.fixture
 def pair() -> Iterator[Pair]:
     created = Pair()
-    with created.n1.socket, created.n2.socket:
-        yield created
+    yield created
+    created.n1.socket.close()
+    created.n2.socket.close()
 
 
 def signed(body: str) -> bytes:
@@ -69,13 +116,30 @@ def test_reports_arrive_despite_an_unreachable_peer_and_expire(pair: Pair) -> No
     assert pair.n1.reports() == {}
 
 
-def test_time_of_a_success_is_converted_to_the_receivers_clock() -> None:
-    assert decode(KEY, encode(KEY, "n2", GOOD, 1000.0, 5.0), 70.0)[2]["db"].ready_at == 69.0
+def test_time_of_a_success_is_converted_to_the_receivers_clock(pair: Pair) -> None:
+    report = NodeReport(instances={"db": Report("galera", ready_at=pair.clock.monotonic() - 1)})
+    assert decode(KEY, pair.datagram(report), 70.0).report.instances["db"].ready_at == 69.0
 
 
-def test_long_reason_is_shortened() -> None:
-    datagram = encode(KEY, "n2", {"db": Report("galera", Verdict(NOT_READY, "x" * 99999))}, 0, 0)
-    assert decode(KEY, datagram, 0)[2]["db"].verdict.reason == "x" * MAX_REASON
+def test_long_reason_is_shortened(pair: Pair) -> None:
+    datagram = pair.datagram(NodeReport(instances={"db": Report("galera", Verdict(NOT_READY, "x" * 99999))}))
+    assert decode(KEY, datagram, 0).report.instances["db"].verdict.reason == "x" * MAX_REASON
+
+
+def test_evidence_and_votes_arrive_unchanged(pair: Pair) -> None:
+    examination = Examination(is_current=True, symptoms=(Symptom(Cause.DISK, "slow", 2.5),), task="is a donor")
+    member = Member(nodes=("n1", "n2"), since=900.0, wait=1.5, leads_data=True, examination=examination)
+    vote = Finding(node="n3", service="galera", step=Step.STOP, cause=Cause.CPU, evidence="slow", witnesses=("n1",))
+    report = NodeReport(
+        instances={"db": Report("galera", port=3306, writer="n1", is_steady=True, member=member)},
+        probes={Target("n3", "galera", Path.CLUSTER): Probe(Reach.CONNECTED, 0.9)},
+        hears=frozenset({"n1"}),
+        starvation=0.5,
+        restriction="maintenance",
+        votes=(vote,),
+    )
+    pair.n2.send(report)
+    assert pair.deliver() == {"n2": report}
 
 
 def test_forged_foreign_and_old_datagrams_are_ignored(pair: Pair) -> None:
@@ -85,8 +149,8 @@ def test_forged_foreign_and_old_datagrams_are_ignored(pair: Pair) -> None:
         pair.datagram(BAD)[32:],
         pair.datagram(BAD, node="n1"),
         pair.datagram(BAD, node="stranger"),
-        pair.datagram(BAD, offset=-MAX_CLOCK_OFFSET),
-        pair.datagram(BAD, offset=MAX_CLOCK_OFFSET),
+        pair.datagram_of_0_3(offset=-MAX_CLOCK_OFFSET),
+        pair.datagram_of_0_3(offset=MAX_CLOCK_OFFSET),
         b"",
     ):
         assert pair.deliver(datagram) == {}
@@ -103,10 +167,44 @@ def test_replay_neither_replaces_nor_prolongs_a_report(pair: Pair) -> None:
     assert pair.n1.reports() == {}
 
 
-def test_peer_whose_clock_was_set_back_is_heard_again(pair: Pair) -> None:
+@pytest.mark.parametrize("offset", [-86400, 86400])
+def test_peer_with_a_wrong_clock_is_heard_without_a_gap(pair: Pair, offset: float) -> None:
     pair.deliver(pair.datagram(GOOD))
+    pair.clock.sleep(1)
+    assert pair.deliver(pair.datagram(BAD, offset=offset)) == {"n2": BAD}
+
+
+def test_late_datagram_is_ignored(pair: Pair) -> None:
+    late = pair.datagram(BAD)
     pair.clock.sleep(LIFETIME + 1)
-    assert pair.deliver(pair.datagram(BAD, offset=-60)) == {"n2": BAD}
+    assert pair.deliver(late) == {}
+    pair.greet()
+    assert pair.deliver(pair.datagram(BAD)) == {"n2": BAD}
+
+
+def test_datagram_for_an_earlier_sentinel_is_ignored(pair: Pair) -> None:
+    pair.restart_n1()
+    assert pair.deliver(pair.datagram(BAD)) == {}
+
+
+def test_replay_does_not_spoil_the_echo(pair: Pair) -> None:
+    old = pair.datagram(BAD)
+    pair.clock.sleep(1)
+    pair.deliver(pair.datagram(GOOD))
+    pair.deliver(old)
+    assert pair.greet().echoes["n2"].time == pair.clock.monotonic()
+
+
+def test_version_0_3_is_heard_and_forbids_stops(pair: Pair) -> None:
+    report = pair.deliver(pair.datagram_of_0_3())["n2"]
+    assert report.instances == BAD.instances
+    assert report.is_older_version
+
+
+def test_version_0_3_whose_clock_was_set_back_is_heard_again(pair: Pair) -> None:
+    pair.deliver(pair.datagram_of_0_3())
+    pair.clock.sleep(LIFETIME + 1)
+    assert "n2" in pair.deliver(pair.datagram_of_0_3(offset=-60))
 
 
 @pytest.mark.parametrize(
@@ -133,7 +231,7 @@ def test_malformed_datagram_does_not_stop_the_sentinel(pair: Pair, body: str) ->
 
 def test_later_version_may_add_fields_and_states() -> None:
     body = '{"node": "n2", "time": 0, "new": 1, "instances": {"db": ["galera", "new", "", "", false, null, 0, 7]}}'
-    assert decode(KEY, signed(body), 0)[2] == {"db": Report("galera", Verdict(UNKNOWN), writer=None)}
+    assert decode(KEY, signed(body), 0).report.instances == {"db": Report("galera", Verdict(UNKNOWN), writer=None)}
 
 
 def test_flood_is_read_in_batches(pair: Pair) -> None:

@@ -1,4 +1,4 @@
-"""The rules for withdrawing and restarting an instance, on three simulated nodes whose checks run independently."""
+"""The rules for withdrawing an instance, on three simulated nodes whose checks run independently."""
 
 from __future__ import annotations
 
@@ -10,27 +10,20 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
-from quorate.agents.sentinel.decide.readiness import (
-    MAX_RETURN_AFTER,
-    NOT_READY,
-    READY,
-    UNKNOWN,
-    Report,
-    Tracker,
-    Verdict,
-    outage,
-)
+from quorate.agents.sentinel.decide.readiness import MAX_RETURN_AFTER, Tracker, outage
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Report, Verdict
 
 # The simulation counts in tenths of a second.
-INTERVAL, PAUSE, TIMEOUT, HUNG_AFTER = 10, 2, 20, 30
-# Long enough for any withdrawal, restart or return.
+INTERVAL, PAUSE, TIMEOUT = 10, 2, 20
+# Long enough for any withdrawal or return.
 SETTLED = 100
-# A check fails at once for an "error". It waits for a "lock" or a "disk", and in time names the disk as a fault.
-CAUSES = st.sampled_from(["error", "lock", "disk"])
+# A check fails at once for an "error". It waits for a "lock".
+CAUSES = st.sampled_from(["error", "lock"])
 NODES = st.integers(0, 2)
 SPANS = st.integers(1, 5) | st.integers(1, 70)
 
-GOOD, BAD, HUNG = Verdict(READY), Verdict(NOT_READY, "timed out"), Verdict(NOT_READY, "hung", "disk")
+GOOD = Verdict(READY)
+BAD = Verdict(NOT_READY, "timed out")
 
 
 @dataclass
@@ -45,12 +38,11 @@ class Check:
 
 @dataclass
 class Node:
-    tracker: Tracker = field(default_factory=lambda: Tracker("galera"))
+    tracker: Tracker = field(default_factory=Tracker)
     fault: str = ""
     unverified: bool = False
     next_check: int = 0
     running: Check | None = None
-    writing_since: int | None = None
     checks: list[Check] = field(default_factory=list)
     # The latest checks, if they all failed.
     failures: list[Check] = field(default_factory=list)
@@ -65,7 +57,6 @@ class ThreeNodes(RuleBasedStateMachine):
         self.now = 0
         self.nodes = [Node(), Node(), Node()]
         self.shared, self.shared_faults = "", 0
-        self.had_local_trouble = False
 
     @initialize(phases=st.tuples(*[st.integers(0, INTERVAL)] * 3))
     def begin(self, phases: tuple[int, ...]) -> None:
@@ -82,13 +73,12 @@ class ThreeNodes(RuleBasedStateMachine):
 
     @rule(index=NODES, cause=CAUSES | st.just(""), afterwards=SPANS)
     def local_fault(self, index: int, cause: str, afterwards: int) -> None:
-        self.nodes[index].fault, self.had_local_trouble = cause, True
+        self.nodes[index].fault = cause
         self.wait(afterwards)
 
     @rule(index=NODES, afterwards=SPANS)
     def lose_or_regain_the_account(self, index: int, afterwards: int) -> None:
         self.nodes[index].unverified ^= True
-        self.had_local_trouble = True
         self.wait(afterwards)
 
     @rule(index=NODES)
@@ -102,7 +92,7 @@ class ThreeNodes(RuleBasedStateMachine):
         self.wait(0 if self.is_first_fault() else int(10 * MAX_RETURN_AFTER))
         for node in self.nodes:
             fault = "" if node.unverified else node.fault
-            assert (node.tracker.report.withdrawn, node.tracker.needs_restart) == (bool(fault), fault == "disk")
+            assert node.tracker.withdrawn == bool(fault)
 
     def is_first_fault(self) -> bool:
         """Return whether neither a relapse nor a shared stall can have delayed anything."""
@@ -113,39 +103,35 @@ class ThreeNodes(RuleBasedStateMachine):
             self.now += 1
             for node in self.nodes:
                 self.step(node)
-                assert self.had_local_trouble or not node.tracker.needs_restart, "restarted for a shared fault"
 
     def step(self, node: Node) -> None:
         cause, check = node.fault or self.shared, node.running
-        if cause != "disk":
-            node.writing_since = None
         if check is None:
             if self.now >= node.next_check:
                 node.running = Check(self.now, self.reports_for(node))
             return
-        if cause == "disk" and node.writing_since is None:
-            node.writing_since = self.now
         if node.unverified:
             check.verdict = Verdict(UNKNOWN)
-        elif cause in ("lock", "disk") and self.now < check.started + TIMEOUT:
+        elif cause == "lock" and self.now < check.started + TIMEOUT:
             return
         elif cause:
-            hung = node.writing_since is not None and self.now - node.writing_since >= HUNG_AFTER
-            check.verdict, check.cause = HUNG if hung else BAD, 0 if node.fault else self.shared_faults
+            check.verdict = BAD
+            check.cause = 0 if node.fault else self.shared_faults
         self.finish(node, check)
 
     def reports_for(self, node: Node) -> list[Report]:
-        return [peer.tracker.report for peer in self.nodes if peer is not node]
+        trackers = [peer.tracker for peer in self.nodes if peer is not node]
+        return [Report("galera", each.verdict, withdrawn=each.withdrawn, ready_at=each.ready_at) for each in trackers]
 
     def finish(self, node: Node, check: Check) -> None:
         check.ended, node.running = self.now, None
         node.next_check = max(check.started + INTERVAL, self.now + PAUSE)
         node.checks.append(check)
         node.failures = [*node.failures, check] if check.verdict.state == NOT_READY else []
-        was_withdrawn, peers = node.tracker.report.withdrawn, self.reports_for(node)
-        node.tracker.record(check.verdict, check.started / 10, check.ended / 10, check.peers, peers)
+        was_withdrawn = node.tracker.withdrawn
+        node.tracker.record(check.verdict, started=check.started / 10, ended=check.ended / 10, peers=check.peers)
 
-        if node.tracker.report.withdrawn and not was_withdrawn:
+        if node.tracker.withdrawn and not was_withdrawn:
             first, last = node.failures[0], node.failures[-1]
             self.withdrawals += 1
             successes = [each for peer in self.nodes for each in peer.checks if each.verdict == GOOD]
@@ -153,37 +139,32 @@ class ThreeNodes(RuleBasedStateMachine):
             causes = {each.cause for each in node.failures}
             assert 0 in causes or len(causes) > 1, "withdrawn for one shared fault"
         if check.verdict.state == UNKNOWN:
-            assert not node.tracker.report.withdrawn
-        if node.tracker.needs_restart:
-            assert [each.verdict for each in node.checks[-2:]] == [HUNG, HUNG]
-            assert not any(peer.verdict.fault for peer in peers)
-            assert any(peer.verdict.state != UNKNOWN for peer in peers)
+            assert not node.tracker.withdrawn
 
 
 TestThreeNodes = ThreeNodes.TestCase
 TestThreeNodes.settings = settings(max_examples=60, stateful_step_count=15)
 
 
-@pytest.mark.parametrize("cause", ["error", "lock", "disk"])
+@pytest.mark.parametrize("cause", ["error", "lock"])
 @pytest.mark.parametrize("phases", [(0, 0, 0), (0, 3, 6), (9, 1, 1)])
-def test_shared_fault_of_any_length_moves_and_restarts_nothing(cause: str, phases: tuple[int, ...]) -> None:
-    """Regression: peers that recovered from a shared hung disk a moment earlier got the third instance killed."""
+def test_shared_fault_of_any_length_moves_nothing(cause: str, phases: tuple[int, ...]) -> None:
     for length in range(1, 100):
         cluster = ThreeNodes()
         cluster.begin(phases)
         cluster.shared_fault(cause, length, 2 * INTERVAL)
-        assert [node.tracker.report.withdrawn for node in cluster.nodes] == [False] * 3
+        assert [node.tracker.withdrawn for node in cluster.nodes] == [False] * 3
 
 
 def run(tracker: Tracker, verdict: Verdict, at: float) -> bool:
     """Record a check next to a peer that has just succeeded, and return whether the instance is withdrawn."""
     peers = [Report("galera", GOOD, ready_at=at - 0.01)]
-    tracker.record(verdict, at, at, peers, peers)
-    return tracker.report.withdrawn
+    tracker.record(verdict, started=at, ended=at, peers=peers)
+    return tracker.withdrawn
 
 
 def test_withdrawal_needs_a_second_of_failures_and_the_return_five_of_successes() -> None:
-    tracker = Tracker("galera")
+    tracker = Tracker()
     assert [run(tracker, BAD, at) for at in (0, 0.5, 1)] == [False, False, True]
     assert all([run(tracker, GOOD, 2), run(tracker, GOOD, 6), run(tracker, BAD, 6.5)])
     assert [run(tracker, GOOD, at) for at in (7, 11.5, 12)] == [True, True, False]
@@ -191,9 +172,9 @@ def test_withdrawal_needs_a_second_of_failures_and_the_return_five_of_successes(
 
 def test_cause_that_follows_the_clients_moves_them_ever_more_rarely() -> None:
     """Regression: a full max_connections moved the active server every few seconds."""
-    tracker, returns = Tracker("galera"), []
+    tracker, returns = Tracker(), []
     for second in range(300):
-        has_clients = not tracker.report.withdrawn
+        has_clients = not tracker.withdrawn
         if not run(tracker, BAD if has_clients else GOOD, second) and not has_clients:
             returns.append(second)
     assert [later - earlier - 3 for earlier, later in pairwise(returns)] == [10, 20, 40, 80, 80]
@@ -205,38 +186,20 @@ def test_cause_that_follows_the_clients_moves_them_ever_more_rarely() -> None:
 
 def test_last_member_to_leave_a_shared_stall_gets_time_to_catch_up() -> None:
     """Regression: the server that ran a long DDL statement lost that session when a peer finished first."""
-    tracker, stalled = Tracker("galera"), [Report("galera", BAD)]
+    tracker, stalled = Tracker(), [Report("galera", BAD)]
     for second in range(41):
-        tracker.record(BAD, second, second, stalled, stalled)
+        tracker.record(BAD, started=second, ended=second, peers=stalled)
     assert [run(tracker, BAD, at) for at in (41, 49, 50)] == [False, False, True]
 
 
 def test_stall_of_the_sentinel_discards_failures_but_not_a_withdrawal() -> None:
-    tracker = Tracker("galera")
-    run(tracker, HUNG, 0)
+    tracker = Tracker()
+    run(tracker, BAD, 0)
     tracker.discard_failures()
-    assert (run(tracker, HUNG, 10), tracker.needs_restart) == (False, False)
-    assert (run(tracker, HUNG, 11), tracker.needs_restart) == (True, True)
+    assert not run(tracker, BAD, 10)
+    assert run(tracker, BAD, 11)
     tracker.discard_failures()
-    assert (tracker.report.withdrawn, tracker.needs_restart) == (True, False)
-
-
-@pytest.mark.parametrize(
-    ("peers", "expected"),
-    [
-        ([], False),
-        ([Verdict(UNKNOWN)] * 2, False),
-        ([GOOD, HUNG], False),
-        ([GOOD, Verdict(UNKNOWN)], True),
-        ([BAD, BAD], True),
-        ([GOOD, GOOD, HUNG], True),
-    ],
-)
-def test_restart_needs_as_many_instances_without_the_fault_as_with_it(peers: list[Verdict], expected: bool) -> None:
-    tracker, reports = Tracker("galera"), [Report("galera", each) for each in peers]
-    for at in (0, 1):
-        tracker.record(HUNG, at, at, reports, reports)
-    assert tracker.needs_restart == expected
+    assert tracker.withdrawn
 
 
 def test_outage_needs_a_service_that_is_ready_nowhere() -> None:

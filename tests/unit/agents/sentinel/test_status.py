@@ -144,3 +144,16 @@ def test_labels_are_escaped() -> None:
 def test_a_peers_reason_can_neither_drive_the_terminal_nor_add_a_line() -> None:
     status = {**sample_status(), "readiness": {"n2": {"b": {**GALERA, "reason": "a\x1b[2Jb\nc\ud800d"}}}}
     assert "in service  a [2Jb c d\n" in table(status)
+
+
+def test_table_shows_findings_and_decisions() -> None:
+    stop = {"node": "n3", "service": "galera", "step": "stop", "evidence": "Slow", "witnesses": ["n1", "n2"]}
+    eviction = stop | {"service": "", "step": "evict", "at": 0, "undo": "Reboot it"}
+    majority = {
+        "findings": [stop | {"obstacle": "n2 is sick too"}],
+        "decisions": [eviction | {"is_open": False}, eviction | {"is_open": True}],
+    }
+    text = table(sample_status() | {"majority": majority})
+    assert "due: stop galera on n3, by n1 and n2: Slow. Only reported, because n2 is sick too\n" in text
+    assert "evict n3, by n1 and n2: Slow. It is back\n" in text
+    assert "evict n3, by n1 and n2: Slow. Reboot it\n" in text

@@ -376,7 +376,7 @@ def stop_after(host: FakeHost, reply: bytes) -> int:
     return run_action(Service, host, "stop")[0]
 
 
-def test_service_whose_disk_hangs_is_killed_and_its_sockets_are_closed(host: FakeHost) -> None:
+def test_sick_service_is_killed_and_its_sockets_are_closed(host: FakeHost) -> None:
     process = started(host)
     sockets = (
         f'LISTEN 0 80 192.0.2.1:8080 0.0.0.0:* users:(("service",pid={process.pid},fd=3))',
@@ -384,7 +384,7 @@ def test_service_whose_disk_hangs_is_killed_and_its_sockets_are_closed(host: Fak
         f'LISTEN 0 80 192.0.2.100:8080 0.0.0.0:* users:(("haproxy",pid={process.pid}1,fd=3))',
     )
     host.commands["ss"] = Result(0, "\n".join(sockets), "")
-    assert stop_after(host, b"ok disk\n") == SUCCESS
+    assert stop_after(host, b"ok sick\n") == SUCCESS
     assert process.signals == [SIGKILL]
     assert ["ss", "--tcp", "--all", "--numeric", "--kill", "src 192.0.2.1:40000 or src 192.0.2.1:8080"] in host.ran
 
@@ -393,10 +393,10 @@ def test_stop_fails_while_the_disk_holds_the_killed_process(host: FakeHost, monk
     process = started(host)
     process.state = "D"
     monkeypatch.setattr(process, "end", lambda status: None)
-    assert stop_after(host, b"ok disk\n") == ERR_GENERIC
+    assert stop_after(host, b"ok sick\n") == ERR_GENERIC
 
 
-@pytest.mark.parametrize("reply", [b"ok\n", b"ok service\n", b"error: disk\n", b""])
+@pytest.mark.parametrize("reply", [b"ok\n", b"error: sick\n", b""])
 def test_any_other_stop_is_graceful(host: FakeHost, reply: bytes) -> None:
     process = started(host)
     assert stop_after(host, reply) == SUCCESS

@@ -9,9 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lib.ocf.readiness import HUNG_DISK, LocalFault, require_working_disk
+from quorate.lib.ocf.readiness import require_working_disk
 from quorate.lib.rc import DEGRADED, OcfError
-from quorate.lib.system import disk
 from quorate.lib.system.disk import DiskProbe, DiskProblem
 
 
@@ -22,7 +21,7 @@ def test_write_is_synced_and_leaves_no_file(tmp_path: Path, monkeypatch: pytest.
     assert seen == [(1, [])]
 
 
-def test_late_write_is_slow_then_hung_and_no_second_one_begins(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_late_write_is_timed_and_no_second_one_begins(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     entered, thawed, writes = threading.Event(), threading.Event(), []
 
     def fsync(fd: int) -> None:
@@ -32,23 +31,22 @@ def test_late_write_is_slow_then_hung_and_no_second_one_begins(tmp_path: Path, m
 
     monkeypatch.setattr(os, "fsync", fsync)
     probe = DiskProbe(str(tmp_path))
-    monkeypatch.setattr(disk, "HUNG_AFTER", 3600)
     with pytest.raises(OcfError, match="has not finished a write") as slow:
         require_working_disk(probe, 0)
     assert entered.wait(60)
-    monkeypatch.setattr(disk, "HUNG_AFTER", 0)
-    with pytest.raises(LocalFault) as hung:
+    with pytest.raises(OcfError, match="has not finished a write"):
         require_working_disk(probe, 0.01)
-    assert (slow.value.rc, hung.value.kind, len(writes)) == (DEGRADED, HUNG_DISK, 1)
+    assert slow.value.rc == DEGRADED
+    assert len(writes) == 1
+    assert probe.seconds() >= 0.01
     thawed.set()
     probe.check(60)
 
 
-def test_refused_write_is_no_hung_disk_and_is_forgotten_after_a_success(tmp_path: Path) -> None:
+def test_refused_write_is_forgotten_after_a_success(tmp_path: Path) -> None:
     probe = DiskProbe(str(tmp_path / "data"))
-    with pytest.raises(DiskProblem, match="refuses writes: No such file") as caught:
+    with pytest.raises(DiskProblem, match="refuses writes: No such file"):
         probe.check(60)
-    assert not caught.value.hung
     (tmp_path / "data").mkdir()
     probe.check(60)
 

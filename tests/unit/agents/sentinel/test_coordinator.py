@@ -1,0 +1,464 @@
+"""The coordinators of several sentinels, with real threads and sockets, and an agent whose result the test sets."""
+
+from __future__ import annotations
+
+import socket
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import Any
+from unittest.mock import MagicMock
+
+import pytest
+
+from quorate.agents.common import clustered, stopped_member
+from quorate.agents.sentinel import coordinator
+from quorate.agents.sentinel.coordinator import Coordinator
+from quorate.agents.sentinel.decide import evidence, majority, readiness
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Step
+from quorate.agents.sentinel.observe import configuration, exchange, members, probes, readiness_checks
+from quorate.agents.sentinel.options import parse_options
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import Parameter
+from quorate.lib.ocf.readiness import LocalFault, Unverified
+from quorate.lib.ocf.symptoms import Examination
+from quorate.lib.ocf.watch_records import WatchRecord
+from quorate.lib.probes.mysql import LoginRefused
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import RealHost, Result
+from tests.support import sentinel_node
+from tests.support.calling import RecordingLog
+from tests.support.sentinel_node import cib, until
+
+PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
+THREE_PEERS = PEERS | {"n3": "127.0.0.3"}
+RECORD = WatchRecord("db", "small", 1, 1, {})
+MEMBER = WatchRecord("db", "member", 1, 1, {"peers": "n1=127.0.0.1 n2=127.0.0.2 n3=127.0.0.3"})
+ADDRESS = (
+    '<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2"><instance_attributes>'
+    '<nvpair name="ip" value="192.0.2.10"/></instance_attributes></primitive>'
+)
+N1 = frozenset({("small", "n1")})
+LOCKED = OcfError(DEGRADED, "locked")
+ALIASES = "".join(
+    f'<primitive id="alias-{port}" provider="quorate" type="dns-alias"><instance_attributes>'
+    f'<nvpair name="service_port" value="{port}"/></instance_attributes></primitive>'
+    for port in (3306, 5000)
+)
+
+
+class Pacemaker(Cluster):
+    """Answers with the CIB in *xml*, or fails if that is empty. Records the other commands in *ran*."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__()
+        self.name = name
+        self.xml = cib(("db", "")).replace("</resources>", f"{ALIASES}</resources>")
+        self.ran: list[list[str]] = []
+        self.marked: set[str] = set()
+        self.queries = 0
+        self.may_answer = threading.Event()
+        self.may_answer.set()
+
+    def run(self, argv: list[str], timeout: float) -> Result:
+        if argv[0] == "attrd_updater":
+            change = self.marked.add if "--update" in argv else self.marked.discard
+            change(argv[argv.index("--node") + 1])
+        if argv[0] == "cibadmin":
+            self.queries += 1
+            self.may_answer.wait()
+        if argv[0] == "env":
+            self.ran.append(argv)
+        return Result(0, self.name, "") if argv[0] == "crm_node" else Result(int(not self.xml), self.xml, "")
+
+
+class Node:
+    """A sentinel's checks. A check waits for *may_return*, and then raises *error* if that is set."""
+
+    def __init__(self, name: str, arguments: list[str], directory: Path) -> None:
+        directory.mkdir()
+        self.run_dir = str(directory)
+        self.error: Exception | None = None
+        self.steering_error: Exception | None = None
+        self.may_return, self.ended = threading.Event(), threading.Event()
+        self.may_return.set()
+        self.checks, self.port, self.cut_offs = 0, 3306, 0
+        self.avoided: frozenset[tuple[str, str]] | None = None
+        self.writers: list[str | None] | None = None
+        self.log, self.pacemaker = RecordingLog(), Pacemaker(name)
+        self.pacemaker.node()
+        options = parse_options(arguments, run_dir=self.run_dir)
+        self.coordinator = Coordinator(RealHost(), self.log, load=self.load, cluster=self.pacemaker, options=options)
+
+    def load(self, name: str) -> type[Agent]:
+        node = self
+
+        class Small(Daemon):
+            name = "small"
+            parameters = (
+                clustered.PEERS,
+                Parameter("check_timeout", "time", "1s", shortdesc="Timeout"),
+            )
+            readiness_interval = 0.05
+            steers_traffic = ignores_empty_connections = True
+
+            def check_readiness(self, deadline: Deadline) -> None:
+                node.checks += 1
+                node.may_return.wait()
+                self.gauges["size"] = 3
+                if node.error:
+                    raise node.error
+
+            def steer_traffic(
+                self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline, writers: list[str | None] | None = None
+            ) -> str:
+                if node.steering_error:
+                    raise node.steering_error
+                node.avoided, node.writers = withdrawn, writers
+                return node.pacemaker.name
+
+            def cut_off(self) -> None:
+                node.cut_offs += 1
+
+            def listens_on(self) -> tuple[str, int]:
+                return "127.0.0.1", node.port
+
+            def end_readiness_checks(self) -> None:
+                node.ended.set()
+
+        class Member(Small, clustered.Clustered):
+            def examine(self, deadline: Deadline) -> Examination:
+                return Examination(is_current=True)
+
+        return {"small": Small, "member": Member, "unchecked": Daemon}[name]
+
+    def view(self, node: str = "n1") -> dict[str, Any]:
+        return dict(self.coordinator.readiness_document().get(node, {}).get("db", {}))
+
+
+def free_port() -> int:
+    with socket.socket(type=socket.SOCK_DGRAM) as free:
+        free.bind((PEERS["n1"], 0))
+        return int(free.getsockname()[1])
+
+
+class Site:
+    """The test's thread is the event loop of the nodes in *alive*."""
+
+    def __init__(self, directory: Path, peers: dict[str, str], *options: str, record: WatchRecord = RECORD) -> None:
+        self.arguments = [f"--readiness={free_port()}", *options]
+        self.arguments += [f"--peer={name}={address}" for name, address in peers.items()]
+        self.nodes = [Node(name, self.arguments, directory / name) for name in peers]
+        self.alive = list(self.nodes)
+        self.n1, self.n2 = self.nodes[:2]
+        for node in self.nodes:
+            assert node.coordinator.connect() is not None
+            node.coordinator.watch(record)
+        self.until(lambda: all(node.view(peer).get("state") == READY for node in self.nodes for peer in peers))
+
+    def close(self) -> None:
+        for node in self.nodes:
+            node.may_return.set()
+            node.pacemaker.may_answer.set()
+            node.coordinator.close()
+            assert node.ended.wait(60)
+
+    def until(self, condition: Callable[[], object]) -> None:
+        def step() -> object:
+            time.sleep(0.02)
+            for node in self.alive:
+                node.coordinator.receive()
+                node.coordinator.tick()
+            return condition()
+
+        until(step, 60)
+
+    def more_checks(self) -> None:
+        target = self.n1.checks + 10
+        self.until(lambda: self.n1.checks >= target)
+
+    def withdraw_n1(self, error: Exception = LOCKED) -> None:
+        self.n1.error = error
+        self.until(lambda: self.n2.avoided == N1 and self.n1.coordinator.withdrawn_nodes(3306))
+
+
+@pytest.fixture(autouse=True)
+def short_times(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    for module, name in ((exchange, "COROSYNC_CONF"), (exchange, "COROSYNC_KEY"), (configuration, "CIB_FILE")):
+        monkeypatch.setattr(module, name, str(tmp_path / name))
+    for module, names in (
+        (readiness_checks, ["MIN_PAUSE", "STEADY_AFTER"]),
+        (configuration, ["CIB_LIFETIME", "CIB_RETRY"]),
+        (probes, ["CONNECT_INTERVAL"]),
+        (readiness, ["WITHDRAW_AFTER", "RETURN_AFTER"]),
+        (majority, ["WITHDRAW_AFTER", "RETURN_AFTER", "SETTLE_TIME"]),
+    ):
+        for name in names:
+            monkeypatch.setattr(module, name, 0.05)
+    monkeypatch.setitem(majority.STOP_AFTER, evidence.Harm.ALL_CLIENTS, 0.1)
+    monkeypatch.setattr(coordinator, "read_key", lambda files: b"key")
+    # The load of the test machine must not become evidence.
+    monkeypatch.setattr(coordinator, "SILENT_AFTER", 60.0)
+    monkeypatch.setattr(majority, "EVICT_AFTER", 60.0)
+    monkeypatch.setattr(members.Examiner, "_measure_cpu", lambda self: None)
+    monkeypatch.setattr(members.Examiner, "_measure_disk", lambda self: None)
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with closing(Site(tmp_path, PEERS)) as created:
+        yield created
+
+
+def test_instance_that_alone_fails_is_withdrawn_and_returns(site: Site) -> None:
+    site.withdraw_n1()
+    expected = {"agent": "small", "state": NOT_READY, "reason": "locked", "withdrawn": True, "age": None}
+    assert (site.n2.view(), site.n1.view()) == (expected, expected | {"gauges": {"size": 3}})
+    assert not site.n1.coordinator.withdrawn_nodes(5000)
+    assert site.n2.coordinator.withdrawn_nodes(3306) == ["n1"]
+    site.until(lambda: site.n1.pacemaker.ran)
+    ((*variables, _, action),) = site.n1.pacemaker.ran
+    assert ("OCF_RESOURCE_INSTANCE=alias-3306" in variables, action) == (True, "monitor")
+    assert "CRM_meta_interval" not in " ".join(variables), "a health lease would answer a recurring monitor"
+    site.n1.error = None
+    site.until(lambda: site.n2.avoided == frozenset() and not site.n1.coordinator.withdrawn_nodes(3306))
+    assert not site.n1.coordinator.is_sick("db")
+
+
+def test_instance_without_a_ready_peer_is_not_withdrawn(site: Site) -> None:
+    site.n2.error = Unverified("no account")
+    site.until(lambda: site.n1.view("n2")["state"] == UNKNOWN)
+    site.more_checks()
+    site.n1.error = LocalFault("hung")
+    site.more_checks()
+    assert site.n1.view()["state"] == NOT_READY
+    assert not site.n1.view()["withdrawn"]
+
+
+def test_three_sentinels_stop_a_sick_member(tmp_path: Path) -> None:
+    with closing(Site(tmp_path, THREE_PEERS, record=MEMBER)) as site:
+        site.n1.error = LocalFault("broken")
+        site.until(lambda: site.n2.view()["reason"] == "Stopped by n2 and n3: broken" and site.n2.avoided == N1)
+        assert [node.cut_offs for node in site.nodes] == [1, 0, 0]
+        assert [node.coordinator.is_sick("db") for node in site.nodes] == [True, False, False]
+        assert stopped_member.last_stop(RealHost(), "db", run_dir=site.n1.run_dir)
+        for node in site.nodes:
+            (decision,) = node.coordinator.majority_document()["decisions"]
+            assert decision["node"] == "n1"
+            assert decision["is_open"]
+
+        site.n1.error = None
+        site.n1.coordinator.watch(MEMBER)
+        site.until(lambda: not site.n2.coordinator.majority_document()["decisions"][0]["is_open"])
+        site.until(lambda: not site.n2.avoided)
+
+
+def test_report_only_withdraws_a_sick_member_and_does_not_stop_it(tmp_path: Path) -> None:
+    def is_reported(node: Node) -> bool:
+        findings = node.coordinator.majority_document()["findings"]
+        return any(each["step"] == Step.STOP and "sick_nodes" in each["obstacle"] for each in findings)
+
+    with closing(Site(tmp_path, THREE_PEERS, "--report-only", record=MEMBER)) as site:
+        site.n1.error = LocalFault("broken")
+        site.until(lambda: all(map(is_reported, site.nodes)) and site.n2.avoided == N1)
+        site.more_checks()
+        for node in site.nodes:
+            assert node.cut_offs == 0
+            assert not node.coordinator.is_sick("db")
+            assert node.coordinator.majority_document()["decisions"] == []
+
+
+def test_nothing_is_stopped_on_votes_that_anyone_could_forge(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(coordinator, "read_key", exchange.read_key)
+    with closing(Site(tmp_path, THREE_PEERS, record=MEMBER)) as site:
+        site.n1.error = LocalFault("broken")
+        site.until(lambda: "has no key" in str(site.n2.coordinator.majority_document()["findings"]))
+        site.more_checks()
+        assert site.n1.cut_offs == 0
+
+
+@pytest.mark.parametrize("hangs", [False, True], ids=["fails", "hangs"])
+def test_checks_and_withdrawals_continue_without_cibadmin(site: Site, hangs: bool) -> None:
+    site.withdraw_n1()
+    for node in site.nodes:
+        node.pacemaker.xml = ""
+        node.pacemaker.queries = 0
+        if hangs:
+            node.pacemaker.may_answer.clear()
+    site.until(lambda: all(node.pacemaker.queries for node in site.nodes))
+    site.more_checks()
+    assert site.n2.avoided == N1
+    site.n1.error = None
+    site.until(lambda: site.n2.avoided == frozenset())
+
+
+def test_maintenance_is_read_from_the_file_while_cibadmin_fails(site: Site) -> None:
+    site.n1.pacemaker.xml = ""
+    Path(configuration.CIB_FILE).write_text(cib(("db", ""), properties="maintenance-mode=true"))
+    site.until(lambda: site.n2.view()["reason"].startswith("Not checked: "))
+
+
+@pytest.mark.parametrize(
+    "error", [Unverified("no account"), LoginRefused(1045, "denied"), RuntimeError("mysql://u:sesame@db")]
+)
+def test_check_without_a_result_ends_a_withdrawal(site: Site, error: Exception) -> None:
+    site.withdraw_n1(HealthCheckError("refused"))
+    site.n1.error = error
+    site.until(lambda: site.n2.avoided == frozenset())
+    assert site.n2.view()["state"] == UNKNOWN
+    assert "sesame" not in site.n2.view()["reason"]
+
+
+def test_check_that_never_returns_stays_withdrawn(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(readiness_checks, "MAX_OVERRUN", 0.0)
+    site.withdraw_n1()
+    site.n1.may_return.clear()
+    site.until(lambda: "has not returned" in site.n2.view()["reason"])
+    assert site.n2.view()["state"] == UNKNOWN
+    assert site.n2.coordinator.withdrawn_nodes(3306) == ["n1"]
+
+
+def test_unmanaged_instance_is_neither_checked_nor_steered(site: Site) -> None:
+    site.withdraw_n1()
+    site.n1.pacemaker.xml = cib(("db", ""), meta="is-managed=false")
+    site.until(lambda: site.n2.avoided == frozenset() and site.n2.view()["reason"].startswith("Not checked: "))
+    site.n1.checks = site.n2.checks = 0
+    site.n1.avoided = None
+    site.until(lambda: site.n2.checks > 10)
+    assert (site.n1.checks, site.n1.avoided) == (0, None)
+
+
+def test_dead_sentinel_takes_nothing_out_of_service(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    site.withdraw_n1()
+    site.alive.remove(site.n1)
+    site.n1.may_return.clear()
+    monkeypatch.setattr(exchange, "LIFETIME", 0.1)
+    site.until(lambda: site.n2.avoided == frozenset() and not site.n2.view())
+
+
+def test_stopped_instance_is_forgotten_everywhere(site: Site) -> None:
+    site.withdraw_n1()
+    site.n1.coordinator.forget("db")
+    site.until(lambda: site.n1.ended.is_set() and site.n2.avoided == frozenset() and not site.n2.view())
+
+
+def test_sentinel_restores_its_proxy_when_it_stops(site: Site) -> None:
+    site.withdraw_n1()
+    site.n2.may_return.clear()
+    site.more_checks()
+    site.n2.coordinator.close()
+    assert site.n2.avoided == frozenset()
+
+
+def test_steering_error_is_logged_and_retried(site: Site) -> None:
+    site.n2.steering_error = HealthCheckError("refused")
+    site.until(lambda: any("cannot steer traffic: refused" in line for line in site.n2.log.lines))
+    site.n2.steering_error = None
+    site.withdraw_n1()
+
+
+def test_withdrawal_ends_after_an_unexpected_error_in_the_proxys_thread(site: Site) -> None:
+    """Regression: the thread ended, and the monitor left the weight at 0 because the sentinel still answered."""
+    site.withdraw_n1()
+    site.n2.steering_error = MemoryError()
+    target = site.n2.checks + 5
+    site.until(lambda: site.n2.checks >= target)
+    site.n1.error = site.n2.steering_error = None
+    site.until(lambda: site.n2.avoided == frozenset())
+    assert sum("MemoryError" in line for line in site.n2.log.lines) == 1
+
+
+def test_exchange_without_a_key_is_logged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(coordinator, "read_key", exchange.read_key)
+    with closing(Site(tmp_path, PEERS)) as site:
+        assert sum("Corosync has no key" in line for line in site.n1.log.lines) == 1
+
+
+@pytest.mark.parametrize("agent", ["unchecked", "missing"])
+def test_agent_without_a_readiness_check_is_left_out(site: Site, agent: str) -> None:
+    site.n1.coordinator.watch(WatchRecord("other", agent, 1, 1, {}))
+    assert list(site.n1.coordinator.readiness_document()["n1"]) == ["db"]
+
+
+def test_port_in_use_is_logged_once(site: Site, tmp_path: Path) -> None:
+    second = Node("n1", site.arguments, tmp_path / "second")
+    assert second.coordinator.connect() is second.coordinator.connect() is None
+    assert ["cannot use UDP port" in line for line in second.log.lines] == [True]
+
+
+def test_two_daemons_withdraw_an_instance_and_do_not_kill_it(tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Regression: the DNS aliases missed the withdrawal of a service that allows no empty connections."""
+    options = ["--readiness", str(free_port()), "--peer", "n1=127.0.0.1", "--peer", "n2=127.0.0.2"]
+    with ExitStack() as stack:
+        n1, n2 = (stack.enter_context(closing(sentinel_node.Node(tmp_path_factory.mktemp(name)))) for name in PEERS)
+        n2.program("crm_node", "echo n2")
+        for node in (n1, n2):
+            node.cluster("db")
+            node.start(*options)
+            node.register("db", node.child().pid, hung=str(node.directory / "hung"))
+        assert n1.request("port 3306") == "ok\n"
+        (n1.directory / "hung").touch()
+        until(lambda: n1.request("port 3306") == "withdrawn\n", 60)
+        until(lambda: n2.status()["readiness"].get("n1", {}).get("db", {}).get("withdrawn"), 60)
+        assert n2.request("withdrawn 3306") == "nodes n1\n"
+        assert n2.request("port 3306") == "ok\n"
+        assert n1.reported() == []
+        assert n1.request("forget db") == "ok\n"
+
+
+def test_withdrawal_outlasts_a_change_of_other_peers(site: Site) -> None:
+    site.withdraw_n1()
+    site.n2.coordinator.set_peers(PEERS | {"n3": "127.0.0.3"})
+    assert site.n2.view("n1")["withdrawn"]
+    site.n2.coordinator.set_peers({"n2": PEERS["n2"]})
+    site.until(lambda: site.n2.avoided == frozenset())
+
+
+def test_running_daemon_exchanges_reports_with_a_new_peer(tmp_path_factory: pytest.TempPathFactory) -> None:
+    alone = ["--readiness", str(free_port()), "--peer", "n1=127.0.0.1"]
+    with ExitStack() as stack:
+        n1, n2 = (stack.enter_context(closing(sentinel_node.Node(tmp_path_factory.mktemp(name)))) for name in PEERS)
+        n2.program("crm_node", "echo n2")
+        for node, options in ((n1, alone), (n2, [*alone, "--peer", "n2=127.0.0.2"])):
+            node.cluster("db")
+            node.start(*options)
+        assert n1.request("peers n1=127.0.0.1 n2=127.0.0.2") == "ok\n"
+        until(lambda: "n2" in n1.status()["readiness"] and "n1" in n2.status()["readiness"], 60)
+        for needs_restart in ("peers", "peers n1=127.0.0.9 n2=127.0.0.2", "peers n1"):
+            assert n1.request(needs_restart).startswith("error: ")
+        assert n1.request("peers n1=127.0.0.1") == "ok\n"
+        assert "n2" not in n1.status()["readiness"]
+
+
+def test_only_a_ready_instance_has_an_age(site: Site) -> None:
+    assert 0 <= site.n2.view("n1")["age"] < 60
+    site.withdraw_n1()
+    assert site.n1.view()["age"] is None
+
+
+def test_unreachable_instance_is_withdrawn_and_its_node_is_marked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name in ("Links", "AddressClaims"):
+        monkeypatch.setattr(coordinator, name, MagicMock())
+    with closing(Site(tmp_path, THREE_PEERS)) as site, ExitStack() as stack:
+        for node in site.nodes:
+            listener = stack.enter_context(socket.create_server((THREE_PEERS[node.pacemaker.name], 0), backlog=4096))
+            node.port = listener.getsockname()[1]
+            node.pacemaker.xml = node.pacemaker.xml.replace("</resources>", f"{ADDRESS}</resources>")
+        open_port = site.n1.port
+        site.n1.port = 1
+        site.until(lambda: site.n2.avoided == N1 and site.n2.pacemaker.marked == {"n1"})
+        assert site.n2.view()["reason"] == "Unreachable: n2 and n3 cannot connect to it"
+        site.n1.port = open_port
+        site.until(lambda: not site.n2.avoided and not site.n2.pacemaker.marked)
+
+
+def test_each_proxy_learns_the_writer_that_the_other_has_chosen(site: Site) -> None:
+    site.until(lambda: (site.n1.writers, site.n2.writers) == (["n2"], ["n1"]))
