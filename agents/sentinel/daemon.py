@@ -504,10 +504,7 @@ class Sentinel:
 
     def _handle_request(self, request: bytes) -> bytes:
         now = self._host.clock.monotonic()
-        try:
-            args = request.split(b"\n", 1)[0].decode("ascii").split(" ")
-        except UnicodeDecodeError:
-            args = []
+        args = request.split(b"\n", 1)[0].decode("ascii").split(" ") if request.isascii() else []
         match args:
             case ["ping"]:
                 # Fail the ping if a worker thread has failed, so that Pacemaker restarts the sentinel.
@@ -540,8 +537,8 @@ class Sentinel:
                 return self._set_peers(dict(pair.split("=", 1) for pair in pairs))
             case _:
                 reply = (
-                    "error: expected ping, status, clear-history, port|withdrawn PORT, outage AGENT, peers NODE=ADDRESS..., "
-                    "or ready|watch|forget ID"
+                    "error: expected ping, status, clear-history, port|withdrawn PORT, outage AGENT, "
+                    "peers NODE=ADDRESS..., or ready|watch|forget ID"
                 )
         return f"{reply}\n".encode()
 

@@ -41,7 +41,7 @@ class Options:
 
 def parse_options(arguments: Sequence[str], *, run_dir: str = RUN_DIR) -> Options:
     """Parse the *arguments* of ``quorate-sentinel daemon``. Prints an error and raises SystemExit(2) for a bad one."""
-    parser = argparse.ArgumentParser(prog="quorate-sentinel daemon", allow_abbrev=False)
+    parser = argparse.ArgumentParser(prog="quorate-sentinel daemon", usage="%(prog)s [OPTION]...", allow_abbrev=False)
     parser.add_argument("--instance", type=resource_id)
     parser.add_argument("--peer", type=peer, action="append", default=[], metavar="NODE=ADDRESS")
     parser.add_argument("--watch", type=pid_file, action="append", default=[], metavar="RESOURCE=PIDFILE")

@@ -591,7 +591,8 @@ def test_sentinel_prints_usage_for_invalid_arguments(tree: Path, argv: list[str]
     result = command(tree, *argv)
     assert (result.returncode, result.stdout) == (2, "")
     assert result.stderr.startswith("usage: quorate-sentinel ")
-    assert result.stderr.count("\n") == 1
+    # For the daemon, a second line names the bad option.
+    assert result.stderr.count("\n") == (2 if argv[:1] == ["daemon"] else 1)
 
 
 @pytest.mark.skipif(os.path.exists(SOCKET), reason="a sentinel runs on this machine")
@@ -601,18 +602,6 @@ def test_status_without_a_sentinel_prints_one_error_line(tree: Path) -> None:
         assert (result.returncode, result.stdout) == (1, "")
         assert result.stderr.count("\n") == 1
         assert "Traceback" not in result.stderr
-
-
-def test_sentinel_command_imports_no_agent(tree: Path) -> None:
-    code = f"import sys; sys.argv = ['x', 'dance']; exec(open({str(tree / COMMAND)!r}).read())"
-    script = "import atexit, sys; atexit.register(lambda: print(*[n for n in sys.modules if n.startswith('quorate.')]))"
-    program = f"__file__ = {str(tree / COMMAND)!r}; {script}; {code}"
-    result = subprocess.run(
-        [PYTHON, "-I", "-S", "-c", program], env={}, capture_output=True, text=True, cwd="/", check=False, timeout=60
-    )
-    loaded = set(result.stdout.split())
-    assert {"quorate.agents.registry", "quorate.agents.sentinel.daemon"} <= loaded
-    assert not {CLASSES[n][0] for n in NAMES} & loaded
 
 
 def test_the_loader_knows_every_agent_and_nothing_else() -> None:

@@ -68,8 +68,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     listen = dict.fromkeys((host.address, LOOPBACK, *(("::1",) if site.ipv6 else ())))
     yield ConfigFile(_EPMD_SOCKET, render_template("epmd.socket", addresses=listen))
     credentials = {"username": account, "password": password, "vhost": vhost}
-    if site.config.queues == "quorum":
-        # Otherwise, the agent chooses the same type as the services.
+    if uses_quorum_queues(site, secrets):
         credentials["queue_type"] = "quorum"
     content = render_template("settings.conf", settings=credentials)
     yield ConfigFile(parameters["credentials_file"] or _LOGIN, content, mode=0o400)

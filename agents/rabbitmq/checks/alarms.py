@@ -9,19 +9,18 @@ import re
 from collections.abc import Mapping
 from threading import Thread
 
+from quorate.agents.rabbitmq.checks import erl_call
 from quorate.agents.rabbitmq.server import erlang
 from quorate.agents.rabbitmq.server.broker import ENV_TIMEOUT, Broker
-from quorate.agents.rabbitmq.server.ctl import PATH
 from quorate.agents.rabbitmq.server.layout import configured_settings
 from quorate.lib.ocf.symptoms import Cause, Symptom
 from quorate.lib.rc import ERR_GENERIC, OcfError
-from quorate.lib.system.addresses import is_ipv6
 from quorate.lib.system.deadline import Deadline
 
 Symptoms = tuple[Symptom, ...]
 
 # Seconds. erl_call costs milliseconds of CPU, and rabbitmqctl about a second.
-ERL_CALL_TIMEOUT, ERL_CALL_PAUSE = 2.0, 0.4
+ERL_CALL_PAUSE = 0.4
 CTL_TIMEOUT, CTL_PAUSE = 15.0, 5.0
 # Seconds for which an answer is used if no newer one arrives.
 MAX_AGE = 12.0
@@ -67,22 +66,11 @@ class AlarmWatch:
 
 
 def _ask_with_erl_call(broker: Broker) -> Symptoms | None:
-    """Return None if that is not possible. erl_call reads the cookie from HOME, and knows neither TLS nor IPv6."""
-    params = broker.params
-    address, port = broker.endpoint("distribution_port")
-    if not params.flag("inject_code") or params.number("tls_port") or is_ipv6(address):
-        return None
-    result = broker.host.run(
-        # The name is fixed, because the broker keeps an atom for each one.
-        ["erl_call", "-address", f"{address}:{port}", "-h", "quorate-alarms", "-e"],
-        timeout=ERL_CALL_TIMEOUT,
-        user=params.text("user"),
-        env={"PATH": PATH, "HOME": params.text("home")},
-        stdin=f"{erlang.call('read_alarms')}\n".encode(),
-    )
+    """Return None if that is not possible."""
+    output = erl_call.evaluate(broker, erlang.call("read_alarms"), caller="quorate-alarms")
     symptoms = []
     for resource, describe in (("memory", memory_symptom), ("disk", disk_symptom)):
-        match = re.search(resource + r', (true|false), "(\d{1,30})", "(\d{1,30})"', result.out)
+        match = re.search(resource + r', (true|false), "(\d{1,30})", "(\d{1,30})"', output)
         if not match:
             return None
         symptoms.append(describe(int(match[2]), int(match[3]), has_alarm=match[1] == "true"))
@@ -117,11 +105,11 @@ def memory_symptom(used: int, watermark: int, *, has_alarm: bool) -> Symptom:
 
 
 def disk_symptom(free: int, limit: int, *, has_alarm: bool) -> Symptom:
-    """Without an alarm, the severity exceeds 0.25 below four times the limit. Sizes are bytes, or 0 if unknown."""
+    """Without an alarm, the severity exceeds 0.25 below twice the limit. Sizes are bytes, or 0 if unknown."""
     measured = f"has {free // MEGABYTE} MB of free disk space, and its limit is {limit // MEGABYTE} MB"
     if has_alarm:
         return Symptom(Cause.DISK_ALARM, f"The broker has a disk alarm: it {measured}")
-    nearness = limit / free if free else 0.0
+    nearness = (limit / free) ** 2 if free else 0.0
     return Symptom(Cause.DISK_ALARM, f"The broker {measured}", min(nearness, MAX_NEARNESS))
 
 

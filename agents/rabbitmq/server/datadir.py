@@ -70,6 +70,10 @@ class DataDirectory:
         """Whether the metadata store is Khepri, which has no Mnesia schema and no cluster status files."""
         return b"khepri_db" in self._read(self.feature_flags_path)
 
+    def needs_rabbitmq_4(self) -> bool:
+        """Whether a feature flag excludes RabbitMQ 3. After an upgrade, that is so only once the flags are enabled."""
+        return b"rabbitmq_4.0.0" in self._read(self.feature_flags_path)
+
     def has_corrupt_feature_flags(self) -> bool:
         """Whether the list of enabled feature flags, which is beside the directory, exists but is incomplete."""
         path = self.feature_flags_path

@@ -4,18 +4,19 @@
 -export([run/1]).
 
 run(ProbePrefix) ->
-  IsBehind = fun(Queue) ->
-    {resource, _, queue, Name} = amqqueue:get_name(Queue),
-    Mirrors = amqqueue:get_slave_pids(Queue),
-    amqqueue:get_sync_slave_pids(Queue) =:= [] andalso is_list(Mirrors)
-      andalso lists:any(fun(Pid) -> node(Pid) =:= node() end, Mirrors)
-      andalso string:prefix(binary_to_list(Name), ProbePrefix) =:= nomatch
-  end,
   case application:get_key(rabbit, vsn) of
     {ok, "3." ++ _} ->
-      case lists:any(IsBehind, ets:tab2list(rabbit_queue)) of
-        true -> mirrors_behind;
-        false -> mirrors_current
+      Queues = ets:tab2list(rabbit_queue),
+      %% Library functions make the first selection, because this code is interpreted and slow.
+      BySynchronised = lists:zip(lists:map(fun amqqueue:get_sync_slave_pids/1, Queues), Queues),
+      Behind = [Name || Queue <- proplists:get_all_values([], BySynchronised),
+        [_ | _] = Mirrors <- [amqqueue:get_slave_pids(Queue)],
+        Mirror <- Mirrors, node(Mirror) =:= node(),
+        {resource, _, queue, Name} <- [amqqueue:get_name(Queue)],
+        not lists:prefix(ProbePrefix, binary_to_list(Name))],
+      case Behind of
+        [] -> mirrors_current;
+        _ -> mirrors_behind
       end;
-    {ok, _} -> mirrors_unsupported
+    {ok, _} -> mirrors_current
   end.

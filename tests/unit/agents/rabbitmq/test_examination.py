@@ -3,23 +3,29 @@
 from __future__ import annotations
 
 import json
+import os
 
 import pytest
 
-from quorate.agents.rabbitmq.checks import alarms
+from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.agents.rabbitmq.checks import alarms, examination, mirrors
+from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.symptoms import Cause, Examination
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
+from tests.support.rabbit_node import PEERS
 from tests.unit.agents.rabbitmq.test_readiness import Site
 
 DISTRIBUTION = ("127.0.0.1", 25672)
+CURRENT = Result(0, "{ok, mirrors_current}", "")
+BEHIND = Result(0, "{ok, mirrors_behind}", "")
 
 
 class Member:
-    def __init__(self) -> None:
+    def __init__(self, **params: str) -> None:
         site = Site()
-        self.agent = site.agent()
+        self.agent = RabbitMQ(site.agent().context, Params(RabbitMQ.parameters, {**PEERS, **params}))
         self.host = site.node.host
         self.host.serve(DISTRIBUTION, closes=True)
         self.host.ran.clear()
@@ -34,7 +40,7 @@ class Member:
 
 @pytest.fixture
 def member() -> Member:
-    return Member()
+    return Member(mirror="none")
 
 
 def test_alarms_are_read_only_while_publishers_are_blocked_and_then_forgotten(member: Member) -> None:
@@ -90,3 +96,68 @@ def test_cause_remains_below_the_configured_limit(
     assert "disk_free_limit" in member.agent.remaining_cause()
     member.host.files.free_bytes = limit
     assert alarms.expected_disk_alarm(member.agent.broker) == ""
+
+
+def test_peer_with_twice_its_limit_free_does_not_hide_a_disk_alarm() -> None:
+    assert alarms.disk_symptom(100, 50, has_alarm=False).severity == 0.25
+
+
+def test_mirrors_are_read_every_two_seconds_until_they_are_current() -> None:
+    member = Member()
+    member.host.commands["erl_call"] = BEHIND
+    assert not member.examine().is_current
+    member.host.commands["erl_call"] = CURRENT
+    assert not member.examine().is_current
+    for _ in range(30):
+        member.host.clock.sleep(2)
+        assert member.examine().is_current
+    assert len(member.host.ran) == 2
+
+
+@pytest.mark.parametrize("event", ["closed", "minority", "restart", "gap"])
+def test_mirrors_are_read_again_if_they_may_be_new(event: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    member = Member()
+    process = member.agent.processes.main()
+    assert process
+    monkeypatch.setattr(type(member.agent.processes), "main", lambda _: process)
+    member.host.commands["erl_call"] = CURRENT
+    assert member.examine().is_current
+    if event == "closed":
+        del member.host.sockets["127.0.0.1", 5672]
+        member.examine()
+        member.host.serve(("127.0.0.1", 5672))
+    elif event == "minority":
+        member.agent.state.minority.write()
+        member.examine()
+        member.agent.state.minority.remove()
+    elif event == "restart":
+        process.start += 1
+    else:
+        member.host.clock.sleep(examination.MAX_GAP + 1)
+    member.host.commands["erl_call"] = BEHIND
+    assert not member.examine().is_current
+
+
+@pytest.mark.parametrize(("rc", "answer"), [(0, mirrors.CURRENT), (0, mirrors.BEHIND), (69, "")])
+def test_rabbitmqctl_reads_the_mirrors_with_tls(rc: int, answer: str) -> None:
+    member = Member(tls_port="5671")
+    member.host.commands[member.agent.params.text("ctl")] = Result(rc, f"{answer}\n", "")
+    assert member.examine().is_current == (answer == mirrors.CURRENT)
+    assert "erl_call" not in member.host.ran_as
+
+
+def test_rabbitmq_4_is_not_asked_for_mirrors() -> None:
+    member = Member()
+    member.host.files.put(member.agent.broker.data_directory().feature_flags_path, "['rabbitmq_4.0.0'].")
+    assert member.examine().is_current
+    assert not member.host.ran
+
+
+@pytest.mark.parametrize(("age", "is_current"), [(599, False), (601, True)])
+def test_without_injected_code_the_age_of_the_broker_decides(age: int, is_current: bool) -> None:
+    member = Member(inject_code="false")
+    process = member.agent.processes.main()
+    assert process
+    member.host.files.put("/proc/uptime", f"{process.start / os.sysconf('SC_CLK_TCK') + age} 0")
+    assert member.examine().is_current == is_current
+    assert not member.host.ran

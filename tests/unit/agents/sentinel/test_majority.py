@@ -334,7 +334,7 @@ def test_starved_node_is_evicted_if_it_can_be_fenced(can_fence: bool, step: Step
     reports.change("n3", starvation=1.0)
     reports.can_fence = can_fence
     assert not watch(reports).votes
-    assert steps(watch(reports, CPU_STOP_AFTER + 2 * TICK).votes) == [step]
+    assert steps(watch(reports, CPU_STOP_AFTER[Harm.ALL_CLIENTS] + 2 * TICK).votes) == [step]
 
 
 def test_stall_of_the_observer_adds_no_evidence() -> None:
