@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 RELAPSE_TIME = 3600.0
 """Seconds within which a second stop shows that the restart has not removed the cause."""
 TEST_WRITES = 10
-TEST_WRITES_TIMEOUT = 1.5
+TEST_WRITES_TIMEOUT = 0.8
 """Seconds in which a disk that was slow must finish TEST_WRITES synchronous writes."""
 
 

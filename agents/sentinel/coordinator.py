@@ -60,6 +60,8 @@ if TYPE_CHECKING:
 
 SILENT_AFTER = 1.6
 """Seconds without a datagram after which a peer counts as silent. That only begins an investigation."""
+LATE_UNTIL = 8.0
+"""Seconds for which the last report of a silent peer still shows that it is starved."""
 INVESTIGATION_TIME = 5.0
 """Seconds for which an investigation continues after its reason has ended."""
 STEERING_TIMEOUT = 1.0
@@ -213,12 +215,6 @@ class Coordinator:
             self._examiners.pop(name, None)
             if name in self._instances:
                 self._instances.pop(name).close()
-
-    def on_stall(self) -> None:
-        """Discard the failures that the sentinel's own stall may have caused. The peers judge a node that is slow."""
-        with self._lock:
-            for instance in self._instances.values():
-                instance.tracker.discard_failures()
 
     def receive(self) -> None:
         """Read the peers' datagrams, and act on their withdrawals and votes at once."""
@@ -405,6 +401,7 @@ class Coordinator:
             nodes=tuple(self._peers),
             reports={self._cluster.known_node: own} | {node: known[node] for node in sorted(heard)},
             silent={node: report for node, report in known.items() if node not in heard},
+            late=frozenset(known).intersection(self._peer_reports(LATE_UNTIL)) - heard,
             can_fence=self.configuration.settings.can_fence,
         )
 

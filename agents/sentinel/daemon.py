@@ -272,7 +272,6 @@ class Sentinel:
 
     def _on_stall(self, now: float) -> None:
         self._machine.on_stall(now)
-        self._coordinator.on_stall()
         if now - self._stall_logged_at > STALL_LOG_INTERVAL:
             self._stall_logged_at = now
             self._log.info("The sentinel was paused or starved of CPU; discarding recent failed health checks")

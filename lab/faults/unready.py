@@ -187,7 +187,7 @@ API_WITHOUT_DATABASE = Incident(
 STOPPED_SENTINEL = Incident(
     name="stopped-sentinel",
     description="SIGSTOP to the sentinel on the node of the active database server",
-    service="sentinel",
+    service="galera",
     position=WRITER,
     cause="cut -d ' ' -f 1 /run/quorate/sentinel.pid >/run/chaos.pid; pkill -STOP --pidfile /run/chaos.pid",
     # Pacemaker may have replaced it.

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from quorate.agents.sentinel.decide.reports import WHOLE_NODE, Member, Path, Probe, Reach, Situation, Target
+from quorate.agents.sentinel.decide.reports import WHOLE_NODE, Member, NodeReport, Path, Probe, Reach, Situation, Target
 from quorate.lib.ocf.symptoms import Cause
 
 CONTRAST = 4.0
@@ -21,6 +21,8 @@ SLOW_WORK = 0.5
 """Seconds from which a replicated write or message counts as held up. A client's request needs several of them."""
 STALLED_DISK = 1.5
 """The same where only the disk is slow, because a check writes to it even if the clients do not."""
+FLOW_CONTROL_DISK_WEIGHT = 5.0
+"""A member that cannot keep up waits for its disk at every commit, so a much shorter delay explains that."""
 CATCH_UP_TIME = 30.0
 """Seconds after its start for which a member may be slow."""
 
@@ -56,6 +58,7 @@ def suspicions(situation: Situation) -> list[Suspicion]:
     for node in situation.nodes:
         own_targets = [target for target in targets if target.node == node]
         found += _hung_or_cut_off(situation, node, own_targets)
+        found += _starved_node(situation, node)
         for service in situation.clusters():
             found += _harmful_member(situation, Target(node, service))
         for target in own_targets:
@@ -80,11 +83,21 @@ def held_up(situation: Situation) -> list[str]:
 
 
 def is_starved(situation: Situation, node: str) -> bool:
-    """Return whether *node* alone lacks CPU time even for its sentinel, so that Pacemaker cannot work there."""
-    if node not in situation.reports:
-        return False
-    others = [report.starvation for name, report in situation.reports.items() if name != node]
-    return _stands_out(situation.reports[node].starvation, others)
+    """Return whether *node* alone lacks CPU time as a whole, so that Pacemaker cannot work there."""
+    report = situation.silent[node] if node in situation.late else situation.reports.get(node)
+    others = [_starvation(other) for name, other in situation.reports.items() if name != node]
+    return report is not None and _stands_out(_starvation(report), others)
+
+
+def _starvation(report: NodeReport) -> float:
+    """Return how starved the sentinel is or, if that is more, all of several members are."""
+    severities = [_severity(member, Cause.CPU) for member in report.members().values()]
+    return max(report.starvation, min(severities) if len(severities) > 1 else 0.0)
+
+
+def _severity(member: Member, cause: Cause) -> float:
+    symptoms = member.examination.symptoms if member.examination else ()
+    return max((symptom.severity for symptom in symptoms if symptom.cause == cause), default=0.0)
 
 
 def is_majority(part: Collection[str], configured: Collection[str]) -> bool:
@@ -136,6 +149,22 @@ def _hung_or_cut_off(situation: Situation, node: str, targets: Collection[Target
     )
 
 
+def _starved_node(situation: Situation, node: str) -> Iterator[Suspicion]:
+    """Yield a node on which everything answers, but too late. Its queues and its cache delay all nodes' clients."""
+    witnesses = tuple(sorted(situation.reports.keys() - {node}))
+    if not is_starved(situation, node) or not is_majority(witnesses, situation.nodes):
+        return
+    members = (situation.reports.get(node) or situation.silent[node]).members().values()
+    if _all_wait(members) and not any(_may_be_slow(situation, member) for member in members):
+        yield Suspicion(
+            target=Target(node, WHOLE_NODE),
+            cause=Cause.CPU,
+            evidence="It alone is short of CPU time, and the clients of all its members wait",
+            witnesses=witnesses,
+            harm=Harm.LED_DATA,
+        )
+
+
 def _unreachable_for_clients(situation: Situation, target: Target) -> Iterator[Suspicion]:
     """Yield a link, or an instance that works for its own node, to which the other nodes cannot connect."""
     report = situation.reports.get(target.node)
@@ -180,7 +209,7 @@ def _excused_causes(situation: Situation, target: Target, member: Member, others
     """Return the causes that ordinary work explains, such as a state transfer, a backup or a schema change."""
     excused: set[Cause] = set()
     report = situation.reports.get(target.node)
-    if _has_task(member) or situation.now - member.since < CATCH_UP_TIME:
+    if _may_be_slow(situation, member):
         excused.update(_SLOWNESS)
     if report and any(map(_has_task, report.members().values())):
         # The members on a node share these.
@@ -194,18 +223,22 @@ def _excused_causes(situation: Situation, target: Target, member: Member, others
     return excused
 
 
+def _may_be_slow(situation: Situation, member: Member) -> bool:
+    return _has_task(member) or situation.now - member.since < CATCH_UP_TIME
+
+
 def _has_task(member: Member) -> bool:
     return bool(member.examination and member.examination.task)
 
 
 def _evidence_against(situation: Situation, target: Target, others: Collection[Member]) -> Iterator[tuple[Cause, str]]:
     member = situation.members(target.service).get(target.node)
-    examinations = [other.examination for other in others if other.examination]
-    if member and member.examination and len(examinations) == len(others):
-        elsewhere = [symptom for examination in examinations for symptom in examination.symptoms]
+    if member and member.examination and all(other.examination for other in others):
+        has_flow_control = _severity(member, Cause.FLOW_CONTROL) >= 1
         for symptom in member.examination.symptoms:
-            severities = [other.severity for other in elsewhere if other.cause == symptom.cause]
-            if _stands_out(symptom.severity, [0.0, *severities]):
+            weight = FLOW_CONTROL_DISK_WEIGHT if has_flow_control and symptom.cause == Cause.DISK else 1.0
+            elsewhere = [weight * _severity(other, symptom.cause) for other in others]
+            if _stands_out(weight * symptom.severity, elsewhere):
                 yield symptom.cause, symptom.evidence
     if _witnesses(situation, target, Cause.UNRESPONSIVE):
         yield Cause.UNRESPONSIVE, f"It does not answer within {SLOW_ANSWER:g} s, although the other members do"

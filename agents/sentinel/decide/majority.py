@@ -34,7 +34,7 @@ LINK_RETURN_AFTER = 12.0
 STOP_AFTER = {Harm.ALL_CLIENTS: 3.0, Harm.LED_DATA: 6.0}
 FLOW_CONTROL_STOP_AFTER = 20.0
 """Applies if nothing explains a member's flow control. It may only be the last to finish a large transaction."""
-CPU_STOP_AFTER = {Harm.ALL_CLIENTS: 6.0, Harm.LED_DATA: 15.0}
+CPU_STOP_AFTER = {Harm.ALL_CLIENTS: 6.0, Harm.LED_DATA: 12.0}
 """Applies if a member still answers. On hosts that are all busy, any of them can be unlucky for a few seconds."""
 EVICT_AFTER = 6.0
 """Seconds that a node gets to carry out a stop."""
@@ -189,6 +189,7 @@ def _is_asked_to_stop(situation: Situation, target: Target) -> bool:
 
 def _strengthened(case: Case, suspicion: Suspicion, *, now: float, elapsed: float, is_asked: bool) -> Case:
     seconds = case.seconds + elapsed
+    withdraw_after = _stop_after(suspicion) / 2 if suspicion.cause == Cause.CPU else WITHDRAW_AFTER
     progress = min(1.0, case.progress + elapsed / _stop_after(suspicion))
     return replace(
         case,
@@ -197,7 +198,7 @@ def _strengthened(case: Case, suspicion: Suspicion, *, now: float, elapsed: floa
         seconds=seconds,
         progress=0.0 if suspicion.harm == Harm.OWN_CLIENTS else progress,
         stop_seconds=case.stop_seconds + (elapsed if is_asked else 0.0),
-        is_withdrawn=case.is_withdrawn or seconds >= WITHDRAW_AFTER,
+        is_withdrawn=case.is_withdrawn or seconds >= withdraw_after,
     )
 
 

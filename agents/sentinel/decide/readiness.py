@@ -88,10 +88,6 @@ class Tracker:
         catch_up = min(CATCH_UP_SHARE * max(0.0, self._shared_until - failing_since), MAX_CATCH_UP)
         return max(failing_since + WITHDRAW_AFTER, self._shared_until + catch_up)
 
-    def discard_failures(self) -> None:
-        """Forget the current series of failures, because the sentinel itself has stalled. A withdrawal remains."""
-        self._failing_since = None
-
     def is_outdone(self, peers: Collection[Report]) -> bool:
         """Return whether one of *peers* is ready, by a check that began after this instance had started to fail."""
         since = self._failing_since

@@ -161,6 +161,7 @@ class Situation:
         nodes: All nodes that are configured to run one.
         reports: The current reports, including its own.
         silent: The last report of each node that has fallen silent, but has not left Corosync.
+        late: Those of the silent nodes whose last report is only a few seconds old.
         can_fence: Whether fencing is enabled.
     """
 
@@ -169,6 +170,7 @@ class Situation:
     nodes: tuple[str, ...]
     reports: Mapping[str, NodeReport]
     silent: Mapping[str, NodeReport] = field(default_factory=dict)
+    late: frozenset[str] = frozenset()
     can_fence: bool = True
 
     def members(self, service: str) -> dict[str, Member]:

@@ -22,6 +22,8 @@ TIMEOUT = 1.0
 """Seconds for the server's answers, and for one wait for the disk."""
 LIFETIME = 3.0
 """Seconds for which a measurement counts."""
+MAX_GAP = 8.0
+"""Seconds between two rounds after which the earlier samples are dropped. A starved node has long gaps."""
 SLOW_WRITE = 0.5
 """Seconds from which a synchronous write of one byte is abnormal."""
 STARVED_CORES = 0.05
@@ -117,7 +119,7 @@ class Examiner:
 
     def starvation(self, now: float) -> float:
         """Return the severity of the sentinel's own lack of CPU time. One late round does not count."""
-        if now - self._examined_at > LIFETIME:
+        if now - self._examined_at > MAX_GAP:
             return 0.0
         return sorted([0.0, 0.0, *self._delays])[-2] / LATE_SAMPLES
 
@@ -134,7 +136,7 @@ class Examiner:
     def _measure_cpu(self) -> None:
         started = time.monotonic()
         used_before = time.thread_time()
-        if not self._samples or started - self._samples[-1].at > LIFETIME:
+        if not self._samples or started - self._samples[-1].at > MAX_GAP:
             self._samples.clear()
             self._delays.clear()
             self._pids = [process.pid for process in self.agent.processes.members(by_tag=False)]

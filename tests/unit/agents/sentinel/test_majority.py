@@ -579,3 +579,30 @@ def test_hung_node_without_a_last_report_is_evicted_only_if_clients_wait() -> No
     assert not watch(reports).votes
     reports.hold_up()
     assert steps(watch(reports).votes) == [Step.EVICT]
+
+
+@pytest.mark.parametrize("has_flow_control", [False, True])
+def test_slightly_slow_disk_is_evidence_only_with_flow_control(has_flow_control: bool) -> None:
+    reports = sick()
+    symptoms = (Symptom(Cause.DISK, "Slow", 0.3), Symptom(Cause.FLOW_CONTROL, "Paused", float(has_flow_control)))
+    reports.change_member("n3", examination=Examination(is_current=True, symptoms=symptoms))
+    assert [each.cause for each in watch(reports).votes] == ([Cause.DISK] if has_flow_control else [])
+
+
+def starved() -> Reports:
+    reports = Reports()
+    reports.change("n3", starvation=1.0)
+    reports.change_member("n3", wait=SLOW_WORK)
+    return reports
+
+
+def test_starved_node_that_holds_up_no_replication_is_evicted_only_late() -> None:
+    assert not watch(starved(), CPU_STOP_AFTER[Harm.LED_DATA] - 2 * TICK).votes
+    assert steps(watch(starved(), CPU_STOP_AFTER[Harm.LED_DATA] + 2 * TICK).votes) == [Step.EVICT]
+
+
+def test_starvation_in_an_old_report_is_no_evidence() -> None:
+    reports = starved()
+    reports.silence("n3")
+    assert suspicions(replace(reports.situation(), late=frozenset({"n3"})))
+    assert not suspicions(reports.situation())

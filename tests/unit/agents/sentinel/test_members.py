@@ -79,4 +79,4 @@ def test_sentinel_is_starved_only_after_two_late_rounds(agent: Mock, monkeypatch
     assert examiner.starvation(clock.monotonic()) == 0
     examiner.examine()
     assert examiner.starvation(clock.monotonic()) > 1
-    assert examiner.starvation(clock.monotonic() + LIFETIME) == 0
+    assert examiner.starvation(clock.monotonic() + members.MAX_GAP) == 0

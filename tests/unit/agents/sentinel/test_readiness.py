@@ -192,16 +192,6 @@ def test_last_member_to_leave_a_shared_stall_gets_time_to_catch_up() -> None:
     assert [run(tracker, BAD, at) for at in (41, 49, 50)] == [False, False, True]
 
 
-def test_stall_of_the_sentinel_discards_failures_but_not_a_withdrawal() -> None:
-    tracker = Tracker()
-    run(tracker, BAD, 0)
-    tracker.discard_failures()
-    assert not run(tracker, BAD, 10)
-    assert run(tracker, BAD, 11)
-    tracker.discard_failures()
-    assert tracker.withdrawn
-
-
 def test_outage_needs_a_service_that_is_ready_nowhere() -> None:
     api, locked = Report("nova-api", Verdict(NOT_READY)), Report("galera", Verdict(NOT_READY))
     assert outage("nova-api", [api, locked], [Report("galera")]) == "galera"
