@@ -34,7 +34,7 @@ LINK_RETURN_AFTER = 12.0
 STOP_AFTER = {Harm.ALL_CLIENTS: 3.0, Harm.LED_DATA: 6.0}
 FLOW_CONTROL_STOP_AFTER = 20.0
 """Applies if nothing explains a member's flow control. It may only be the last to finish a large transaction."""
-CPU_STOP_AFTER = {Harm.ALL_CLIENTS: 6.0, Harm.LED_DATA: 12.0}
+CPU_STOP_AFTER = {Harm.ALL_CLIENTS: 6.0, Harm.LED_DATA: 10.0}
 """Applies if a member still answers. On hosts that are all busy, any of them can be unlucky for a few seconds."""
 EVICT_AFTER = 6.0
 """Seconds that a node gets to carry out a stop."""

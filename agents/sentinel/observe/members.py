@@ -21,7 +21,7 @@ from quorate.lib.system.disk import DiskProbe, DiskProblem
 TIMEOUT = 1.0
 """Seconds for the server's answers, and for one wait for the disk."""
 LIFETIME = 3.0
-"""Seconds for which a measurement counts."""
+"""Seconds for which the server's answer counts."""
 MAX_GAP = 8.0
 """Seconds between two rounds after which the earlier samples are dropped. A starved node has long gaps."""
 SLOW_WRITE = 0.5
@@ -93,7 +93,7 @@ class Examiner:
         self._disk: DiskProbe | None = None
         self._pids: list[int] = []
         self._samples: deque[CpuSample] = deque(maxlen=5 * SAMPLES_PER_ROUND)
-        self._delays: deque[float] = deque(maxlen=3)
+        self._delays: deque[float] = deque(maxlen=4)
         self._examined_at = NEVER
 
     def examine(self) -> None:
@@ -107,12 +107,14 @@ class Examiner:
     def member(self, now: float, verdict: Verdict, wait: float) -> Member:
         """Return what is known at the time *now*, given the *verdict* and the *wait* of the readiness checks."""
         examination = None
-        if now - self._answered_at <= LIFETIME:
-            symptoms = [*self._answer.symptoms]
-            symptoms += [symptom for at, symptom in list(self._symptoms.values()) if now - at <= LIFETIME]
+        if now - self._answered_at <= MAX_GAP:
+            is_fresh = now - self._answered_at <= LIFETIME
+            answer = self._answer if is_fresh else Examination(is_current=False, task=self._answer.task)
+            symptoms = [*answer.symptoms]
+            symptoms += [symptom for at, symptom in list(self._symptoms.values()) if now - at <= MAX_GAP]
             if verdict.is_broken:
                 symptoms.insert(0, Symptom(Cause.BROKEN, verdict.reason))
-            examination = replace(self._answer, symptoms=tuple(symptoms))
+            examination = replace(answer, symptoms=tuple(symptoms))
         return Member(
             nodes=self._nodes, since=self._since, wait=wait, leads_data=self.agent.leads_data, examination=examination
         )

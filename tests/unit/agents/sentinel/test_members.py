@@ -57,7 +57,7 @@ def test_examination_has_all_symptoms_and_expires(agent: Mock) -> None:
     examination = examine(examiner, Verdict(NOT_READY, is_broken=True))
     severities = {symptom.cause: symptom.severity for symptom in examination.symptoms}
     assert severities == {Cause.BROKEN: 1, Cause.FLOW_CONTROL: 1, Cause.CPU: 0, Cause.DISK: 3}
-    assert examiner.member(agent.host.clock.monotonic() + LIFETIME + 1, NOT_CHECKED, 0).examination is None
+    assert examiner.member(agent.host.clock.monotonic() + members.MAX_GAP + 1, NOT_CHECKED, 0).examination is None
 
 
 @pytest.mark.parametrize(("pause", "task"), [(0, "donor"), (LIFETIME + 1, "")])
