@@ -15,7 +15,7 @@ RUN printf '%s\n' \
  && /usr/lib/quorate-lab/packages '' install '' \
       pacemaker corosync crmsh pcs resource-agents pacemaker-cli-utils libxml2-utils \
       iptables iproute2 iputils-ping procps psmisc socat haproxy curl less ca-certificates \
-      python3 python3-pymysql python3-pika \
+      python3 python3-cryptography python3-keystoneauth1 python3-pika python3-prometheus-client python3-pymysql \
       rabbitmq-server mariadb-server mariadb-backup galera-4 rsync \
       keystone nova-api uwsgi-plugin-python3 python3-memcache \
       openstack-dashboard openstack-dashboard-apache apache2 \
