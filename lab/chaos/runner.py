@@ -62,7 +62,9 @@ MAX_CPU = 0.7
 """Highest CPU utilization before the fault. Above it, request rates are halved."""
 MAX_HALVINGS = 2
 """How often the request rates may be halved. With less traffic the results would be meaningless."""
-SLOW_START = 30.0
+MIN_RATE = 0.3
+"""Requests per second below which no rate is halved. The checker takes a much slower client for one that is down."""
+SLOW_START = 15.0
 """Seconds of incomplete warm-up after which the host counts as overloaded."""
 BETWEEN_ACTIONS = 15.0
 """Longest pause in seconds between two Pacemaker actions of a recovery that is still progressing."""
@@ -274,12 +276,15 @@ class _Run:
                 return
 
     def _halve_rates(self, reason: str) -> bool:
-        """Halve every rate above 1 request/s. Return False if :data:`MAX_HALVINGS` was already reached."""
+        """Halve the rates that are not fixed. Return False if :data:`MAX_HALVINGS` was already reached.
+
+        That includes the low rates, because those are the expensive requests, such as Horizon's logins.
+        """
         if self.halvings == MAX_HALVINGS:
             return False
         self.halvings += 1
         for recorder in self.recorders:
-            if recorder.profile.rate > 1 and not recorder.profile.fixed:
+            if recorder.profile.rate / 2 >= MIN_RATE and not recorder.profile.fixed:
                 recorder.slow_down(0.5)
         self.progress.detail(f"halving the request rates: {reason}")
         return True

@@ -206,6 +206,7 @@ address:
   - test_floating_address.py
   - test_pulled_plug.py
   - test_sick.py
+  - test_sick_reports.py
 
 sick:
   - test_sick.py::test_clients_fail_over
