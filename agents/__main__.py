@@ -4,7 +4,25 @@ import gc
 import os
 import sys
 
+NICENESS = -10
+
+
+def raise_priority() -> None:
+    """Let this process, but none that it starts, get a CPU before the services do.
+
+    On an overloaded node, the action would otherwise reach Pacemaker's timeout. A monitor then restarts a service that
+    is only slow, and a stop gets the node fenced. Pacemaker resets the priority of each agent, so no unit can set it.
+    """
+    try:
+        os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
+        os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
+    except OSError:
+        # This needs root, and meta-data must work without.
+        pass
+
+
 if __name__ == "__main__":
+    raise_priority()
     # Modules are never garbage. Scanning them during imports costs a tenth of a monitor's CPU time.
     gc.disable()
     # Python runs with -IS, so the package can only be found relative to this file.

@@ -151,10 +151,13 @@ def _hung_or_cut_off(situation: Situation, node: str, targets: Collection[Target
 
 def _starved_node(situation: Situation, node: str) -> Iterator[Suspicion]:
     """Yield a node on which everything answers, but too late. Its queues and its cache delay all nodes' clients."""
-    witnesses = tuple(sorted(situation.reports.keys() - {node}))
-    if not is_starved(situation, node) or not is_majority(witnesses, situation.nodes):
+    if not is_starved(situation, node):
         return
     members = (situation.reports.get(node) or situation.silent[node]).members().values()
+    # A node without members has little to do, and does not measure its own starvation.
+    witnesses = tuple(sorted(name for name, report in situation.reports.items() if name != node and report.members()))
+    if not is_majority(witnesses, situation.nodes):
+        return
     if _all_wait(members) and not any(_may_be_slow(situation, member) for member in members):
         yield Suspicion(
             target=Target(node, WHOLE_NODE),

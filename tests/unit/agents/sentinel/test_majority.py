@@ -601,6 +601,13 @@ def test_starved_node_that_holds_up_no_replication_is_evicted_only_late() -> Non
     assert steps(watch(starved(), CPU_STOP_AFTER[Harm.LED_DATA] + 2 * TICK).votes) == [Step.EVICT]
 
 
+def test_the_only_node_with_members_is_not_starved_in_comparison_with_idle_ones() -> None:
+    reports = starved()
+    for node in ("n1", "n2"):
+        reports.change(node, instances={})
+    assert not suspicions(reports.situation())
+
+
 def test_starvation_in_an_old_report_is_no_evidence() -> None:
     reports = starved()
     reports.silence("n3")
