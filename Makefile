@@ -33,8 +33,13 @@ UNLESS_ROOT = $(if $(filter 0,$(shell id -u)),, and not root)
 export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
 export QUORATE_RELEASE = $(RELEASE)
+# Many CI images set this. Each worker and each command under test would then compile the same modules again.
+unexport PYTHONDONTWRITEBYTECODE
+# Only these two pairs of targets may run side by side.
 ifneq ($(MAKECMDGOALS),lab-images lab-packages)
+ifneq ($(MAKECMDGOALS),offline-tests check)
 .NOTPARALLEL:
+endif
 endif
 INSTALLER = PYTHONPATH=.src $(PYTHON) -BSm quorate.admin.installer
 
@@ -60,8 +65,13 @@ lab-down: $(VENV)/.runtime ## Remove the lab: containers, network, state (images
 	$(QUORATE) lab down --name $(LAB)
 
 .PHONY: test
-test: packages check ## Run the static checks and the offline tests, without Docker
-	$(OFFLINE) -m 'not slow$(UNLESS_ROOT)'
+test: packages $(VENV)/.installed ## Run the static checks and the offline tests, without Docker
+	@$(MAKE) --no-print-directory --jobs=2 offline-tests check
+
+# Some tests run make, which must not inherit --jobs.
+.PHONY: offline-tests
+offline-tests: $(VENV)/.installed
+	MAKEFLAGS= $(OFFLINE) -m 'not slow$(UNLESS_ROOT)'
 
 .PHONY: test-lab
 test-lab: part-core ## On the lab: load the CIB, run ocf-tester, kill each service, fence a node, cause a total outage

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import sys
+from importlib import import_module
 from types import ModuleType
+
+from quorate.lib.errors import Unavailable
+from quorate.lib.system import libraries
 
 # Command in /usr/sbin -> (module, summary for the manual page).
 COMMANDS = {
@@ -16,4 +21,17 @@ COMMANDS = {
 
 def load_command(name: str) -> ModuleType:
     """Import the module of command *name*, which has ``main()`` and ``argument_parser()``. Raises KeyError."""
-    return __import__(COMMANDS[name][0], fromlist=["*"])
+    return import_module(COMMANDS[name][0])
+
+
+def run_command(name: str) -> int:
+    """Run command *name* with the arguments of this process, and return its exit code."""
+    try:
+        exit_code: int = load_command(name).main()
+    except ModuleNotFoundError as error:
+        message = libraries.explain(error)
+        if not message:
+            raise
+        print(f"{name}: {message}", file=sys.stderr)
+        return Unavailable.exit_code
+    return exit_code

@@ -30,7 +30,9 @@ if __name__ == "__main__":
     from quorate import __version__
     from quorate.agents.registry import load
     from quorate.lib.ocf.dispatch import run
+    from quorate.lib.system import enable_site_packages
 
+    enable_site_packages()
     agent = load(sys.argv[1].rpartition("/")[2])
     gc.freeze()
     gc.enable()

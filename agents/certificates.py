@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from quorate.agents.galera.layout import READ_TIMEOUT, server_options
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
-    from quorate.lib.ocf.agent import Agent
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
 _RABBITMQ = "/etc/rabbitmq"
@@ -31,7 +30,8 @@ def certificate_files(agent: Agent, galera: Mapping[str, str]) -> Iterator[tuple
 
     *galera* is the result of :func:`galera_options`. Raises OSError if a configuration file cannot be read.
     """
-    host, params = agent.host, agent.params
+    host = agent.host
+    params = agent.params
     if params.get("ca_file", ""):
         yield params.text("ca_file"), True
     if agent.name == "galera":

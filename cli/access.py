@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from quorate.admin.node.access import HOST_HELP, SSH_HELP, connect
+from quorate.cib.sources.live import QUERY
 from quorate.lib.cluster.gateway import Gateway, first_answering
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Problem, Unavailable
@@ -33,23 +34,22 @@ class Access:
         if self.hosts or self.ssh != "ssh":
             raise Problem("--lab cannot be combined with --host or --ssh")
         try:
-            from quorate.lab.docker import engine, state
-            from quorate.lab.docker.remote import DockerRemote
-            from quorate.lab.layout import layout_of, read_topology
+            # Only --lab needs the package docker.
+            from quorate.lab.docker import engine, state  # noqa: PLC0415
+            from quorate.lab.docker.remote import DockerRemote  # noqa: PLC0415
+            from quorate.lab.layout import layout_of, read_topology  # noqa: PLC0415
         except ModuleNotFoundError as error:
             raise Unavailable(f"--lab needs the Python package {error.name}; install it, or use --host") from None
         if (saved := state.topology_file(self.lab)).exists():
             return DockerRemote(engine.connect(), layout_of(self.lab, read_topology(saved)))
         # This explains why there is no such lab. It is slow to import.
-        from quorate.lab.docker.lab import open_lab
+        from quorate.lab.docker.lab import open_lab  # noqa: PLC0415
 
         return open_lab(self.lab, engine.connect()).remote
 
     @functools.cached_property
     def gateway(self) -> Gateway:
         """The first node on which Pacemaker answers. Raises Problem or Unavailable."""
-        from quorate.cib.sources.live import QUERY
-
         return first_answering(self.remote(), QUERY)
 
     def gateway_for(self, *sources: str | None) -> Gateway | None:
@@ -57,7 +57,8 @@ class Access:
 
         Raises Problem if a cluster was named that no source uses: the operator would take the result for its state.
         """
-        from quorate.cib.sources.document import LIVE
+        # Commands such as status would otherwise load lxml and the generator.
+        from quorate.cib.sources.document import LIVE  # noqa: PLC0415
 
         if LIVE in sources:
             return self.gateway
@@ -67,7 +68,8 @@ class Access:
 
     def document(self, source: str) -> Document:
         """Read a command's only *source*: a topology, a CIB, ``-`` or ``live``."""
-        from quorate.cib.sources.document import document_of
+        # Commands such as status would otherwise load lxml and the generator.
+        from quorate.cib.sources.document import document_of  # noqa: PLC0415
 
         return document_of(source, self.gateway_for(source))
 

@@ -17,10 +17,11 @@ from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.metadata import render
 from quorate.lib.ocf.params import Params
-from quorate.lib.rc import DEGRADED, SUCCESS, OcfError
+from quorate.lib.rc import DEGRADED, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.system.host import RealHost
 
 DIRECTORY = click.Path(file_okay=False, resolve_path=True, path_type=Path)
+_COLOURS = {SUCCESS: "green", NOT_RUNNING: "yellow", DEGRADED: "yellow"}
 
 
 @click.group()
@@ -106,32 +107,38 @@ def _as_data(agent_class: type[Agent]) -> dict[str, Any]:
         "shortdesc": agent_class.shortdesc,
         "longdesc": agent_class.longdesc,
         "parameters": [
-            {key: getattr(p, key) for key in ("name", "type", "default", "required", "reloadable", "longdesc")}
-            for p in agent_class.parameters
+            {key: getattr(parameter, key) for key in ("name", "type", "default", "required", "reloadable", "longdesc")}
+            for parameter in agent_class.parameters
         ],
         "actions": [
-            {key: getattr(a, key) for key in ("name", "timeout", "interval", "depth")} for a in agent_class.actions
+            {key: getattr(action, key) for key in ("name", "timeout", "interval", "depth")}
+            for action in agent_class.actions
         ],
     }
 
 
 def _parse_parameters(agent_class: type[Agent], args: tuple[str, ...]) -> dict[str, str]:
     """Parse ``--port 5000`` or ``--port=5000`` to ``{"port": "5000"}``. Dashes and underscores are equivalent."""
-    known = {p.name.replace("_", "-"): p.name for p in agent_class.parameters}
-    given: dict[str, str] = {}
-    rest = list(args)
-    while rest:
-        arg = rest.pop(0)
-        flag, equals, value = arg.removeprefix("--").partition("=")
-        name = known.get(flag.replace("_", "-"))
-        if not arg.startswith("--") or name is None:
-            raise Problem(f"agent {agent_class.name} has no parameter '{arg}': choose from {', '.join(sorted(known))}")
-        if not equals:
-            if not rest:
-                raise Problem(f"parameter {arg} needs a value")
-            value = rest.pop(0)
-        given[name] = value
-    return given
+    known = {parameter.name.replace("_", "-"): parameter.name for parameter in agent_class.parameters}
+    parser = click.Command(
+        agent_class.name,
+        params=[click.Option([f"--{flag}", name]) for flag, name in known.items()],
+        add_help_option=False,
+    )
+    try:
+        parsed = parser.make_context(
+            agent_class.name,
+            list(args),
+            ignore_unknown_options=True,
+            allow_extra_args=True,
+            token_normalize_func=lambda flag: flag.replace("_", "-"),
+        )
+    except click.BadOptionUsage as error:
+        raise Problem(f"parameter {error.option_name} needs a value") from None
+    if parsed.args:
+        choices = ", ".join(sorted(known))
+        raise Problem(f"agent {agent_class.name} has no parameter '{parsed.args[0]}': choose from {choices}")
+    return {name: value for name, value in parsed.params.items() if value is not None}
 
 
 @agent.command(
@@ -147,6 +154,7 @@ def _parse_parameters(agent_class: type[Agent], args: tuple[str, ...]) -> dict[s
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.argument("flags", nargs=-1, type=click.UNPROCESSED)
 def run(
+    *,
     name: str,
     action: str,
     instance: str | None,
@@ -185,10 +193,11 @@ def run(
         Params(agent_class.parameters, given, lenient=probe or action in ("stop", "notify"))
         rc, reason = call(agent_class, action, environ, RealHost())
     except OcfError as error:
-        rc, reason = error.rc, error.reason
+        rc = error.rc
+        reason = error.reason
     if as_json:
         click.echo(json.dumps({"agent": name, "action": action, "rc": int(rc), "name": rc.name, "reason": reason}))
     else:
-        colour = "green" if rc == SUCCESS else "yellow" if rc in (7, DEGRADED) else "red"
+        colour = _COLOURS.get(rc, "red")
         click.secho(f"{rc.name} ({int(rc)})" + (f": {reason}" if reason else ""), fg=colour)
     return int(rc)

@@ -8,7 +8,7 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from rich.console import Console
@@ -17,13 +17,13 @@ from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cib.formats.duration import milliseconds
 from quorate.cli import chaos_report, drill
 from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
-from quorate.lab import faults, layout, paths, workloads
+from quorate.lab import faults, paths, workloads
 from quorate.lab.chaos import scenarios, schedule, suite
 from quorate.lab.chaos.scenario import FAILOVER_LIMIT, Scenario, with_limits
 from quorate.lab.chaos.sick import SLOW_LIMIT
 from quorate.lab.checkers.failover import DEADLINE
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.drill.leftovers import Caretaker
+from quorate.lab.drill.leftovers import DrillRestorer
 from quorate.lab.healing import healed_by
 from quorate.lab.images import apt
 from quorate.lab.interrupt import terminable
@@ -31,9 +31,6 @@ from quorate.lab.report import comparison, conclusion, header, html, write
 from quorate.lab.report.markdown import MARKDOWN, markdown
 from quorate.lab.report.model import Report, Weakness, read_report, write_atomically, write_report
 from quorate.lib.errors import Unavailable
-
-if TYPE_CHECKING:
-    from quorate.lab.docker.lab import Lab
 
 
 @click.group()
@@ -67,7 +64,7 @@ def list_(group: str | None) -> None:
                 (schedule.NAME, schedule.DESCRIPTION),
             ],
             "Groups": [
-                (name, f"{description} ({len(group)})") for name, (description, group) in scenarios.GROUPS.items()
+                (name, f"{group.description} ({len(group.scenarios)})") for name, group in scenarios.GROUPS.items()
             ],
             "Faults": [(fault.name, fault.description) for fault in faults.FAULTS],
             "Workloads": [(load.name, load.description) for load in loads],
@@ -129,6 +126,7 @@ def list_(group: str | None) -> None:
 @drill.access_options
 @drill.run_options
 def run_(
+    *,
     name: str,
     names: tuple[str, ...],
     report: Path | None,
@@ -138,6 +136,10 @@ def run_(
     db: str | None,
     subnet: str | None,
     release: int | None,
+    deadline: float | None,
+    max_failover: float | None,
+    max_failed: int | None,
+    max_recovery: float | None,
     **options: Any,
 ) -> int:
     """Run scenarios against the lab, or with --host against your own cluster, and write an HTML and a JUnit report.
@@ -161,7 +163,12 @@ def run_(
       quorate chaos run --host n1 --dry-run
       quorate chaos run --host n1 --allow-power --max-failover 10
     """
-    limits = {key: options.pop(key) for key in ("deadline", "max_failover", "max_failed", "max_recovery")}
+    limits: dict[str, Any] = {
+        "deadline": deadline,
+        "max_failover": max_failover,
+        "max_failed": max_failed,
+        "max_recovery": max_recovery,
+    }
     for key, limit in limits.items():
         if limit is not None and math.isnan(limit):
             raise click.UsageError(f"--{key.replace('_', '-')} must be a number")
@@ -173,23 +180,31 @@ def run_(
         if schedule.NAME in names:
             raise click.UsageError(f"the scenario {schedule.NAME} overlaps faults, so it runs only in the lab")
         wanted = [with_limits(scenario, **limits) for scenario in scenarios.select(names or ["drill"])]
-        return _run_drill(wanted, names, folder, seed, console, progress, wants_report=bool(report), **options)
+        return _run_drill(
+            wanted,
+            names,
+            folder=folder,
+            seed=seed,
+            console=console,
+            progress=progress,
+            wants_report=bool(report),
+            **options,
+        )
     _refuse(tuple(options), "needs --host")
     if not names:
         raise click.UsageError("name a scenario or a group for the lab, or your own cluster with --host")
     selected = scenarios.select([requested for requested in names if requested != schedule.NAME])
     seconds = _random_duration(names, duration)
     try:
-        from quorate.lab.docker import engine, state  # noqa: F401
+        # A drill on a real cluster works without the package docker.
+        from quorate.cli import chaos_lab  # noqa: PLC0415
     except ModuleNotFoundError as error:
         raise Unavailable(f"the lab needs the Python package {error.name}; install it, or use --host") from None
     suite.check_folder(folder)
     if release is None:
-        release = saved.release if (saved := state.read(name)) else apt.DEFAULT_RELEASE
-    source = (
-        topology or (None if db else _saved_topology(name)) or paths.default_topology(release, db or paths.DATABASES[0])
-    )
-    lab = _bring_up(name, source, subnet, release, progress)
+        release = chaos_lab.default_release(name)
+    source = topology or chaos_lab.default_topology(name, release, db)
+    lab = chaos_lab.bring_up(name, source, subnet=subnet, release=release, progress=progress)
     if seconds:
         seed = random.SystemRandom().randrange(2**31) if seed is None else seed
         selected.append(schedule.random_scenario(lab, seed, seconds, progress.note))
@@ -201,7 +216,16 @@ def run_(
     minutes = suite.estimate(runs, len(lab.nodes)) / 60
     console.print(f"Running {len(runs)} scenario(s), about {minutes:.0f} min; output in {folder}/")
     progress = ConsoleProgress(console, step_log=folder / "steps.log")
-    return _run(lab, _lab_restorer(lab, release, progress), runs, skipped, folder, seed, console, progress)
+    return _run(
+        lab,
+        chaos_lab.restorer(lab, release, progress),
+        runs,
+        skipped=skipped,
+        folder=folder,
+        seed=seed,
+        console=console,
+        progress=progress,
+    )
 
 
 def _refuse(names: Sequence[str], reason: str) -> None:
@@ -215,11 +239,11 @@ def _refuse(names: Sequence[str], reason: str) -> None:
 def _run_drill(
     wanted: Sequence[Scenario],
     names: Sequence[str],
+    *,
     folder: Path,
     seed: int | None,
     console: Console,
     progress: ConsoleProgress,
-    *,
     wants_report: bool,
     allow_power: bool,
     allow_outage: bool,
@@ -229,14 +253,12 @@ def _run_drill(
 ) -> int:
     cluster = drill.connect(**access)
     wanted = suite.without_other_database(wanted, cluster, names)
-    caretaker = Caretaker(cluster, progress)
-    with nullcontext() if dry_run else caretaker.locked():
-        targets, skipped, weaknesses = drill.show_plan(
-            cluster, wanted, allow_power=allow_power, allow_outage=allow_outage
-        )
-        runs = targets.scenarios
-        if weaknesses and (dry_run or not runs):
-            findings = Report(header.header(cluster, []), (), tuple(weaknesses), skipped)
+    restorer = DrillRestorer(cluster, progress)
+    with nullcontext() if dry_run else restorer.locked():
+        plan = drill.show_plan(cluster, wanted, allow_power=allow_power, allow_outage=allow_outage)
+        runs = plan.targets.scenarios
+        if plan.weaknesses and (dry_run or not runs):
+            findings = Report(header.header(cluster, []), (), tuple(plan.weaknesses), plan.skipped)
             click.echo(conclusion.conclusion(findings))
             if wants_report or not dry_run:
                 suite.check_folder(folder, private=True)
@@ -248,9 +270,20 @@ def _run_drill(
             return 0
         drill.confirm(cluster, confirm)
         suite.check_folder(folder, private=True)
-        with terminable(), healed_by(caretaker.clean):
-            caretaker.clean()
-            return _run(cluster, caretaker, runs, skipped, folder, seed, console, progress, weaknesses, targets)
+        with terminable(), healed_by(restorer.clean):
+            restorer.clean()
+            return _run(
+                cluster,
+                restorer,
+                runs,
+                skipped=plan.skipped,
+                folder=folder,
+                seed=seed,
+                console=console,
+                progress=progress,
+                weaknesses=plan.weaknesses,
+                selector=plan.targets,
+            )
 
 
 @chaos.command()
@@ -267,9 +300,9 @@ def clean(**access: Any) -> None:
     """
     if not access["hosts"]:
         raise click.UsageError("name a node of the cluster with --host")
-    caretaker = Caretaker(drill.connect(**access), ConsoleProgress(Console()))
-    with caretaker.locked():
-        caretaker.clean()
+    restorer = DrillRestorer(drill.connect(**access), ConsoleProgress(Console()))
+    with restorer.locked():
+        restorer.clean()
 
 
 def _random_duration(names: tuple[str, ...], duration: str | None) -> float:
@@ -285,41 +318,28 @@ def _random_duration(names: tuple[str, ...], duration: str | None) -> float:
     return seconds
 
 
-def _lab_restorer(lab: Lab, release: int, progress: ConsoleProgress) -> suite.Restorer:
-    from quorate.lab.docker import bringup, state
-    from quorate.lab.docker.restore import LabRestorer
-
-    def rebuild_lab() -> None:
-        progress.note("The lab is not healthy, and is being created again. The reason will be in steps.log.")
-        text = state.topology_file(lab.name).read_text(encoding="utf-8")
-        with_systemd = lab.has_systemd
-        bringup.down(lab.name, lab.client)
-        bringup.up(lab, release, text, with_systemd=with_systemd)
-
-    return LabRestorer(lab, rebuild_lab, progress)
-
-
 def _run(
     cluster: ClusterUnderTest,
     restorer: suite.Restorer,
     runs: Sequence[Scenario],
+    *,
     skipped: Mapping[str, str],
     folder: Path,
     seed: int | None,
     console: Console,
     progress: ConsoleProgress,
     weaknesses: Sequence[Weakness] = (),
-    aim: suite.Aim | None = None,
+    selector: suite.TargetSelector | None = None,
 ) -> int:
-    aim = aim or suite.Aim()
+    selector = selector or suite.TargetSelector()
     planned = [run.name for run in runs]
     writer = write.ReportWriter(folder, cluster, planned=planned, skipped=skipped, weaknesses=weaknesses)
     interrupted = False
     try:
         with terminable(), writer:
-            outcomes = suite.run_all(runs, cluster, folder, restorer, seed=seed, progress=progress, aim=aim)
+            outcomes = suite.run_all(runs, cluster, folder, restorer, seed=seed, progress=progress, selector=selector)
             for number, outcome in enumerate(outcomes, 1):
-                writer.drop(aim.covered)
+                writer.drop(selector.covered)
                 written = writer.add(outcome)
                 chaos_report.print_outcome(console, outcome, number, number + len(written.unfinished))
                 interrupted = outcome.interrupted
@@ -332,27 +352,6 @@ def _run(
     if interrupted:
         return 130
     return 0 if writer.report is None or writer.report.passed else 1
-
-
-def _saved_topology(name: str) -> Path | None:
-    """Return the topology file that the lab *name* was created from, if any."""
-    from quorate.lab.docker import state
-
-    saved = state.topology_file(name)
-    return saved if saved.exists() else None
-
-
-def _bring_up(name: str, source: Path, subnet: str | None, release: int, progress: ConsoleProgress) -> Lab:
-    """Start and provision the lab. A running lab with the same topology and release is reused."""
-    from quorate.lab.docker import bringup, engine, state
-    from quorate.lab.docker.lab import open_lab
-
-    apt.suite_of(release)
-    text = layout.topology_text(source, subnet)
-    lab = open_lab(name, engine.connect(), source, subnet)
-    with state.exclusive_lock(name):
-        bringup.up(lab, release, text, progress)
-    return lab
 
 
 @chaos.command()

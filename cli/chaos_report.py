@@ -47,7 +47,9 @@ def print_listing(console: Console, groups: Mapping[str, Sequence[tuple[str, str
     """Print ``(name, description)`` pairs under their group headings."""
     width = max((len(name) for lines in groups.values() for name, _ in lines), default=0)
     for number, (heading, lines) in enumerate(groups.items()):
-        console.print(Text(f"{'' if number == 0 else chr(10)}{heading}", style="bold"))
+        if number:
+            console.print()
+        console.print(Text(heading, style="bold"))
         grid = Table.grid(padding=(0, 2))
         grid.add_column(no_wrap=True, min_width=width)
         grid.add_column()
@@ -89,7 +91,7 @@ def print_conclusion(console: Console, report: Report) -> None:
 def _print_table(console: Console, groups: Sequence[Sequence[str]], rows: Sequence[Sequence[Text]]) -> None:
     """Print *rows*, which have a scenario's name and then a cell for each heading in *groups*.
 
-    A group of columns that does not fit the terminal begins another table, because rich would cut off the figures.
+    A group of columns that does not fit the terminal begins another table, because rich would cut off the numbers.
     """
     if not console.is_terminal:
         console = Console(file=console.file, width=_NON_TERMINAL_WIDTH)

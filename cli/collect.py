@@ -9,7 +9,7 @@ import click
 
 from quorate.admin.workstation import bundle
 from quorate.cli.access import Access, cluster_options
-from quorate.cli.output import echo
+from quorate.cli.output import echo, print_warnings
 
 INCOMPLETE = 4
 
@@ -34,7 +34,6 @@ def collect(access: Access, output: Path | None) -> int:
     """
     target = output or Path(time.strftime("quorate-%Y%m%d-%H%M%S.tar.gz"))
     problems = bundle.collect(access.remote(), target)
-    for problem in problems:
-        echo(f"warning: {problem}", err=True)
+    print_warnings(problems)
     echo(f"Wrote {target}. It has host names, addresses and user names, so look through it before you share it.")
     return INCOMPLETE if problems else 0

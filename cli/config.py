@@ -7,6 +7,13 @@ from pathlib import Path
 
 import click
 
+from quorate.admin.workstation.deploy.site.directory import SiteDirectory
+from quorate.admin.workstation.deploy.site.identification import is_for_other_nodes
+from quorate.admin.workstation.nodeconfig.output import PLAY, render_to
+from quorate.admin.workstation.nodeconfig.render import HYPERVISORS
+from quorate.cib.topology.reader import read_topology
+from quorate.lib.errors import Problem
+
 
 @click.group()
 def config() -> None:
@@ -30,13 +37,6 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
       quorate config render topology.yaml -o site
       ssh root@n1 sh -s -- --replace-keys < site/nodes/n1/install.sh
     """
-    from quorate.admin.workstation.deploy.identification import is_for_other_nodes
-    from quorate.admin.workstation.deploy.site_directory import SiteDirectory
-    from quorate.admin.workstation.nodeconfig.output import PLAY, render_to
-    from quorate.admin.workstation.nodeconfig.render import HYPERVISORS
-    from quorate.cib.topology.reader import read_topology
-    from quorate.lib.errors import Problem
-
     if not output:
         raise click.BadParameter("must not be empty", param_hint="--output")
     parsed = read_topology(topology, overlays)
@@ -51,7 +51,7 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
     count = sum(map(len, rendered.files.values()))
     nodes = len(rendered.files.keys() - {HYPERVISORS})
     click.echo(f"Wrote {count} files for {nodes} node(s). To install them and set up the cluster, run:")
-    options = [word for overlay in overlays for word in ("--overlay", overlay)]
+    options = [argument for overlay in overlays for argument in ("--overlay", overlay)]
     click.echo(f"  {shlex.join(['quorate', 'deploy', topology, *options, '--site', output])}")
     click.echo("Only if you do not use `quorate deploy`, install them on each node with:")
     click.echo(f"  ssh root@NODE sh -s < {Path(output, 'nodes/NODE/install.sh')}")

@@ -14,13 +14,15 @@ from rich.console import Console
 
 from quorate.admin.node.access import SSH_HELP
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy import rotation
-from quorate.admin.workstation.deploy.change import DEFAULT_TIMEOUT, Change, Intent
-from quorate.admin.workstation.deploy.deployment import Deployment
-from quorate.admin.workstation.deploy.plan import Plan
-from quorate.admin.workstation.deploy.restart import Restart
-from quorate.admin.workstation.deploy.rotate import Rotation
-from quorate.admin.workstation.deploy.site_directory import CLOUDS
+from quorate.admin.workstation.deploy.changes.deploy import plan_deployment
+from quorate.admin.workstation.deploy.changes.restart import plan_restart
+from quorate.admin.workstation.deploy.changes.rotate import KINDS, plan_rotation
+from quorate.admin.workstation.deploy.compare.cluster import compare
+from quorate.admin.workstation.deploy.executor import execute
+from quorate.admin.workstation.deploy.session import DEFAULT_TIMEOUT, Intent, Session
+from quorate.admin.workstation.deploy.site.directory import CLOUDS
+from quorate.admin.workstation.deploy.steps import Plan
+from quorate.admin.workstation.deploy.verification import status_after_restart, verify_deployment
 from quorate.admin.workstation.nodeconfig.output import PLAY
 from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cib.topology.reader import read_topology
@@ -83,7 +85,9 @@ class _Options:
     allow_outage: bool
     timeout: int
 
-    def change(self, intent: Intent) -> Change:
+    @contextmanager
+    def session(self, intent: Intent) -> Iterator[Session]:
+        """Read the topology, and yield a session that holds the lock unless this is a dry run."""
         topology = read_topology(self.topology, self.overlays)
         for warning in topology.warnings:
             echo(f"warning: {warning}", err=True)
@@ -92,36 +96,37 @@ class _Options:
             if name in nodes:
                 raise Problem(f"--remove-node {name}: first delete that node from {self.topology}")
         cluster = Cluster(topology, SshRemote([*nodes, *intent.removes], self.ssh))
-        return Change(cluster, self.site, ConsoleProgress(Console()), self.timeout, intent)
+        session = Session(cluster, self.site, ConsoleProgress(Console()), timeout=self.timeout, intent=intent)
+        with terminable(), session.locked(dry_run=self.dry_run):
+            yield session
 
 
-@contextmanager
-def _carried_out(command: Deployment | Rotation | Restart, change: Change, options: _Options) -> Iterator[Plan]:
-    """Lock, plan, confirm and apply. The block then runs while the lock is still held. A dry run exits instead."""
-    with terminable(), change.locked(dry_run=options.dry_run):
-        plan = command.plan()
-        _show(change.cluster, plan)
-        if options.dry_run:
-            if (plan.outages or plan.moves_from) and not options.allow_outage:
-                echo("To make these changes, you must add --allow-outage.")
-            raise click.exceptions.Exit(0)
-        plan.require_permission(options.allow_outage)
-        if plan.steps() and not options.yes:
-            _confirm()
-        try:
-            command.apply(plan)
-        except KeyboardInterrupt:
-            echo("The change is unfinished. See 'If a run is interrupted' in docs/guides/change.md.", err=True)
-            raise
-        yield plan
+def _confirm_and_execute(session: Session, plan: Plan, options: _Options) -> None:
+    """Show *plan*, get the operator's consent, and run its steps. A dry run exits after showing it."""
+    _show(session.cluster, plan)
+    if options.dry_run:
+        if plan.interrupts_clients and not options.allow_outage:
+            echo("To make these changes, you must add --allow-outage.")
+        raise click.exceptions.Exit(0)
+    if not options.allow_outage:
+        plan.require_no_interruption()
+    if plan.has_changes and not options.yes:
+        _confirm()
+    try:
+        execute(session, plan.steps)
+    except KeyboardInterrupt:
+        echo("The change is unfinished. See 'If a run is interrupted' in docs/guides/change.md.", err=True)
+        raise
 
 
 def _show(cluster: Cluster, plan: Plan) -> None:
     for warning in plan.warnings:
         echo(f"warning: {warning}", err=True)
-    echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}):" if plan.steps() else "The cluster matches the topology.")
-    for number, step in enumerate(plan.steps(), 1):
-        echo(f"{number:3}. " + step.replace("\n", "\n     "))
+    if plan.has_changes:
+        echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}):")
+    else:
+        echo("The cluster matches the topology.")
+    echo("\n".join(plan.lines()))
 
 
 def _confirm() -> None:
@@ -167,25 +172,26 @@ def deploy(
       quorate deploy topology.yaml --remove-node n4
     """
     options = _Options(**common)
-    change = options.change(Intent(removes, adopts=adopt, downgrades=allow_downgrade))
-    deployment = Deployment(change, allowed)
-    with _carried_out(deployment, change, options) as plan:
-        report, endpoints = deployment.verify(plan)
+    with options.session(Intent(removes, adopts=adopt, downgrades=allow_downgrade)) as session:
+        context = compare(session, allowed)
+        plan = plan_deployment(context)
+        _confirm_and_execute(session, plan, options)
+        report, endpoints = verify_deployment(context)
     echo(f"\n{report.as_text()}")
     if endpoints:
         echo("\n".join(["", "These endpoints have answered a request:", *(f"  {url}" for url in endpoints)]))
         echo(f"To use them: export OS_CLIENT_CONFIG_FILE={(options.site / CLOUDS).absolute()} OS_CLOUD=admin")
-    if dashboard := change.site.services.get("dashboard"):
-        echo(f"Horizon is at {change.site.external_endpoint(dashboard).url}/horizon/")
-    if "nova-conductor" in change.site.services:
+    if dashboard := session.site.services.get("dashboard"):
+        echo(f"Horizon is at {session.site.external_endpoint(dashboard).url}/horizon/")
+    if "nova-conductor" in session.site.services:
         echo(f"To attach or update hypervisors: ansible-playbook -i INVENTORY {options.site / 'nodes' / PLAY}")
-    if plan.steps():
+    if plan.has_changes:
         _advise_backup(options.site)
 
 
 @click.command()
 @_common_options
-@click.argument("kinds", nargs=-1, required=True, type=click.Choice(rotation.KINDS))
+@click.argument("kinds", nargs=-1, required=True, type=click.Choice(KINDS))
 def rotate(kinds: tuple[str, ...], **common: Any) -> None:
     """Replace Fernet keys, the services' passwords or the nodes' certificates, while the cluster serves.
 
@@ -198,9 +204,9 @@ def rotate(kinds: tuple[str, ...], **common: Any) -> None:
       quorate rotate topology.yaml passwords certificates
     """
     options = _Options(**common)
-    change = options.change(Intent())
-    with _carried_out(Rotation(change, kinds), change, options):
-        echo(change.pacemaker.report().summary)
+    with options.session(Intent()) as session:
+        _confirm_and_execute(session, plan_rotation(session, kinds), options)
+        echo(session.pacemaker.report().summary)
     _advise_backup(options.site)
 
 
@@ -226,9 +232,8 @@ def restart(*, services: tuple[str, ...], machines: bool, upgrade: bool, nodes: 
     if machines == bool(services) or (upgrade and not machines):
         raise click.UsageError("name either services, or --machines with or without --upgrade")
     options = _Options(**common)
-    change = options.change(Intent())
-    command = Restart(change, services, nodes, upgrade=upgrade)
-    with _carried_out(command, change, options):
-        report = command.verify()
+    with options.session(Intent()) as session:
+        _confirm_and_execute(session, plan_restart(session, services, nodes, upgrade=upgrade), options)
+        report = status_after_restart(session)
     echo(report.summary)
     return int(bool(report.verdict))

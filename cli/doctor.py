@@ -8,7 +8,7 @@ import click
 
 from quorate.admin.node.doctor.command import CHECK_NAMES, DEFAULT_TIMEOUT, examine
 from quorate.admin.node.doctor.model import EXIT_CODES
-from quorate.admin.workstation.deploy.preflight import topology_requests
+from quorate.admin.workstation.deploy.compare.preflight import topology_requests
 from quorate.cib.topology.reader import read_topology
 from quorate.cli.access import Access, cluster_options
 from quorate.lib.errors import Problem
@@ -38,8 +38,8 @@ def doctor(access: Access, topology: str | None, checks: tuple[str, ...], timeou
     if not access.hosts and access.lab is None:
         access = replace(access, hosts=tuple(requests))
     remote = access.remote()
-    for node in remote.nodes if requests else ():
-        if node not in requests:
+    for node in remote.nodes:
+        if requests and node not in requests:
             raise Problem(f"{topology} has no node {node}; its nodes are {', '.join(requests)}")
     report = examine(remote, requests, checks, timeout)
     click.echo(report.as_json() if as_json else report.as_text())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -84,6 +85,7 @@ def connect(
     ssh: str,
     clouds: Path | None,
     cloud: str | None,
+    *,
     dashboard: str = "",
     hypervisors: Sequence[str] = (),
 ) -> RealCluster:
@@ -100,7 +102,14 @@ def connect(
     if unknown := sorted(set(cluster.remote.nodes) - set(cluster.nodes)):
         raise Problem(f"{cluster} has no node {unknown[0]!r}, or Pacemaker does not answer there; correct --host")
     if others := [node for node in cluster.nodes if node not in cluster.remote.nodes]:
-        return connect([*hosts, *_confirmed_hosts(hosts[0], others)], ssh, clouds, cloud, dashboard, hypervisors)
+        return connect(
+            [*hosts, *_confirmed_hosts(hosts[0], others)],
+            ssh,
+            clouds=clouds,
+            cloud=cloud,
+            dashboard=dashboard,
+            hypervisors=hypervisors,
+        )
     return cluster
 
 
@@ -123,15 +132,23 @@ def _confirmed_hosts(first: str, members: Sequence[str]) -> list[str]:
     user, at_sign, _ = first.rpartition("@")
     hosts = [f"{user}{at_sign}{member}" for member in members]
     listed = f"cluster also lists {', '.join(members)}"
-    if not (sys.stdin.isatty() and click.confirm(f"The {listed}. Log in there too?")):
+    is_confirmed = sys.stdin.isatty() and click.confirm(f"The {listed}. Log in there too?")
+    if not is_confirmed:
         options = " ".join(f"--host {host}" for host in hosts)
         raise Problem(f"nothing was changed, because the {listed}; if these are its nodes, add {options}")
     return hosts
 
 
-def show_plan(
-    cluster: RealCluster, wanted: Sequence[Scenario], *, allow_power: bool, allow_outage: bool
-) -> tuple[Targets, dict[str, str], list[Weakness]]:
+@dataclass(frozen=True)
+class DrillPlan:
+    """The scenarios with their *targets*, the reason for each one that is *skipped*, and the cluster's weak points."""
+
+    targets: Targets
+    skipped: dict[str, str]
+    weaknesses: list[Weakness]
+
+
+def show_plan(cluster: RealCluster, wanted: Sequence[Scenario], *, allow_power: bool, allow_outage: bool) -> DrillPlan:
     """Print and return what will run, what is skipped, and the weak points. Raises Failed if it is not healthy."""
     try:
         require_healthy(cluster, _SETTLE_TIMEOUT)
@@ -144,7 +161,8 @@ def show_plan(
         allowed.append(plan.OUTAGE)
     runs, skipped = plan.select(wanted, cluster, allowed)
     targets = Targets(cluster, runs)
-    runs, weaknesses = targets.scenarios, cluster.weaknesses
+    runs = targets.scenarios
+    weaknesses = cluster.weaknesses
     minutes = suite.estimate(runs, len(cluster.nodes)) / 60
     echo(f"Plan for {cluster} ({', '.join(cluster.nodes)}), about {minutes:.0f} min:")
     for number, scenario in enumerate(runs, 1):
@@ -162,7 +180,7 @@ def show_plan(
         echo(f"If this command dies, the nodes undo the fault after {undo.LEASE} s. Your users may see errors.")
     elif not weaknesses:
         raise Problem("none of the scenarios can run on this cluster, for the reasons above")
-    return targets, skipped, weaknesses
+    return DrillPlan(targets, skipped, weaknesses)
 
 
 def _show_clients(cluster: RealCluster, runs: Sequence[Scenario]) -> None:
@@ -188,5 +206,7 @@ def confirm(cluster: RealCluster, answer: str | None) -> None:
     """Raise Problem unless *answer*, or else what the operator types, is the name of *cluster*."""
     if answer is None and not sys.stdin.isatty():
         raise Problem("nothing was changed, because there is no terminal to confirm the plan; add --confirm NAME")
-    if (click.prompt("To inject these faults, type the cluster's name") if answer is None else answer) != cluster.name:
+    if answer is None:
+        answer = click.prompt("To inject these faults, type the cluster's name")
+    if answer != cluster.name:
         raise Problem(f"nothing was changed, because this is {cluster}")

@@ -21,9 +21,21 @@ Exit codes:
 """
 
 
-COMMANDS = {name: f"{name}:{name}" for name in ("agent", "chaos", "config", "doctor", "ndb", "rabbitmq", "status")}
-COMMANDS |= {name: f"deploy:{name}" for name in ("deploy", "restart", "rotate")}
-COMMANDS |= {"cib": "cib.generate:cib", "collect": "collect:collect", "lab": "lab.cluster:lab"}
+COMMANDS = {
+    "agent": "agent:agent",
+    "chaos": "chaos:chaos",
+    "cib": "cib.group:cib",
+    "collect": "collect:collect",
+    "config": "config:config",
+    "deploy": "deploy:deploy",
+    "doctor": "doctor:doctor",
+    "lab": "lab.cluster:lab",
+    "ndb": "ndb:ndb",
+    "rabbitmq": "rabbitmq:rabbitmq",
+    "restart": "deploy:restart",
+    "rotate": "deploy:rotate",
+    "status": "status:status",
+}
 
 
 @click.group(

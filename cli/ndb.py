@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import click
+from rich.console import Console
 
 from quorate.admin.workstation.ndb_schema import report
 from quorate.admin.workstation.ndb_schema.check import check
@@ -22,11 +23,16 @@ from quorate.admin.workstation.ndb_schema.schema import Schema
 from quorate.admin.workstation.ndb_schema.server import MAX_SIZE, TIMEOUT, max_text_bytes, temporary_server, too_large
 from quorate.admin.workstation.ndb_schema.sizes import BYTES_PER_CHARACTER
 from quorate.admin.workstation.nodeconfig import durable
+from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cib.formats.files import refuse_overwriting, write_atomically
 from quorate.cib.formats.input_formats import decompress, is_compressed
 from quorate.lib.errors import Failed, Inconclusive, Problem
 
-_EXIT_CODES = {"valid": 0, "invalid": Failed.exit_code, "unknown": Inconclusive.exit_code}
+_EXIT_CODES = {
+    report.Verdict.VALID: 0,
+    report.Verdict.INVALID: Failed.exit_code,
+    report.Verdict.UNKNOWN: Inconclusive.exit_code,
+}
 
 CHARSET = click.option(
     "--charset",
@@ -73,7 +79,7 @@ def ndb() -> None:
 @click.option("--json", "as_json", is_flag=True, help="Print the findings as JSON on standard output.")
 @click.option("--differences", is_flag=True, help="Also list how NDB differs from InnoDB at run time.")
 def check_command(
-    file: str, charset: str, server: str | None, timeout: int, max_size: int, as_json: bool, differences: bool
+    *, file: str, charset: str, server: str | None, timeout: int, max_size: int, as_json: bool, differences: bool
 ) -> int:
     """Check the tables in FILE.sql for compatibility with NDB.
 
@@ -89,7 +95,7 @@ def check_command(
     \b
     Exit codes: 0 compatible; 1 errors found; 2 bad input; 3 no server; 4 a statement was not checked.
     """
-    with _loaded(file, charset, server, timeout, max_size) as (schema, _):
+    with _loaded(file, charset=charset, program=server, timeout=timeout, max_size=max_size) as (schema, _):
         findings = check(schema)
     if as_json:
         click.echo(json.dumps(report.as_json(file, schema, findings, differences=differences), indent=2))
@@ -114,6 +120,7 @@ def check_command(
     help="Shorten data node restarts by using fewer partitions and indexes. For tables with only thousands of rows.",
 )
 def convert_command(
+    *,
     file: str,
     charset: str,
     server: str | None,
@@ -141,13 +148,13 @@ def convert_command(
     Exit codes: 0 converted; 1 no safe conversion; 2 bad input; 3 no server; 4 a statement was not checked.
     """
     refuse_overwriting(output, file)
-    with _loaded(file, charset, server, timeout, max_size) as (schema, connection):
+    with _loaded(file, charset=charset, program=server, timeout=timeout, max_size=max_size) as (schema, connection):
         conversion = convert(schema, connection, small=small)
         if conversion.refusals:
             for line in report.refusals(file, conversion.refusals):
                 click.echo(line, err=True)
             findings = [refusal.finding for refusal in conversion.refusals]
-            error = Inconclusive if report.verdict(findings) == "unknown" else Failed
+            error = Inconclusive if report.verdict(findings) == report.Verdict.UNKNOWN else Failed
             raise error(f"{file}: not converted: {report.summary(findings)}")
         if output_format == "diff":
             text = report.diff(file, conversion)
@@ -182,11 +189,9 @@ def build_command(output: str, rebuild: bool) -> None:
     \b
     Exit codes: 0 written; 1 the build failed; 2 bad input; 3 Docker is not available.
     """
-    from rich.console import Console
-
-    from quorate.admin.workstation.progress import ConsoleProgress
-    from quorate.lab.docker import engine
-    from quorate.lab.images import mysql_cluster
+    # The other commands work without the package docker.
+    from quorate.lab.docker import engine  # noqa: PLC0415
+    from quorate.lab.images import mysql_cluster  # noqa: PLC0415
 
     if Path(output).exists():
         raise Problem(f"{output} exists, and a cluster may depend on it. Choose another name")
@@ -228,7 +233,7 @@ def _loaded(
     data = _read(file, max_size)
     with temporary_server(program, charset, timeout, max_size) as server:
         schema = server.load(data.removeprefix(codecs.BOM_UTF8), charset)
-        if not schema.tables and report.verdict(schema.findings) != "invalid":
+        if not schema.tables and report.verdict(schema.findings) != report.Verdict.INVALID:
             if schema.findings:
                 finding = schema.findings[0]
                 raise Problem(f"{file}:{finding.line}: no table could be read: {report.printable(finding.reason)}")
@@ -237,10 +242,14 @@ def _loaded(
 
 
 def _read(file: str, max_size: int) -> bytes:
-    limit, pieces = max_text_bytes(max_size), bytearray()
+    limit = max_text_bytes(max_size)
+    pieces = bytearray()
     try:
         with click.open_file(file, "rb") as stream:
-            while len(pieces) <= limit and (piece := stream.read(2**20)):
+            while len(pieces) <= limit:
+                piece = stream.read(2**20)
+                if not piece:
+                    break
                 pieces += piece
     except OSError as error:
         raise Problem(f"{file}: cannot be read: {error.strerror}") from None

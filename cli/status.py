@@ -32,7 +32,7 @@ class MonitoringPlugin(click.Command):
     "--watch", type=int, is_flag=False, flag_value=5, metavar="[SECONDS]", help="Repeat, by default every 5 s."
 )
 @click.option("--timeout", metavar="SECONDS", default=DEFAULT_TIMEOUT, show_default=True, help="Limit for the report.")
-def status(access: Access, local: bool, full: bool, as_json: bool, watch: int | None, timeout: int) -> int:
+def status(*, access: Access, local: bool, full: bool, as_json: bool, watch: int | None, timeout: int) -> int:
     """Show every resource by node: Pacemaker's state, whether it answers, and its replication state.
 
     Root causes come first, each with the resources that it affects and the next step. The report also shows where

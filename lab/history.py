@@ -14,7 +14,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from operator import attrgetter
 from pathlib import Path
 from types import TracebackType
@@ -24,7 +24,9 @@ from quorate.lib.errors import Problem
 
 _encode = json.JSONEncoder(separators=(",", ":"), skipkeys=True, default=repr).encode
 
-OK, FAIL, INFO = "ok", "fail", "info"
+OK = "ok"
+FAIL = "fail"
+INFO = "info"
 OUTCOMES = (OK, FAIL, INFO)
 
 # Mark names. FAULT to END are the phases of a run, in order; an aborted run lacks the later ones.
@@ -150,7 +152,7 @@ class HistoryLog:
     def __init__(self, path: Path, header: Mapping[str, Any]) -> None:
         self._file: IO[str] = path.open("w", encoding="utf-8")
         self._lock = threading.Lock()
-        self._pending: deque[tuple[Callable[..., str], tuple[Any, ...]]] = deque()
+        self._pending: deque[Callable[[], str]] = deque()
         self._started = time.monotonic()
         self._due = self._started + self.FLUSH_INTERVAL
         self._indices = itertools.count(1)
@@ -163,14 +165,26 @@ class HistoryLog:
     def invoke(self, workload: str, worker: int, f: str, value: Any, *, final: bool = False) -> int:
         """Record the invocation of an operation and return its index."""
         index = next(self._indices)
-        self._write(_invoked, index, workload, worker, f, value, final, self.now(), time.time())
+        self._write(
+            _invoked,
+            index,
+            workload=workload,
+            worker=worker,
+            f=f,
+            value=value,
+            final=final,
+            t=self.now(),
+            wall=time.time(),
+        )
         return index
 
     def complete(
         self, index: int, outcome: str, node: str = "", result: Any = None, error: str = "", *, direct_to: str = ""
     ) -> None:
         """Record the completion of operation *index*."""
-        self._write(_completed, index, outcome, node, result, error, direct_to, self.now())
+        self._write(
+            _completed, index, outcome, node=node, result=result, error=error, direct_to=direct_to, t=self.now()
+        )
 
     def mark(self, name: str, /, *, at: float | None = None, **detail: Any) -> float:
         """Record a mark at run time *at* (default: now), flush, and return its time."""
@@ -187,8 +201,10 @@ class HistoryLog:
     def flush(self) -> None:
         with self._lock:
             self._due = time.monotonic() + self.FLUSH_INTERVAL
-            records = [self._pending.popleft() for _ in range(len(self._pending))]
-            lines = [serialize(*fields) for serialize, fields in records]
+            lines = []
+            for _ in range(len(self._pending)):
+                serialize = self._pending.popleft()
+                lines.append(serialize())
             if not self._file.closed:
                 self._file.write("".join(lines))
                 self._file.flush()
@@ -199,8 +215,8 @@ class HistoryLog:
         with self._lock:
             self._file.close()
 
-    def _write(self, serialize: Callable[..., str], *fields: Any) -> None:
-        self._pending.append((serialize, fields))
+    def _write(self, serialize: Callable[..., str], *args: Any, **fields: Any) -> None:
+        self._pending.append(partial(serialize, *args, **fields))
         if time.monotonic() > self._due:
             self.flush()
 
@@ -217,7 +233,7 @@ def _line(fields: Mapping[str, Any]) -> str:
     return f"{_encode(fields)}\n"
 
 
-def _invoked(index: int, workload: str, worker: int, f: str, value: Any, final: bool, t: float, wall: float) -> str:
+def _invoked(index: int, *, workload: str, worker: int, f: str, value: Any, final: bool, t: float, wall: float) -> str:
     # Formatted by hand for speed: this runs for every operation, in a client thread.
     last = ',"final":true' if final else ""
     return (
@@ -226,7 +242,7 @@ def _invoked(index: int, workload: str, worker: int, f: str, value: Any, final: 
     )
 
 
-def _completed(index: int, outcome: str, node: str, result: Any, error: str, direct_to: str, t: float) -> str:
+def _completed(index: int, outcome: str, *, node: str, result: Any, error: str, direct_to: str, t: float) -> str:
     optional = f',"n":{_encode(node)}' if node else ""
     if direct_to:
         optional += f',"d":{_encode(direct_to)}'

@@ -69,12 +69,13 @@ def interrupts() -> Iterator[Interrupts]:
     if threading.current_thread() is not threading.main_thread():
         yield caught
         return
-    numbers = _termination_signals()
-    previous = [signal.signal(number, caught.handle) for number in numbers]
+    previous = {}
+    for number in _termination_signals():
+        previous[number] = signal.signal(number, caught.handle)
     try:
         yield caught
     finally:
-        for number, handler in zip(numbers, previous, strict=True):
+        for number, handler in previous.items():
             signal.signal(number, handler)
 
 
@@ -96,9 +97,10 @@ def terminable() -> Iterator[None]:
             _detach_from_terminal()
         raise KeyboardInterrupt
 
-    previous = {
-        number: signal.signal(number, raise_interrupt) for number in _termination_signals() if number != signal.SIGINT
-    }
+    previous = {}
+    for number in _termination_signals():
+        if number != signal.SIGINT:
+            previous[number] = signal.signal(number, raise_interrupt)
     try:
         yield
     finally:

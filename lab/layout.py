@@ -98,7 +98,7 @@ def make_layout(name: str, nodes: Sequence[Node]) -> Layout:
         if node.name == GATEWAY:
             raise Problem(f"a node of a lab cannot be called {GATEWAY!r}: that is the fencing gateway's name")
     free = next(host for host in list(subnet.hosts())[1:] if host not in addresses)
-    return Layout(name, tuple(nodes), str(subnet), str(subnet[1]), str(free))
+    return Layout(name=name, nodes=tuple(nodes), subnet=str(subnet), bridge=str(subnet[1]), gateway=str(free))
 
 
 def layout_of(name: str, topology: Topology) -> Layout:

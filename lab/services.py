@@ -104,17 +104,34 @@ _MIB = 1024 * 1024
 _HTTP = b"GET / HTTP/1.0\r\n\r\n"
 # Debian's units run uWSGI under the name of their Python version.
 _UWSGI = ("uwsgi", "uwsgi_python3", "uwsgi_python311", "uwsgi_python313", "uwsgi-core")
-_cloud, _full = partial(Service, profile="cloud"), partial(Service, profile="full")
+_cloud = partial(Service, profile="cloud")
+_full = partial(Service, profile="full")
 SERVICES = (
-    Service("keystone", _UWSGI, "keystone", 5000, _HTTP),
-    Service("nova-api", _UWSGI, "nova", 8774, _HTTP, argument="api-uwsgi"),
-    Service("dashboard", ("apache2",), "", 80, _HTTP),
-    Service("rabbitmq", ("beam.smp",), "rabbitmq", 5672, b"AMQP\0\0\t\1", "/var/lib/rabbitmq", 1536 * _MIB),
-    Service("galera", ("mariadbd", "mysqld"), "mysql", 3306, b"", "/var/lib/mysql", 1536 * _MIB),
+    Service("keystone", commands=_UWSGI, user="keystone", port=5000, hello=_HTTP),
+    Service("nova-api", commands=_UWSGI, user="nova", port=8774, hello=_HTTP, argument="api-uwsgi"),
+    Service("dashboard", commands=("apache2",), user="", port=80, hello=_HTTP),
+    Service(
+        "rabbitmq",
+        commands=("beam.smp",),
+        user="rabbitmq",
+        port=5672,
+        hello=b"AMQP\0\0\t\1",
+        data="/var/lib/rabbitmq",
+        disk=1536 * _MIB,
+    ),
+    Service(
+        "galera",
+        commands=("mariadbd", "mysqld"),
+        user="mysql",
+        port=3306,
+        hello=b"",
+        data="/var/lib/mysql",
+        disk=1536 * _MIB,
+    ),
     # A lab has either Galera or these three.
-    Service("ndb-mgmd", ("ndb_mgmd",), "mysql", 1186, b"get status\ntypes: NDB\n\n"),
+    Service("ndb-mgmd", commands=("ndb_mgmd",), user="mysql", port=1186, hello=b"get status\ntypes: NDB\n\n"),
     Service("ndb-data", ("ndbmtd",), "mysql", 2202),
-    Service("ndb-sql", ("mysqld",), "mysql", 3306, b""),
+    Service("ndb-sql", commands=("mysqld",), user="mysql", port=3306, hello=b""),
     _cloud("placement", _UWSGI, "placement", 8778, _HTTP),
     _cloud("glance-api", ("glance-api",), "glance", 9292, _HTTP),
     _cloud("neutron-api", _UWSGI, "neutron", 9696, _HTTP),

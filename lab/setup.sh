@@ -12,8 +12,10 @@ set -euo pipefail
 
 readonly COMMAND=${1:-}
 readonly ENGINE_PACKAGES=(docker.io iptables iproute2)
+# The tests run the nodes' code with /usr/bin/python3, which does not see the Python environment.
+readonly NODE_LIBRARIES=(python3-cryptography python3-keystoneauth1 python3-pika python3-prometheus-client python3-pymysql)
 readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
-    curl openssh-client mariadb-server-core mariadb-client-core)
+    curl openssh-client mariadb-server-core mariadb-client-core "${NODE_LIBRARIES[@]}")
 # What the lab needs of those packages, for a host without apt.
 readonly PROGRAMS=(debootstrap dpkg-deb dh crm_simulate crm xmllint python3 curl ssh mariadb mariadb-install-db)
 readonly UNWANTED_SERVICES=(haproxy memcached pcsd pcsd-ruby pacemaker corosync prometheus ssh)

@@ -1,1 +1,1 @@
-"""Shared libraries. Except for ``admin``, they run on cluster nodes and need only the standard library."""
+"""Code that the nodes and the workstation share."""

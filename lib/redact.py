@@ -152,7 +152,8 @@ def redact_known(text: str, known: Iterable[str]) -> str:
 
 
 def _redact_line(line: str) -> str:
-    parts, position = [], 0
+    parts = []
+    position = 0
     for start, end, _ in sorted(_spans(line)):
         if start >= position:
             parts += [line[position:start], REDACTED]

@@ -12,7 +12,7 @@ def read_script(module: str, name: str) -> str:
     The module's loader reads the file, so this also works in ``quorate doctor``, which runs from a node's memory.
     """
     # A probe of RabbitMQ imports this module without reading a script, and pkgutil is slow to import.
-    import pkgutil
+    import pkgutil  # noqa: PLC0415
 
     content = pkgutil.get_data(module, f"scripts/{name}")
     if content is None:

@@ -1,1 +1,1 @@
-"""The installer behind ``make install`` and the Debian package. Standard library only."""
+"""The installer behind ``make install`` and the Debian package."""

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from quorate.admin.installer import deb, operations
 from quorate.lib.errors import Problem
+from quorate.lib.system import enable_site_packages
 
 OPERATIONS: dict[str, Callable[[Path], object]] = {
     "install": operations.install,
@@ -35,4 +36,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    enable_site_packages()
     sys.exit(main())

@@ -47,7 +47,7 @@ def code() -> Files:
     return {
         path: (content, 0o644)
         for path, (content, _) in sources().items()
-        if not path.startswith(excluded) and not path.endswith(".service")
+        if not path.startswith(excluded) and not path.endswith((".service", ".md"))
     }
 
 

@@ -17,6 +17,7 @@ from quorate.admin.installer import contents, snapshots
 from quorate.admin.installer.active_resources import active_resources
 from quorate.admin.installer.tree import below, write_tree
 from quorate.lib.errors import Failed, Unavailable
+from quorate.lib.system import libraries
 
 PACKAGE = "quorate-agents"
 PACKAGED_CODE = "usr/share/quorate/quorate"
@@ -29,6 +30,8 @@ _LIVE = Path("/")
 def install(root: Path) -> None:
     """Install or upgrade without a package manager. An existing logrotate rule is kept."""
     _refuse_if_packaged(root)
+    if root == _LIVE and (missing := libraries.missing()):
+        raise Unavailable(libraries.describe_missing(missing))
     files = contents.system_files()
     listed = files.keys() - {contents.LOGROTATE}
     with _changing(root):
@@ -84,7 +87,8 @@ def _changing(root: Path) -> Iterator[None]:
     """Exclude other installers, create world-readable files, and let systemd read the units afterwards."""
     if root == _LIVE and os.geteuid() != 0:
         raise Unavailable("installing or removing the agents needs root")
-    umask, lock = os.umask(0o022), None
+    umask = os.umask(0o022)
+    lock = None
     try:
         root.mkdir(parents=True, exist_ok=True)
         # Any user could lock "/", and so block upgrades.

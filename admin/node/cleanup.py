@@ -7,7 +7,9 @@ Pacemaker 3.0 restarts the resource too. This affects every agent, so the cleanu
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
 from quorate.lib.rc import ERR_GENERIC, OcfError
@@ -15,8 +17,6 @@ from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from quorate.lib.system.host import Host
 
 POLL_INTERVAL = 0.5
@@ -27,7 +27,8 @@ START_WAIT = 40.0
 STALE_AFTER = 90.0
 
 
-class Operation(NamedTuple):
+@dataclass(frozen=True)
+class Operation:
     """An operation without a result. *key* is like ``galera_monitor_10000``, and *since* is a Unix time."""
 
     key: str
@@ -50,16 +51,24 @@ def pending_operations(cib: ElementTree.Element) -> list[Operation]:
     operations = []
     for state in cib.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            name, history = resource.get("id", "").partition(":")[0], resource.findall("lrm_rsc_op")
+            name = resource.get("id", "").partition(":")[0]
+            history = resource.findall("lrm_rsc_op")
             failed = {op.get("transition-key") for op in history if op.get("id", "").endswith("_last_failure_0")}
             restarts = [op for op in history if op.get("operation") in ("start", "stop")]
             restarted = max((float(op.get("last-rc-change", "0")) for op in restarts), default=0.0)
             for op in history:
-                recurring, since = op.get("interval", "0") != "0", float(op.get("last-rc-change", "inf"))
+                recurring = op.get("interval", "0") != "0"
+                since = float(op.get("last-rc-change", "inf"))
                 has_ended = op.get("transition-key", "") in failed or (recurring and since < restarted)
                 if op.get("op-status") == "-1" and not has_ended:
                     operations.append(
-                        Operation(op.get("operation_key", ""), name, state.get("uname", ""), recurring, since)
+                        Operation(
+                            key=op.get("operation_key", ""),
+                            resource=name,
+                            node=state.get("uname", ""),
+                            recurring=recurring,
+                            since=since,
+                        )
                     )
     return operations
 
@@ -85,15 +94,19 @@ def clean_up(
     Raises:
         OcfError: A command has failed, or the time is up. In the second case, nothing was changed.
     """
-    deadline, starts = Deadline(host.clock, timeout), Deadline(host.clock, start_wait)
+    deadline = Deadline(host.clock, timeout)
+    start_deadline = Deadline(host.clock, start_wait)
+
+    def delays_cleanup(operation: Operation) -> bool:
+        if operation.recurring:
+            return host.clock.time() - operation.since < STALE_AFTER
+        return not start_deadline.passed()
+
     announced: set[Operation] = set()
     was_quiet = False
     while True:
-        busy = [
-            operation
-            for operation in _affected_operations(host, resource, node)
-            if (host.clock.time() - operation.since < STALE_AFTER if operation.recurring else not starts.passed())
-        ]
+        pending = _affected_operations(host, resource, node)
+        busy = [operation for operation in pending if delays_cleanup(operation)]
         # One reading is not enough: it may fall between the end of a start and the record of its first monitor.
         if was_quiet and not busy:
             break
@@ -104,7 +117,11 @@ def clean_up(
             announced.add(busy[0])
             on_wait(busy[0])
         host.clock.sleep(POLL_INTERVAL)
-    scope = [*(["--resource", resource] if resource else []), *(["--node", node] if node else [])]
+    scope = []
+    if resource:
+        scope += ["--resource", resource]
+    if node:
+        scope += ["--node", node]
     _run(host, "crm_resource", "--cleanup", *scope)
 
 

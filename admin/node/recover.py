@@ -2,7 +2,7 @@
 
 To start a cluster without some nodes, the command publishes an approval that the agents act on at their next start
 attempt, and withdraws it when it exits. ``--rebuild`` moves the data of the local node aside. ``--cleanup`` is the safe
-form of ``crm_resource --cleanup``. The command is installed with the agents, so it uses only the standard library.
+form of ``crm_resource --cleanup``.
 """
 
 from __future__ import annotations
@@ -12,11 +12,13 @@ import signal
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
+from xml.etree.ElementTree import Element
 
 from quorate.admin.node.cleanup import clean_up
-from quorate.admin.node.doctor.node import Node, Request
+from quorate.admin.node.doctor.node import Node, Request, Source
 from quorate.agents import registry
 from quorate.agents.common import rebuild
 from quorate.agents.common import timeline as timelines
@@ -39,8 +41,6 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 
 if TYPE_CHECKING:
-    from xml.etree.ElementTree import Element
-
     from quorate.lib.system.host import Host
 
 POLL_INTERVAL = 0.5
@@ -65,6 +65,15 @@ class Refused(Exception):
     """The command cannot proceed. The message says why."""
 
 
+@dataclass(frozen=True)
+class StartPlan:
+    """A start from *data* without the *excluded* nodes. The *warning* says what may be lost."""
+
+    excluded: tuple[str, ...]
+    data: DataState
+    warning: str
+
+
 class Situation:
     """What the nodes have published about *resource*. Nodes in *ignored* are treated as absent.
 
@@ -85,7 +94,7 @@ class Situation:
             )
         self.peers = tuple(dict.fromkeys(peer for report in self.reports.values() for peer in report.peers))
         self._ignored = ignored
-        self.usable = [node for node in self._in(Condition.USABLE) if node not in ignored]
+        self.usable = [node for node in self._stopped_nodes(Condition.USABLE) if node not in ignored]
         known = {node: report.timeline for node, report in self.reports.items()}
         self._survey = timelines.Survey(len(self.peers), known, {n: self.data(n).position for n in self.usable})
         running_timeline = timelines.newest(known.get(node, ()) for node in self.running)
@@ -94,19 +103,20 @@ class Situation:
     def data(self, node: str) -> DataState:
         return self.reports.get(node, Report(())).data
 
-    def _in(self, *conditions: Condition) -> list[str]:
+    def _stopped_nodes(self, *conditions: Condition) -> list[str]:
         return [node for node in self.peers if node not in self.running and self.data(node).condition in conditions]
 
     def with_data(self) -> list[str]:
         """Return the stopped nodes whose last start attempt found data."""
-        return self._in(Condition.USABLE, Condition.STANDALONE, Condition.UNREADABLE, Condition.DIVERGED)
+        return self._stopped_nodes(Condition.USABLE, Condition.STANDALONE, Condition.UNREADABLE, Condition.DIVERGED)
 
     def describe(self, node: str) -> str:
         if node in self.running:
             return "running"
         if node not in self.reports:
             return "absent"
-        _, timeline, data, _ = self.reports[node]
+        timeline = self.reports[node].timeline
+        data = self.data(node)
         if node in self._ignored:
             return "left out by --without"
         if data.condition is Condition.USABLE and not data.can_follow(timeline, self._timeline):
@@ -122,21 +132,21 @@ class Situation:
         rows = [("NODE", "POSITION", "STATE")]
         for node in self.peers:
             data = self.data(node)
-            known = node in self._in(Condition.USABLE, Condition.DIVERGED)
+            known = node in self._stopped_nodes(Condition.USABLE, Condition.DIVERGED)
             position = f"{data.cluster}:{data.position}".lstrip(":") if known else "-"
             rows.append((node, position, self.describe(node)))
         node_width, position_width = (max(len(row[column]) for row in rows) for column in (0, 1))
         return "\n".join(f"{node:<{node_width}}  {at:<{position_width}}  {state}" for node, at, state in rows)
 
-    def plan_start(self) -> tuple[tuple[str, ...], DataState, str]:
-        """Return the nodes to start without, the data to start from, and the warning. Raises Refused."""
-        standalone = self._in(Condition.STANDALONE)
+    def plan_start(self) -> StartPlan:
+        """Return the start that keeps the newest available data. Raises Refused."""
+        standalone = self._stopped_nodes(Condition.STANDALONE)
         if len({self.data(node).cluster for node in self.usable}) > 1 or (len(standalone) > 1 and not self.usable):
             raise Refused(
                 f"The nodes have unrelated databases. Choose one, and for each other node {self.rebuild_hint()}"
             )
         sources = [node for node in self.usable if node not in self._survey.diverged] or standalone
-        if not sources and self._in(Condition.DIVERGED):
+        if not sources and self._stopped_nodes(Condition.DIVERGED):
             raise Refused(
                 "Every available node has diverged. On the one whose data you keep, delete DATADIR.diverged, and run "
                 "this command again"
@@ -144,7 +154,9 @@ class Situation:
         if not sources:
             raise Refused("No available node has usable data. Bring back the other nodes, or restore a backup")
         source = max(sources, key=lambda node: self.data(node).position)
-        empty = self._in(Condition.EMPTY) if self.usable else self._in(Condition.EMPTY, Condition.ERASED)
+        empty = self._stopped_nodes(Condition.EMPTY)
+        if not self.usable:
+            empty += self._stopped_nodes(Condition.ERASED)
         taking_part = {*sources, *empty}.difference(self._ignored)
         excluded = tuple(node for node in self.peers if node not in taking_part)
         if not excluded:
@@ -153,7 +165,8 @@ class Situation:
                 "If crm_mon reports a split brain and you have only edited safe_to_bootstrap, set it to 0 again. "
                 f"Otherwise choose the side to give up, and for each of its nodes {self.rebuild_hint()}"
             )
-        names, data = ", ".join(excluded), self.data(source)
+        names = ", ".join(excluded)
+        data = self.data(source)
         shared = [timelines.branch_point(self.reports[node].timeline, self._timeline) for node in self._survey.diverged]
         kept = min([data.position, *(position for position in shared if position is not None)])
         after = f" after position {kept}" if data.condition is Condition.USABLE else ""
@@ -165,14 +178,15 @@ class Situation:
         if 2 * len(taking_part) <= len(self.peers):
             warning += f"\nNo majority of the nodes takes part. Until {names} can rejoin, do not start there while"
             warning += f" {source} is offline: that would cause a split brain."
-        return excluded, data, warning
+        return StartPlan(excluded, data, warning)
 
     def rebuild_hint(self, node: str = "NODE") -> str:
         return f"run on {node}: {rebuild.rebuild_command(self.resource, node)}"
 
     def advise_running_cluster(self) -> str:
         """Return what to do about the stopped nodes. Only a running majority is presumed to have the right data."""
-        stopped, running = self.with_data(), ", ".join(self.running)
+        stopped = self.with_data()
+        running = ", ".join(self.running)
         if rebuild.is_majority(len(self.running), len(self.peers)) or not stopped:
             hints = (f"If {node} cannot join, {self.rebuild_hint(node)}" for node in stopped)
             return "\n".join(["The cluster is running.", *hints])
@@ -233,9 +247,15 @@ def _confirm() -> None:
         raise Refused("Not confirmed. Nothing was changed")
 
 
-def _await_agents(host: Host, resource: str, nodes: Sequence[str], timeout: int, is_done: Callable[[], bool]) -> bool:
-    """Return whether *is_done* in time. Clear the fail counts of those *nodes* on which Pacemaker no longer retries."""
-    deadline, retry_deadline = Deadline(host.clock, timeout), Deadline(host.clock, RETRY_TIMEOUT)
+def _await_agents(
+    host: Host, resource: str, *, nodes: Sequence[str], timeout: int, is_done: Callable[[], bool]
+) -> bool:
+    """Poll *is_done* for at most *timeout* seconds, and return its last result.
+
+    Meanwhile, clear the fail counts of those *nodes* on which Pacemaker no longer retries.
+    """
+    deadline = Deadline(host.clock, timeout)
+    retry_deadline = Deadline(host.clock, RETRY_TIMEOUT)
     idle = set(nodes)
     while not is_done():
         if deadline.passed():
@@ -244,7 +264,8 @@ def _await_agents(host: Host, resource: str, nodes: Sequence[str], timeout: int,
         if retry_deadline.passed():
             for node in sorted(idle):
                 _allow_retry(host, resource, node)
-            idle, retry_deadline = set(nodes), Deadline(host.clock, RETRY_TIMEOUT)
+            idle = set(nodes)
+            retry_deadline = Deadline(host.clock, RETRY_TIMEOUT)
         host.clock.sleep(POLL_INTERVAL)
     return True
 
@@ -278,9 +299,7 @@ def _start_cluster(host: Host, options: argparse.Namespace) -> None:
     if situation.running:
         print(situation.advise_running_cluster())
         return
-    nodes, data, warning = situation.plan_start()
-    print(warning, flush=True)
-    _approve_start(host, options, situation.peers, nodes, data)
+    _approve_start(host, options, situation.peers, situation.plan_start())
 
 
 def _broker_nodes(local: Node, resource: str) -> list[str]:
@@ -308,12 +327,15 @@ def start_brokers(host: Host, options: argparse.Namespace, peers: Sequence[str],
     """
     if options.without:
         raise Refused("RabbitMQ can give up only offline nodes. Stop Pacemaker and Corosync there, and omit --without")
-    running, online = running_nodes(host, options.resource), host.attributes.members()
+    running = running_nodes(host, options.resource)
+    online = host.attributes.members()
     absent = tuple(node for node in peers if node not in online)
     states = {**reasons, **dict.fromkeys(absent, "absent"), **dict.fromkeys(running, "running")}
     width = max(map(len, ("NODE", *peers)))
     print(f"{'NODE':<{width}}  STATE")
-    print(*(f"{node:<{width}}  {states.get(node, 'no start has failed')}\n" for node in peers), sep="", flush=True)
+    for node in peers:
+        print(f"{node:<{width}}  {states.get(node, 'no start has failed')}")
+    print(flush=True)
     if running or (options.dry_run and not absent):
         print("The cluster is running." if running else "Every node is online, so none has to be given up.")
         return
@@ -325,21 +347,19 @@ def start_brokers(host: Host, options: argparse.Namespace, peers: Sequence[str],
             f"No broker has failed to start for want of {names}. Wait for the next attempt, and try again. "
             "With Khepri, only the return of a majority of the brokers helps"
         )
-    print(
+    warning = (
         f"The brokers can remove {names} from their cluster, and start from the newest data among them.\n"
         "First make sure that each of the others has its data volume mounted, and is not in standby.\n"
         f"MAY BE LOST: the messages, queues, users and policies that {names} has and the first broker lacks,\n"
         "and any quorum queue that is left without a majority of its members.\n"
-        "A node that returns moves its data aside, and joins as a new member.",
-        flush=True,
+        "A node that returns moves its data aside, and joins as a new member."
     )
-    _approve_start(host, options, peers, absent, DataState())
+    _approve_start(host, options, peers, StartPlan(absent, DataState(), warning))
 
 
-def _approve_start(
-    host: Host, options: argparse.Namespace, peers: Sequence[str], nodes: tuple[str, ...], data: DataState
-) -> None:
-    """Ask the operator, and let the *peers* start from *data* without *nodes* for as long as this waits for them."""
+def _approve_start(host: Host, options: argparse.Namespace, peers: Sequence[str], plan: StartPlan) -> None:
+    """Print the warning, ask for confirmation, and publish the approval until one of *peers* runs. Raises Refused."""
+    print(plan.warning, flush=True)
     resource = options.resource
     if options.dry_run:
         return
@@ -347,12 +367,15 @@ def _approve_start(
         raise Refused("This partition has no quorum")
     if not options.yes:
         _confirm()
-    approval = Approval(nodes, data, int(host.clock.time()) + options.timeout)
-    starting = [node for node in peers if node not in nodes]
+    approval = Approval(plan.excluded, plan.data, int(host.clock.time()) + options.timeout)
+    starting = [node for node in peers if node not in plan.excluded]
     try:
         host.attributes.set(APPROVAL_ATTRIBUTE.name(resource), approval.encode())
         print(f"Waiting for Pacemaker to start {resource} on {', '.join(starting)} ...", flush=True)
-        if not _await_agents(host, resource, starting, options.timeout, lambda: bool(running_nodes(host, resource))):
+        has_started = _await_agents(
+            host, resource, nodes=starting, timeout=options.timeout, is_done=lambda: bool(running_nodes(host, resource))
+        )
+        if not has_started:
             raise Refused(f"Not done after {options.timeout} s. The approval is withdrawn; crm_mon -1 shows the cause")
     finally:
         host.attributes.clear(APPROVAL_ATTRIBUTE.name(resource))
@@ -367,7 +390,9 @@ def local_agent(host: Host, resource: str, node: str) -> Clustered:
     if node != local.name:
         raise Refused(f"This is {local.name}. Run the command on {node}, which has the data")
     agents = {
-        service.resource.id: service.agent for service in local.services() if service.is_ours and local.source == "cib"
+        service.resource.id: service.agent
+        for service in local.services()
+        if service.is_ours and local.source is Source.CIB
     }
     agent = agents.get(resource)
     if not isinstance(agent, Clustered) or node not in agent.peers():
@@ -378,7 +403,8 @@ def local_agent(host: Host, resource: str, node: str) -> Clustered:
 def _sources(agent: Clustered, *, without_majority: bool) -> list[str]:
     """Return the peers that would supply the new copy. Raises Refused if they are too few to have every write."""
     _renew_deadline(agent)
-    serving, total = agent.serving_peers(), len(agent.peers())
+    serving = agent.serving_peers()
+    total = len(agent.peers())
     if total < 2:
         raise Refused("The service has no other node to copy the data from")
     if not agent.host.attributes.quorate():
@@ -402,7 +428,9 @@ def _replica(agent: Clustered) -> rebuild.Replica:
 
 def _stop_server(agent: Clustered, timeout: int) -> None:
     """Have Pacemaker stop the local server, and wait until it is gone. The caller's lock prevents the next start."""
-    host, resource, node = agent.host, agent.context.instance, agent.node()
+    host = agent.host
+    resource = agent.context.instance
+    node = agent.node()
     _renew_deadline(agent)
     if agent.processes.main() or agent.data_users():
         if unmanaged := host.attributes.unmanaged_reason(resource, node):
@@ -419,7 +447,9 @@ def _stop_server(agent: Clustered, timeout: int) -> None:
 
 def _remove_data(agent: Clustered, target: str) -> None:
     """Move the data to *target*, or delete it if that is "". No start succeeds between the first change and the end."""
-    host, resource, replica = agent.host, agent.context.instance, _replica(agent)
+    host = agent.host
+    resource = agent.context.instance
+    replica = _replica(agent)
     block_starts = partial(rebuild.block_starts, host, resource, target)
     if target:
         rebuild.set_aside(host, replica, target, MOVE_TIMEOUT, block_starts)
@@ -437,7 +467,8 @@ def _renew_deadline(agent: Clustered) -> None:
 
 
 def _describe_rebuild(agent: Clustered, serving: list[str], target: str, caveat: str) -> str:
-    resource, node = agent.context.instance, agent.node()
+    resource = agent.context.instance
+    node = agent.node()
     lines = [
         f"The data of {resource} on {node} will be replaced by a copy from {', '.join(serving) or 'another node'}.",
         f"The old data is kept in {target}." if target else f"WILL BE LOST: everything that only {node} has.",
@@ -456,13 +487,15 @@ def _describe_rebuild(agent: Clustered, serving: list[str], target: str, caveat:
 
 def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
     """Move the local data aside, and wait until the node has rejoined. Raises Refused, OcfError or OSError."""
-    host, resource, node = agent.host, agent.context.instance, agent.node()
+    host = agent.host
+    resource = agent.context.instance
+    node = agent.node()
     replica = _replica(agent)
     serving = _sources(agent, without_majority=options.without_majority)
     target = "" if options.no_copy else rebuild.destination(host, replica, options.copy_to)
     try:
         if target:
-            rebuild.require_room(host, replica, target)
+            rebuild.require_free_space(host, replica, target)
     except OcfError as error:
         raise Refused(f"{error.reason}. Free some space, or add --copy-to DIRECTORY or --no-copy") from None
     rebuild.require_access(host, replica, target)
@@ -482,7 +515,10 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
         print(f"{node} is empty now, and joins when Pacemaker starts it beside a running peer.")
         return
     print(f"Waiting for {node} to join. You can interrupt this without harm ...", flush=True)
-    if not _await_agents(host, resource, (), options.timeout, lambda: node in running_nodes(host, resource)):
+    has_started = _await_agents(
+        host, resource, nodes=(), timeout=options.timeout, is_done=lambda: node in running_nodes(host, resource)
+    )
+    if not has_started:
         raise Refused(f"{node} has not joined after {options.timeout} s. Do not rebuild it again; see quorate-status")
     print(f"{node} has joined." + (f" Delete {target} when you no longer need it." if target else ""))
 

@@ -78,7 +78,8 @@ CIB_DIRECTORY = "/var/lib/pacemaker/cib"
 MIN_SECRET_LENGTH = 8
 """A shorter secret is redacted only by its context. It is likely to be a word, and the gaps would reveal which."""
 # Bytes from the end of each log, and from each of LOGS. With JSON's escapes, they must fit into the output of ssh.
-MAX_FILE, MAX_DIRECTORY = 8 << 20, 24 << 20
+MAX_FILE = 8 << 20
+MAX_DIRECTORY = 24 << 20
 _COMMAND_TIMEOUT = 20.0
 _PRIVATE_KEY = re.compile(r"PRIVATE KEY-----(.*?)-----END", re.DOTALL)
 _CONTROL_CHARACTER = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
@@ -222,6 +223,8 @@ def _write(target: Path, texts: Mapping[str, str]) -> None:
         tarfile.open(fileobj=stream, mode="w" if target.suffix == ".tar" else "w:gz") as archive,
     ):
         for name in filter(is_safe_path, texts):
-            content, entry = _file_content(texts[name]), tarfile.TarInfo(f"quorate-bundle/{name}")
-            entry.size, entry.mtime = len(content), int(time.time())
+            content = _file_content(texts[name])
+            entry = tarfile.TarInfo(f"quorate-bundle/{name}")
+            entry.size = len(content)
+            entry.mtime = int(time.time())
             archive.addfile(entry, io.BytesIO(content))

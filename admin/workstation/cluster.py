@@ -29,8 +29,10 @@ from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
 from quorate.lib.untrusted import printable
 
-_POLL_INTERVAL, _LONG_POLL_INTERVAL = 0.5, 4.0
-"""The least and the most seconds between status checks."""
+_POLL_INTERVAL = 0.5
+"""The least seconds between status checks."""
+_LONG_POLL_INTERVAL = 4.0
+"""The most seconds between status checks."""
 _CLEANUP_TIMEOUT = 150
 """Seconds for which a cleanup may wait for running operations."""
 _REPROBE_TIMEOUT = 30.0
@@ -141,7 +143,8 @@ class Cluster:
             Failed: With *check*, the exit code is not 0. The message has the end of the command's output.
         """
         self.address(node)
-        command, data = list(argv), stdin.encode() if isinstance(stdin, str) else stdin
+        command = list(argv)
+        data = stdin.encode() if isinstance(stdin, str) else stdin
         if env:
             # The shell reads exactly this statement, and leaves the rest of its input to the command.
             export = shlex.join(["export", *(f"{name}={value}" for name, value in env.items())]).encode()

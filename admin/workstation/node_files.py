@@ -20,7 +20,7 @@ _SCRIPT = read_script(__name__, "read_files.py")
 
 def sizes(remote: Remote, node: str, paths: Sequence[str]) -> dict[str, int]:
     """Return the size in bytes of every regular file at or below *paths* on *node*. Raises Failed."""
-    return _ask(remote, node, {"paths": paths, "read": False}, int)
+    return _run_script(remote, node, {"paths": paths, "read": False}, int)
 
 
 def read(
@@ -46,10 +46,10 @@ def read(
         follow_links: Also read the files that links lead to. Their content must then not be passed on.
     """
     request = {"paths": paths, "read": True, "start": dict(start or {}), "skip": COMPRESSED}
-    return _ask(remote, node, request | {"each": each, "total": total, "follow_links": follow_links}, str)
+    return _run_script(remote, node, request | {"each": each, "total": total, "follow_links": follow_links}, str)
 
 
-def _ask(remote: Remote, node: str, request: Mapping[str, object], shape: type) -> dict[str, Any]:
+def _run_script(remote: Remote, node: str, request: Mapping[str, object], shape: type) -> dict[str, Any]:
     argv = ["/usr/bin/python3", "-I", "-S", "-", json.dumps(request)]
     result = run_checked(remote, node, argv, stdin=_SCRIPT.encode(), timeout=TIMEOUT)
     try:

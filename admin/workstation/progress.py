@@ -9,12 +9,13 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+from rich.console import Console
+from rich.markup import escape
+from rich.progress import Progress as Bar
+from rich.progress import SpinnerColumn, TextColumn, TimeElapsedColumn
 
 from quorate.lib.untrusted import printable
-
-if TYPE_CHECKING:
-    from rich.console import Console
 
 
 class Progress:
@@ -45,9 +46,6 @@ class ConsoleProgress(Progress):
 
     @contextmanager
     def step(self, title: str) -> Iterator[None]:
-        from rich.progress import Progress as Bar
-        from rich.progress import SpinnerColumn, TextColumn, TimeElapsedColumn
-
         started = time.monotonic()
         outcome = "failed"
         columns = (SpinnerColumn(), TextColumn("{task.description}"), TimeElapsedColumn())
@@ -89,6 +87,4 @@ def _ignore_detail(text: str) -> None:
 
 def _escape(text: str) -> str:
     """The text may come from a node, and must control neither the terminal nor rich."""
-    from rich.markup import escape
-
     return escape(printable(text))

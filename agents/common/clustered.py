@@ -1,5 +1,8 @@
 """Base class and parameters of the agents whose services form their own cluster: Galera, NDB and RabbitMQ."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 import os
@@ -150,10 +153,10 @@ class Clustered(Daemon):
         from quorate.agents.common import rebuild
 
         with rebuild.starting(self.host, self.context.instance, self.node):
-            self._require_cure()
+            self._require_stop_cause_gone()
             super()._start()
 
-    def _require_cure(self) -> None:
+    def _require_stop_cause_gone(self) -> None:
         """Raise OcfError if the majority has stopped this member, the cause remains, and the others do without it."""
         from quorate.agents.common import stopped_member
         from quorate.lib.ocf.symptoms import Cause
@@ -170,7 +173,9 @@ class Clustered(Daemon):
             reason = self.remaining_cause()
         if reason and self._does_majority_serve():
             raise OcfError(ERR_GENERIC, reason)
-        self.best_effort("recording the return", lambda: stopped_member.record_return(self.host, instance, stop))
+        self.processes.best_effort(
+            "recording the return", lambda: stopped_member.record_return(self.host, instance, stop)
+        )
 
     def _does_majority_serve(self) -> bool:
         try:
@@ -267,8 +272,11 @@ class Clustered(Daemon):
     def monitor(self, depth: int) -> Rc:
         # A cleanup causes a probe.
         if self.context.probe and self.context.node and self.host.files.exists(self._marker(STOPPED_MEMBER)):
-            self.best_effort("forgetting a stop", lambda: self.host.files.remove(self._marker(STOPPED_MEMBER)))
-        rc, store = super().monitor(depth), StateStore(self.context)
+            self.processes.best_effort(
+                "forgetting a stop", lambda: self.host.files.remove(self._marker(STOPPED_MEMBER))
+            )
+        rc = super().monitor(depth)
+        store = StateStore(self.context)
         if rc == NOT_RUNNING and self.context.probe and self.context.node:
             try:
                 self.found_stopped()

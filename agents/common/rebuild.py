@@ -31,8 +31,10 @@ EXIT_REASON_LENGTH = 127
 MIN_CAUSE_LENGTH = 50
 # Bytes that must remain free after a copy, so that it cannot fill a file system that other services use.
 RESERVE = 256 << 20
-# Seconds for measuring the data, and that a start waits for a rebuild to release its lock.
-MEASURE_TIMEOUT, START_LOCK_TIMEOUT = 120.0, 5.0
+# Seconds for measuring the data.
+MEASURE_TIMEOUT = 120.0
+# Seconds that a start waits for a rebuild to release its lock.
+START_LOCK_TIMEOUT = 5.0
 POLL_INTERVAL = 0.1
 _ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8"}
 
@@ -77,8 +79,9 @@ def advise_rebuild(cause: str, resource: str, node: str, *, certain: bool = Fals
     Pass *certain* if nothing but a rebuild can help. Otherwise the cause may be a mistake in the configuration.
     """
     advice = f". {'Run' if certain else 'If damaged'}: {rebuild_command(resource, node)}"
-    cause, room = " ".join(redact(cause).split()).rstrip("."), max(EXIT_REASON_LENGTH - len(advice), MIN_CAUSE_LENGTH)
-    return OcfError(ERR_GENERIC, (cause if len(cause) <= room else f"{cause[: room - 2]}..") + advice)
+    cause = " ".join(redact(cause).split()).rstrip(".")
+    max_length = max(EXIT_REASON_LENGTH - len(advice), MIN_CAUSE_LENGTH)
+    return OcfError(ERR_GENERIC, (cause if len(cause) <= max_length else f"{cause[: max_length - 2]}..") + advice)
 
 
 def is_majority(running: int, peers: int) -> bool:
@@ -95,7 +98,10 @@ def data_lock(host: Host, resource: str, timeout: float, busy: str) -> Iterator[
     """
     host.files.make_dir(RUN_DIR, 0o700)
     deadline = Deadline(host.clock, timeout)
-    while (unlock := host.files.try_lock(DATA_LOCK.path(resource))) is None:
+    while True:
+        unlock = host.files.try_lock(DATA_LOCK.path(resource))
+        if unlock is not None:
+            break
         if deadline.passed():
             raise OcfError(ERR_GENERIC, busy)
         host.clock.sleep(POLL_INTERVAL)
@@ -151,7 +157,8 @@ def require_access(host: Host, replica: Replica, target: str) -> None:
     if target and not _is_one_file_system(host, _directory(target), *_directories(replica)):
         tests += " -o -type f ! -readable"
     argv = ["find", *replica.paths, "-xdev", "(", *tests.split(), ")", "-print", "-quit"]
-    if path := _run(host, replica, argv, MEASURE_TIMEOUT).out.strip():
+    path = _run(host, replica, argv, MEASURE_TIMEOUT).out.strip()
+    if path:
         raise OcfError(
             ERR_GENERIC,
             f"User {replica.user} has no access to {path!r}. Correct its owner and mode, or move it elsewhere if it "
@@ -159,7 +166,7 @@ def require_access(host: Host, replica: Replica, target: str) -> None:
         )
 
 
-def require_room(host: Host, replica: Replica, target: str) -> None:
+def require_free_space(host: Host, replica: Replica, target: str) -> None:
     """Raise OcfError unless the old data, in *target*, and a new copy of the same size both fit. Raises OSError."""
     if not replica.paths:
         return
@@ -169,7 +176,8 @@ def require_room(host: Host, replica: Replica, target: str) -> None:
     if not size.isdecimal() or label != "total":
         raise OcfError(ERR_GENERIC, f"Cannot measure the data as {replica.user}: {result.last_line()}")
     directory = _directory(target)
-    needed, free = int(size) + RESERVE, host.files.free(directory)
+    needed = int(size) + RESERVE
+    free = host.files.free(directory)
     if free < needed:
         raise OcfError(
             ERR_GENERIC, f"Keeping the old data needs {needed >> 20} MiB, but {directory} has {free >> 20} MiB free"

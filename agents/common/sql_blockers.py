@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from dataclasses import dataclass
 
 from quorate.lib.untrusted import printable
 
@@ -42,7 +42,8 @@ _GALERA_WAIT = re.compile(r"Waiting for (certification|TOI DDL|flow control)")
 _COMMIT_WAIT = re.compile(rf"Waiting for (backup|global read|commit) lock|{_GALERA_WAIT.pattern}")
 
 
-class Session(NamedTuple):
+@dataclass(frozen=True)
+class Session:
     """A row of the process list. It has been running *statement*, or been idle if that is "", for *seconds*."""
 
     id: int
@@ -75,7 +76,8 @@ class Session(NamedTuple):
         return bool(_COMMIT_WAIT.match(self.state))
 
 
-class Lock(NamedTuple):
+@dataclass(frozen=True)
+class Lock:
     """A granted metadata lock. *mode* lacks the prefix ``MDL_``, and a global lock has no *database* or *table*."""
 
     session: int
@@ -84,7 +86,8 @@ class Lock(NamedTuple):
     table: str = ""
 
 
-class RowWait(NamedTuple):
+@dataclass(frozen=True)
+class RowWait:
     """The session *waiter* wants a row of *table* (``DATABASE.TABLE``) that the transaction of *holder* has locked."""
 
     waiter: int
@@ -92,7 +95,8 @@ class RowWait(NamedTuple):
     table: str
 
 
-class Blocker(NamedTuple):
+@dataclass(frozen=True)
+class Blocker:
     """A *session* that others wait for, because of its *action* on *table*, or on the server if that is ""."""
 
     session: Session
@@ -115,8 +119,9 @@ def find_blocker(
 ) -> Blocker | None:
     """Return the one of *sessions* at the head of the queue in which *waiters* stand, if the server shows it."""
     by_id = {session.id: session for session in sessions}
-    held = [(by_id[lock.session], lock) for lock in locks if lock.session in by_id]
-    held.sort(key=lambda pair: (pair[1].mode not in _TABLE_LOCKS, -pair[0].seconds))
+    granted = [lock for lock in locks if lock.session in by_id]
+    granted.sort(key=lambda lock: (lock.mode not in _TABLE_LOCKS, -by_id[lock.session].seconds))
+    held = [(by_id[lock.session], lock) for lock in granted]
     blockers: list[Blocker] = []
     if any(waiter.waits_to_commit for waiter in waiters):
         blockers += _global_locks(held)

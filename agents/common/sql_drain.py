@@ -8,17 +8,16 @@ pool reconnects, and the load balancer picks another server.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
+from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.port_block import PortBlock
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from quorate.lib.ocf.daemon import Daemon
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Clock
 
 # In seconds. InnoDB refreshes information_schema.innodb_trx only if it has not been read for 0.1 s.
@@ -28,7 +27,8 @@ LONGEST_IDLE_TIME = 1.0
 
 def client_port_block(agent: Daemon) -> PortBlock:
     """Return the block of the parameter ``port``. It includes loopback, which this node's load balancer uses."""
-    context, port = agent.context, agent.params.number("port")
+    context = agent.context
+    port = agent.params.number("port")
     return PortBlock(agent.host, agent.log, context.instance, port, "", lifetime=context.timeout, loopback=True)
 
 

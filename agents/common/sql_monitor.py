@@ -1,4 +1,11 @@
-"""The database login of the ``galera`` and ``ndb-sql`` agents."""
+"""The database login of the ``galera`` and ``ndb-sql`` agents.
+
+The depth-0 monitor uses our own small probe, and everything else uses PyMySQL. Only that monitor's check can find a
+running server dead, so a broken library restarts nothing.
+"""
+
+# A depth-0 monitor imports neither PyMySQL nor, without a credentials_file, the parser of option files.
+# ruff: noqa: PLC0415
 
 from __future__ import annotations
 
@@ -9,26 +16,52 @@ from quorate.lib.rc import ERR_ARGS, OcfError
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.ocf.params import Params
+    from quorate.lib.rc import Rc
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
+
+REPAIR = "run 'mariadb < /etc/quorate/accounts.sql'"
+# The actions that run the depth-0 monitor. So does the sentinel's health check, as "monitor", because it stands in for
+# it. The depth-10 monitor begins with it.
+MONITOR_ACTIONS = ("monitor", "notify")
+
+
+def load_pymysql() -> str:
+    """Import the client, and return why that failed, or "". Call it before a short deadline or a measurement begins."""
+    from quorate.lib.ocf.readiness import Unverified, require_module
+
+    try:
+        require_module("quorate.lib.probes.mysql_client")
+    except Unverified as error:
+        return error.reason
+    return ""
+
+
+def require_pymysql(rc: Rc) -> None:
+    """Import the client, or raise OcfError with the code *rc*."""
+    problem = load_pymysql()
+    if problem:
+        raise OcfError(rc, problem)
 
 
 class SqlMonitor:
     """Queries the local server, using the parameters ``socket``, ``monitor_user`` and ``credentials_file``.
 
     The file is read for every query, so that a new password needs no reload.
+
+    Args:
+        depth_0: Use the depth-0 monitor's probe instead of PyMySQL.
     """
 
-    def __init__(self, host: Host, params: Params) -> None:
+    def __init__(self, host: Host, params: Params, *, depth_0: bool = False) -> None:
+        self._depth_0 = depth_0
         self._host = host
         self._socket = params.text("socket")
         self._user = params.text("monitor_user")
         self._path = params.text("credentials_file")
 
-    def query(
-        self, statement: str, deadline: Deadline, before: tuple[str, ...] = (), *, pipelined: bool = False
-    ) -> list[list[str]]:
-        """Return the rows of *statement*. For *before* and *pipelined*, see :func:`mysql.query`.
+    def query(self, statement: str, deadline: Deadline, *, multi_statements: bool = False) -> list[list[str]]:
+        """Return the rows of *statement*. *multi_statements* needs PyMySQL: see :func:`mysql_client.query`.
 
         Raises HealthCheckError. A ``mysql.LoginRefused`` names the account and the fix, also for one of its limits.
         """
@@ -37,18 +70,11 @@ class SqlMonitor:
             user, password = self._credentials()
         except OcfError as error:
             # Connect anyway: an unusable file must not hide a server that is dead or hung.
-            user, password, fix = self._user, "", error.reason
+            user = self._user
+            password = b""
+            fix = error.reason
         try:
-            return mysql.query(
-                self._host,
-                self._socket,
-                user,
-                statement,
-                deadline,
-                password=password,
-                before=before,
-                pipelined=pipelined,
-            )
+            return self._run(user, password, statement, deadline, multi_statements=multi_statements)
         except mysql.SqlError as error:
             if error.code == mysql.MISSING_PRIVILEGE:
                 error.detail = f"The monitor's account {user}@localhost needs a GRANT: {error.detail}"
@@ -71,13 +97,27 @@ class SqlMonitor:
             if isinstance(error, mysql.LoginRefused):
                 raise OcfError(ERR_ARGS, error.detail) from None
 
-    def _credentials(self) -> tuple[str, str]:
+    def _run(
+        self, user: str, password: bytes, statement: str, deadline: Deadline, *, multi_statements: bool
+    ) -> list[list[str]]:
+        if self._depth_0:
+            return mysql.query(self._host, self._socket, user, statement, deadline, password=password)
+        problem = load_pymysql()
+        if problem:
+            raise HealthCheckError(problem)
+        from quorate.lib.probes import mysql_client
+
+        return mysql_client.query(
+            self._host, self._socket, user, statement, deadline, password=password, multi_statements=multi_statements
+        )
+
+    def _credentials(self) -> tuple[str, bytes]:
         if not self._path:
-            return self._user, ""
+            return self._user, b""
         return read_account(self._host, self._path, "credentials_file", self._user)
 
 
-def read_account(host: Host, path: str, parameter: str, default_user: str) -> tuple[str, str]:
+def read_account(host: Host, path: str, parameter: str, default_user: str) -> tuple[str, bytes]:
     """Return the user and password in the option file *path*, which *parameter* names. Raises OcfError."""
     from quorate.lib.system.option_file import client_options
     from quorate.lib.system.secret_file import read_private
@@ -85,4 +125,4 @@ def read_account(host: Host, path: str, parameter: str, default_user: str) -> tu
     options = client_options(read_private(host, path, parameter).decode("utf-8", "surrogateescape"))
     if not options.keys() & {"user", "password"}:
         raise OcfError(ERR_ARGS, f"{path} has no user or password in [client] (parameter {parameter})")
-    return options.get("user") or default_user, options.get("password", "")
+    return options.get("user") or default_user, options.get("password", "").encode("utf-8", "surrogateescape")

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from quorate.agents.common.sql_monitor import read_account
+from quorate.agents.common.sql_monitor import REPAIR, read_account
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.readiness import Unverified
-from quorate.lib.probes import mysql
+from quorate.lib.probes import mysql, mysql_client
 from quorate.lib.probes.haproxy import CHECK_USER
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
@@ -30,13 +30,12 @@ PILED_UP = f"'max_user_connections' resource (current value: {CONNECTIONS})"
 # No such database, table or column, no privilege for it, or a further column that needs a value.
 NOT_SET_UP = (1044, 1049, 1054, 1142, 1143, 1146, 1364)
 SET_UP = "run 'quorate config render', install.sh and accounts.sql again"
-REPAIR = "run 'mariadb < /etc/quorate/accounts.sql'"
 # Seconds for the server to say why a write waits. They delay the verdict.
 DIAGNOSIS_TIMEOUT = 0.5
 
 
 class WriteWaits(HealthCheckError):
-    """The test write has not committed. Unless it *timed_out*, the server ended its wait for a lock."""
+    """The test write has not committed. *timed_out* is false if the server ended its wait for a lock."""
 
 
 def commit_write(agent: Daemon, evidence: str, deadline: Deadline) -> str:
@@ -58,7 +57,7 @@ def commit_write(agent: Daemon, evidence: str, deadline: Deadline) -> str:
     before = (LIMIT_WAITS.format(seconds=max(1, int(deadline.remaining()) - 1)), write)
     socket = agent.params.text("socket")
     try:
-        rows = mysql.query(agent.host, socket, user, evidence, deadline, password=password, before=before)
+        rows = mysql_client.query(agent.host, socket, user, evidence, deadline, password=password, before=before)
     except mysql.SqlError as error:
         if error.code in mysql.ACCOUNT_LIMITS and PILED_UP in error.detail:
             raise WriteWaits("Earlier test writes have not finished", timed_out=True) from None
@@ -80,7 +79,7 @@ def probe_server(agent: Daemon, address: str, deadline: Deadline) -> None:
 
     A connection without a login would count towards the server's ``max_connect_errors``.
     """
-    mysql.query(agent.host, (address, agent.params.number("port")), CHECK_USER, "SELECT 1", deadline)
+    mysql_client.query(agent.host, (address, agent.params.number("port")), CHECK_USER, "SELECT 1", deadline)
 
 
 def explain_wait(agent: Daemon, error: WriteWaits, find_cause: Callable[[str, Deadline], str]) -> OcfError:

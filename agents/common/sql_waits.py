@@ -5,7 +5,8 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Sequence
+from dataclasses import dataclass
 
 from quorate.agents.common.sql_blockers import APPLIER, Lock, RowWait, Session, find_blocker
 from quorate.agents.common.sql_monitor import SqlMonitor
@@ -21,7 +22,8 @@ SESSIONS = (
 UNKNOWN_TABLE = 1109
 
 
-class Queries(NamedTuple):
+@dataclass(frozen=True)
+class Queries:
     """One kind of server's queries for the fields of :class:`Lock`, and optionally of :class:`RowWait`.
 
     *commit_state* is the state of a session that cannot commit there.
@@ -33,18 +35,18 @@ class Queries(NamedTuple):
 
 
 MARIADB = Queries(
-    "Waiting for certification",
-    "SELECT thread_id, SUBSTRING(lock_mode, 5), table_schema, table_name FROM information_schema.metadata_lock_info"
-    " WHERE lock_type IN ('Backup lock', 'Table metadata lock')",
-    "SELECT waiter.trx_mysql_thread_id, holder.trx_mysql_thread_id, REPLACE(lock_table, '`', '')"
+    commit_state="Waiting for certification",
+    locks="SELECT thread_id, SUBSTRING(lock_mode, 5), table_schema, table_name"
+    " FROM information_schema.metadata_lock_info WHERE lock_type IN ('Backup lock', 'Table metadata lock')",
+    row_waits="SELECT waiter.trx_mysql_thread_id, holder.trx_mysql_thread_id, REPLACE(lock_table, '`', '')"
     " FROM information_schema.innodb_lock_waits JOIN information_schema.innodb_locks ON lock_id = requested_lock_id"
     " JOIN information_schema.innodb_trx waiter ON waiter.trx_id = requesting_trx_id"
     " JOIN information_schema.innodb_trx holder ON holder.trx_id = blocking_trx_id",
 )
 # NDB itself ends a wait for a row after TransactionDeadlockDetectionTimeout.
 NDB = Queries(
-    "Waiting for commit lock",
-    "SELECT processlist_id, lock_type, object_schema, object_name FROM performance_schema.metadata_locks"
+    commit_state="Waiting for commit lock",
+    locks="SELECT processlist_id, lock_type, object_schema, object_name FROM performance_schema.metadata_locks"
     " JOIN performance_schema.threads ON thread_id = owner_thread_id"
     " WHERE lock_status = 'GRANTED' AND object_type IN ('GLOBAL', 'TABLE') AND processlist_id IS NOT NULL",
 )
@@ -67,7 +69,9 @@ class Waits:
         slow = {session.id: session for session in sessions if session.statement and session.seconds >= LONG_WAIT}
         waiters = [session for session in slow.values() if session.waits_for_table or session.waits_to_commit]
         row_waits = [wait for wait in self._row_waits(deadline) if wait.waiter in slow]
-        return self._explain("Statements", waiters, sessions, row_waits, deadline) if waiters or row_waits else ""
+        if not waiters and not row_waits:
+            return ""
+        return self._explain("Statements", waiters, sessions, deadline, row_waits=row_waits)
 
     def of_write(self, table: str, deadline: Deadline) -> str:
         """Describe what has just kept a write to *table* from committing, or return "". Raises HealthCheckError.
@@ -78,23 +82,31 @@ class Waits:
         waiters = [session for session in sessions if session.user == APPLIER and session.waits_for_table]
         # The write may have left the process list, so these stand for it.
         states = (self._queries.commit_state, "Waiting for table metadata lock")
-        waiters += [Session(0, "", 0, state, table) for state in states]
-        return self._explain("Writes", waiters, sessions, [], deadline)
+        waiters += [Session(id=0, user="", seconds=0, state=state, statement=table) for state in states]
+        return self._explain("Writes", waiters, sessions, deadline)
 
     def of_appliers(self, sessions: list[Session], deadline: Deadline) -> str:
         """Describe the lock for which an applier among *sessions* waits, or return "". Raises HealthCheckError."""
         waiters = [session for session in sessions if session.user == APPLIER and session.waits_for_table]
-        return self._explain("Replicated writes", waiters, sessions, [], deadline) if waiters else ""
+        return self._explain("Replicated writes", waiters, sessions, deadline) if waiters else ""
 
     def _explain(
-        self, subject: str, waiters: list[Session], sessions: list[Session], rows: list[RowWait], deadline: Deadline
+        self,
+        subject: str,
+        waiters: list[Session],
+        sessions: list[Session],
+        deadline: Deadline,
+        *,
+        row_waits: Sequence[RowWait] = (),
     ) -> str:
-        locks, obstacle = [], ""
+        locks = []
+        obstacle = ""
         try:
-            locks = [Lock(int(row[0]), *row[1:]) for row in self._rows(self._queries.locks, 4, (0,), deadline)]
+            rows = self._rows(self._queries.locks, deadline, width=4, numbers=(0,))
+            locks = [Lock(int(session), mode, database, table) for session, mode, database, table in rows]
         except SqlError as error:
             obstacle = "load the plugin metadata_lock_info" if error.code == UNKNOWN_TABLE else error.detail
-        if blocker := find_blocker(waiters, sessions, locks, rows):
+        if blocker := find_blocker(waiters, sessions, locks, row_waits):
             return f"{subject} wait for {blocker.describe(self._node)}"
         if obstacle:
             return f"{subject} wait, and the server on {self._node} does not list its locks: {obstacle}"
@@ -104,14 +116,19 @@ class Waits:
 
     def sessions(self, deadline: Deadline) -> list[Session]:
         """Return the process list. Raises HealthCheckError."""
-        rows = self._rows(SESSIONS, 6, (0, 2), deadline)
-        return [Session(int(row[0]), row[1], int(row[2]), *row[3:]) for row in rows]
+        rows = self._rows(SESSIONS, deadline, width=6, numbers=(0, 2))
+        return [
+            Session(id=int(number), user=user, seconds=int(time), state=state, statement=statement, database=database)
+            for number, user, time, state, statement, database in rows
+        ]
 
     def _row_waits(self, deadline: Deadline) -> list[RowWait]:
-        rows = self._rows(self._queries.row_waits, 3, (0, 1), deadline) if self._queries.row_waits else []
+        if not self._queries.row_waits:
+            return []
+        rows = self._rows(self._queries.row_waits, deadline, width=3, numbers=(0, 1))
         return [RowWait(int(waiter), int(holder), table) for waiter, holder, table in rows]
 
-    def _rows(self, query: str, width: int, numbers: tuple[int, ...], deadline: Deadline) -> list[list[str]]:
+    def _rows(self, query: str, deadline: Deadline, *, width: int, numbers: tuple[int, ...]) -> list[list[str]]:
         """Return the rows that have *width* columns, with a natural number in each of the columns *numbers*."""
         return [
             row

@@ -1,5 +1,8 @@
 """The node attribute and the marker files that every clustered agent has."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.ocf.declare import NodeAttribute, StateFile

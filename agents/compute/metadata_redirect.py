@@ -1,5 +1,8 @@
 """The ``metadata-redirect`` agent."""
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 import _socket
@@ -100,7 +103,8 @@ class MetadataRedirect(HostSetting):
 
     def _script(self, match: Callable[[str], str]) -> str:
         """Return the transaction that replaces both tables. Bridges that do not exist are left out."""
-        address, port = self.value("address"), self.params.number("port")
+        address = self.value("address")
+        port = self.params.number("port")
         translation = f"dnat to {address}:{port}" if address else f"redirect to :{port}"
         bridge, nat = (f"{family} {self._table} prerouting" for family in FAMILIES)
         lines = [f"add table {family} {self._table}" for family in FAMILIES]

@@ -83,7 +83,8 @@ class OvsRedirect(HostSetting):
             raise OcfError(ERR_INSTALLED, self.impairment())
 
     def impairment(self) -> str:
-        bridge, port = self.value("bridge"), self.value("fast_port")
+        bridge = self.value("bridge")
+        port = self.value("fast_port")
         number, is_up = self._fast_port()
         if not number:
             return f"Bridge {bridge} has no port {port}: see 'ovs-ofctl show {bridge}'"
@@ -163,7 +164,8 @@ class OvsRedirect(HostSetting):
 
     def _refuse_foreign_flows(self) -> None:
         """Raise OcfError if adding our flows would overwrite one with the same priority and match."""
-        bridge, matches = self.value("bridge"), set(self._matches())
+        bridge = self.value("bridge")
+        matches = set(self._matches())
         flows = self._ofctl("--no-stats", "dump-flows", bridge, f"table=0,dl_dst={self.value('gateway_mac')}")
         for line in flows.splitlines():
             # The default priority is not printed.

@@ -87,7 +87,10 @@ class HostSetting(Agent):
     def values(self, name: str) -> list[str]:
         """Return the canonical values of a parameter, sorted and unique. Raises OcfError(ERR_CONFIGURED)."""
         text = self.params.text(name)
-        words = (text.split() or [text]) if name in self.lists else [text] if text else []
+        if name in self.lists:
+            words = text.split() or [text]
+        else:
+            words = [text] if text else []
         try:
             return sorted(set(map(self.syntax.get(name, str), words)))
         except ValueError as error:
@@ -103,7 +106,8 @@ class HostSetting(Agent):
             self.check_host()
 
     def start(self) -> None:
-        settings, applied = self._settings(), self._applied()
+        settings = self._settings()
+        applied = self._applied()
         if settings != applied:
             if applied and applied.get(self.target) != settings.get(self.target):
                 self.remove(applied.get(self.target, ""))

@@ -54,7 +54,8 @@ class SriovVfs(HostSetting):
     target = "device"
 
     def check_host(self) -> None:
-        device, count = self._device, self.params.number("count")
+        device = self._device
+        count = self.params.number("count")
         problem = device.capability_problem(count) or (device.iommu_problem() if self.params.flag("vfio") else "")
         if not problem and device.linked("driver") == MLX4_DRIVER and device.count() != count:
             problem = f"{MLX4_DRIVER} has {device.count()} VFs: set its module option num_vfs={count} and reboot"
@@ -62,7 +63,8 @@ class SriovVfs(HostSetting):
             raise OcfError(ERR_INSTALLED, problem)
 
     def drift(self) -> str:
-        device, count = self._device, self.params.number("count")
+        device = self._device
+        count = self.params.number("count")
         if device.count() != count:
             return f"{device.address} has {device.count()} VFs instead of {count}"
         unbound = self._unbound()
@@ -70,7 +72,8 @@ class SriovVfs(HostSetting):
 
     def apply(self) -> None:
         self.check_host()
-        device, count = self._device, self.params.number("count")
+        device = self._device
+        count = self.params.number("count")
         if self.params.flag("vfio") and not self.host.files.exists(f"{BUS}/drivers/{VFIO_DRIVER}"):
             result = self.command(["modprobe", VFIO_DRIVER], "kmod")
             if result.rc:

@@ -66,7 +66,7 @@ def _first_octet(address: str) -> int:
 
 def _is_hex(text: str, layout: str) -> bool:
     """Return whether *text* equals *layout*, with a hexadecimal digit for each ``x``."""
-    return (
-        "".join("x" if character in _HEX else "?" if character == "x" else character for character in text.lower())
-        == layout
+    text = text.lower()
+    return len(text) == len(layout) and all(
+        character in (_HEX if expected == "x" else expected) for character, expected in zip(text, layout, strict=True)
     )

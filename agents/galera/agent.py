@@ -1,5 +1,8 @@
 """The ``galera`` agent: its declaration and OCF actions."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import (
@@ -22,14 +25,14 @@ from quorate.agents.common.parameters import (
     port_parameter,
     supervision_parameters,
 )
-from quorate.agents.common.sql_monitor import SqlMonitor
+from quorate.agents.common.sql_monitor import MONITOR_ACTIONS, SqlMonitor, load_pymysql, require_pymysql
 from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing, ReplicationOff
 from quorate.agents.galera.packet_filter import PacketFilter
 from quorate.agents.galera.state import DIVERGED, NO_UUID, RUN, GaleraStore, NodeState
-from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
+from quorate.lib.ocf.declare import WATCH_RECORD, Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, NOT_RUNNING, OcfError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, OcfError
 from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import SIGKILL, Process, age
@@ -54,14 +57,16 @@ LOCK_FILES = ("aria_log_control", "ibdata1")
 LOGIN_SHARE = 0.1
 # Seconds to wait until a state transfer is on disk.
 SYNC_TIMEOUT = 5.0
-# Seconds for the SST scripts to exit, and the lines of the error log that may explain a failed transfer.
-HELPER_TIMEOUT, LOG_LINES = 5.0, 500
+# Seconds for the SST scripts to exit.
+HELPER_TIMEOUT = 5.0
+# The lines of the error log that may explain a failed transfer.
+LOG_LINES = 500
 # Seconds in which a joiner that has given up exits.
 EXIT_TIME = 15.0
 
 
 class Galera(Clustered):
-    """MariaDB Galera Cluster, writable on every node. Methods import what a depth-0 monitor does not need."""
+    """MariaDB Galera Cluster, writable on every node."""
 
     name = "galera"
     shortdesc = "Manages a MariaDB Galera cluster, active on every node"
@@ -192,6 +197,10 @@ class Galera(Clustered):
     def client(self) -> GaleraClient:
         return GaleraClient(SqlMonitor(self.host, self.params))
 
+    def _monitor_client(self) -> GaleraClient:
+        """Return the client for code that the depth-0 monitor runs too."""
+        return GaleraClient(SqlMonitor(self.host, self.params, depth_0=self.context.action in MONITOR_ACTIONS))
+
     def datadir(self) -> Datadir:
         from quorate.agents.galera.datadir import Datadir
 
@@ -218,6 +227,8 @@ class Galera(Clustered):
 
             options = server_options(self.host, self.params, self.deadline)
             require_reachable(options, address, self.params.number("group_port"))
+        if self.context.action in ("start", "validate-all"):
+            require_pymysql(ERR_INSTALLED)
         # A start does not depend on the file, because socket authentication may still work.
         if self.context.action == "validate-all":
             SqlMonitor(self.host, self.params).validate(self.check_deadline())
@@ -267,9 +278,16 @@ class Galera(Clustered):
     def start_procedure(self) -> Start:
         from quorate.agents.galera.start import Start
 
-        store, datadir, client = self.store(), self.datadir(), self.client()
-        command, packet_filter = self.command(), self.packet_filter()
-        return Start(self.params, store, datadir, client, packet_filter, self.startup, command, self.on_running)
+        return Start(
+            self.params,
+            store=self.store(),
+            datadir=self.datadir(),
+            client=self.client(),
+            packet_filter=self.packet_filter(),
+            startup=self.startup,
+            command=self.command(),
+            on_running=self.on_running,
+        )
 
     def launch(self) -> None:
         self._launched = True
@@ -279,7 +297,7 @@ class Galera(Clustered):
 
     def on_running(self) -> None:
         try:
-            uuid = self.client().cluster_uuid(self.check_deadline())
+            uuid = self._monitor_client().cluster_uuid(self.check_deadline())
         except HealthCheckError as error:
             raise OcfError(ERR_GENERIC, error.detail) from None
         store = self.store()
@@ -303,16 +321,16 @@ class Galera(Clustered):
         """Apply ``suspect_timeout``. A failure is only logged, because the server still works."""
         if self.may_change("set evs.suspect_timeout") and (seconds := self.params.seconds("suspect_timeout")):
             try:
-                self.client().set_suspect_timeout(seconds, self.check_deadline())
+                self._monitor_client().set_suspect_timeout(seconds, self.check_deadline())
             except HealthCheckError as error:
                 self.log.warning(f"{self.context.action}: cannot set evs.suspect_timeout: {error}")
 
     def reloaded(self) -> None:
         super().reloaded()
         # A failed reload would restart all servers at once. The monitor tries again, and reports the cause.
-        self.best_effort("updating the packet filter", lambda: self.packet_filter().apply(self.deadline), 0.5)
+        self.processes.best_effort("updating the packet filter", lambda: self.packet_filter().apply(self.deadline), 0.5)
         # After an outage, quorate-recover takes the list of nodes from this report.
-        self.best_effort("publishing the peers", self.store().recovery().publish)
+        self.processes.best_effort("publishing the peers", self.store().recovery().publish)
 
     # --- rebuild
 
@@ -320,7 +338,8 @@ class Galera(Clustered):
         from quorate.agents.common.rebuild import Replica
         from quorate.agents.galera.layout import engine_files, server_options
 
-        datadir, options = self.datadir(), server_options(self.host, self.params, self.deadline)
+        datadir = self.datadir()
+        options = server_options(self.host, self.params, self.deadline)
         if not options:
             raise OcfError(ERR_GENERIC, "'mariadbd --print-defaults' does not show where the data is: correct my.cnf")
         paths = dict.fromkeys([*datadir.entries(), *engine_files(self.host, options, datadir.path)])
@@ -339,8 +358,12 @@ class Galera(Clustered):
     # --- stop and notify
 
     def before_stop(self) -> None:
-        self.best_effort("saving the last primary view", self.datadir().save_view, 0.1)
+        self.processes.best_effort("saving the last primary view", self.datadir().save_view, 0.1)
         super().before_stop()
+        server = self.processes.main()
+        if server and not server.stopped:
+            # The check before the drain has too little time for the import.
+            load_pymysql()
         if self.datadir().joining and self.processes.record():
             from quorate.agents.galera.transfer import record_failure
 
@@ -356,7 +379,9 @@ class Galera(Clustered):
 
         if (main := self.processes.main()) and not main.stopped:
             until = Deadline(self.host.clock, min(HELPER_TIMEOUT, deadline.remaining() / 3))
-            self.best_effort("ending the SST", lambda: end_helpers(self.host, main, self.processes.members, until))
+            self.processes.best_effort(
+                "ending the SST", lambda: end_helpers(self.host, main, self.processes.members, until)
+            )
         super().terminate(deadline)
 
     def port_block(self) -> PortBlock:
@@ -385,7 +410,9 @@ class Galera(Clustered):
 
             evictor.after_peers_stopped(nodes)
             path = self.datadir().path
-            self.best_effort("publishing a donor's error", lambda: publish_donor_error(self.host, self.store(), path))
+            self.processes.best_effort(
+                "publishing a donor's error", lambda: publish_donor_error(self.host, self.store(), path)
+            )
         elif event == "pre-start":
             evictor.before_peer_starts()
         elif event == "post-start":
@@ -398,7 +425,7 @@ class Galera(Clustered):
         failed start aborts the transition in between. Until its retries are delayed, only this monitor runs.
         """
         # An instance whose own start has failed is notified too, and must keep its exit reason.
-        if not self.host.files.exists(self.watch_path()):
+        if not self.host.files.exists(self._marker(WATCH_RECORD)):
             return
         try:
             failure = "The server is not running" if self.monitor(0) == NOT_RUNNING else ""
@@ -458,7 +485,7 @@ class Galera(Clustered):
         """Like ``require_serving``, but raise Diverged if the server has, or may have, written on its own."""
         self.require_not_diverged()
         try:
-            return self.client().require_serving(deadline)
+            return self._monitor_client().require_serving(deadline)
         except ReplicationOff as error:
             if self._launched:
                 # The configuration is wrong, and no client has been directed here yet.
@@ -493,12 +520,12 @@ class Galera(Clustered):
             if self._launched:
                 self.store().accept(component.view)
             else:
-                self.guard().check_minority(component, self.client(), deadline)
+                self.guard().check_minority(component, self._monitor_client(), deadline)
         self.store().mark_connected(NodeState(RUN, component.uuid).encode())
 
     def sentinel_check(self, deadline: Deadline) -> str:
         """Report only a server that is unresponsive or has diverged. The monitor handles the other problems."""
-        self._healthy = False
+        self.liveness.healthy = False
         try:
             component = self._require_replicating(deadline)
         except Diverged as error:
@@ -508,8 +535,11 @@ class Galera(Clustered):
         except HealthCheckError as error:
             return "" if self.datadir().joining or self.diagnose(error).rc == DEGRADED else error.detail
         # Only the monitor compares a small component with the peers' states.
-        self._healthy = not self._is_minority(component)
+        self.liveness.healthy = not self._is_minority(component)
         return ""
+
+    def readiness_module(self) -> str:
+        return "quorate.agents.galera.readiness"
 
     def check_readiness(self, deadline: Deadline) -> None:
         self.require_not_diverged()
@@ -521,6 +551,9 @@ class Galera(Clustered):
             raise
 
     def _ready_component(self, deadline: Deadline) -> Component:
+        from quorate.lib.ocf.readiness import require_module
+
+        require_module(self.readiness_module())
         from quorate.agents.galera.readiness import ReadinessCheck
 
         self._readiness = self._readiness or ReadinessCheck(self, self.client(), self._waits())
@@ -548,14 +581,17 @@ class Galera(Clustered):
         return (self.params.number("group_port"),)
 
     def hindrance(self) -> str:
+        require_pymysql(DEGRADED)
         from quorate.agents.common.sql_readiness import with_disk_state
 
         return with_disk_state(self, self._waits().of_clients(self.check_deadline()))
 
     def deep_check(self) -> None:
         from quorate.agents.galera.monitor import deep_check
+        from quorate.lib.ocf.readiness import require_ready
 
-        self.require_ready()
+        require_pymysql(DEGRADED)
+        require_ready(self.context, self.check_readiness, self.check_deadline())
         deep_check(self.client(), self.store(), self.log, self.check_deadline())
 
     def inspect(self) -> str:
@@ -577,7 +613,8 @@ class Galera(Clustered):
     def membership(self) -> Membership | None:
         from quorate.agents.common.membership import Membership
 
-        uuid, datadir = self.client().require_serving(self.check_deadline()).uuid, self.datadir()
+        uuid = self.client().require_serving(self.check_deadline()).uuid
+        datadir = self.datadir()
         return Membership(uuid, datadir.members(), datadir.member())
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
@@ -587,7 +624,7 @@ class Galera(Clustered):
             from quorate.agents.galera.monitor import diagnose_non_primary
 
             timeout = self.params.seconds("non_primary_timeout")
-            return diagnose_non_primary(error, self.store(), self.datadir(), self.log, timeout)
+            return diagnose_non_primary(error, self.store(), self.datadir(), log=self.log, timeout=timeout)
         overloaded = isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
         if overloaded or isinstance(error, (NotReady, mysql.LoginRefused)):
             return OcfError(DEGRADED, error.detail)
@@ -615,7 +652,7 @@ class Galera(Clustered):
             if self._has_left_while_joining(main):
                 return OcfError(ERR_GENERIC, "State transfer cannot finish: the server has left the cluster, but hangs")
             timeout = self.params.seconds("transfer_stall_timeout")
-            return follow_transfer(self.store(), datadir, self.log, self._idle_time(main), timeout)
+            return follow_transfer(self.store(), datadir, self.log, idle=self._idle_time(main), timeout=timeout)
         # A server that this agent did not start has no marker.
         if error.refused and any(process.comm.startswith("wsrep_sst") for process in self.processes.members()):
             return OcfError(DEGRADED, TRANSFER_IN_PROGRESS)

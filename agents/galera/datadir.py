@@ -4,6 +4,9 @@
 component. It exists while the server is running and after a crash.
 """
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.galera.state import (
@@ -28,7 +31,8 @@ ID_LENGTH = 13
 # A starting server needs space for its temporary tablespace (ibtmp1, freed on shutdown), plus a margin.
 MIN_FREE_BYTES = 16 * 1024 * 1024
 # The transaction coordinator log, and the first bytes of a valid one.
-TC_LOG, TC_LOG_MAGIC = "tc.log", b"\xfe\x23\x05\x74"
+TC_LOG = "tc.log"
+TC_LOG_MAGIC = b"\xfe\x23\x05\x74"
 # Directories that mariadb-install-db, or the file system, creates in a datadir.
 SYSTEM_DIRECTORIES = ("mysql", "performance_schema", "sys", "lost+found")
 # Galera writes these while it waits for a state transfer, so they show no progress.
@@ -72,7 +76,7 @@ class Datadir:
         position = parse_position(fields.get("uuid", ""), fields.get("seqno", ""))
         # The flag is the last line: without it, the seqno may have lost digits.
         safe = fields.get("safe_to_bootstrap")
-        return Grastate(*position, safe == "1") if position and safe in ("0", "1") else None
+        return Grastate(*position, safe=safe == "1") if position and safe in ("0", "1") else None
 
     @property
     def has_grastate(self) -> bool:
@@ -195,16 +199,19 @@ class Datadir:
         exists = self._files.exists(f"{self.path}/gvwstate.dat")
         own, members = _parse_gvwstate(self._gvwstate() if exists else self._markers.read(LAST_VIEW))
         # Only the prefix is stable: each restart changes the rest of the UUID and rewrites the old view.
-        own_id, ids = own[:ID_LENGTH], {member[:ID_LENGTH] for member in members}
+        own_id = own[:ID_LENGTH]
+        ids = {member[:ID_LENGTH] for member in members}
         return (own_id, *sorted(ids - {own_id})) if own_id else ()
 
     def member(self) -> str:
         """Return the server's member UUID. It is empty after a clean shutdown, which deletes ``gvwstate.dat``."""
-        return _parse_gvwstate(self._gvwstate())[0]
+        own, _ = _parse_gvwstate(self._gvwstate())
+        return own
 
     def members(self) -> tuple[str, ...]:
         """Return the member UUIDs of the running server's primary component."""
-        return _parse_gvwstate(self._gvwstate())[1]
+        _, members = _parse_gvwstate(self._gvwstate())
+        return members
 
     def view_was_forced(self) -> bool:
         """Return whether an operator made the running server's component primary with ``pc.bootstrap``."""
@@ -258,7 +265,10 @@ class Datadir:
         storage engines after that, so a mistake in the configuration makes intact data look like an incomplete SST.
         """
         fields = self._markers.read(BEFORE_JOIN).split()
-        return parse_position(*fields[:2]) if len(fields) == 3 and fields[2] == self._digest() else None
+        if len(fields) != 3:
+            return None
+        uuid, seqno, digest = fields
+        return parse_position(uuid, seqno) if digest == self._digest() else None
 
     def restore_position(self, uuid: str, seqno: int) -> None:
         """Write a position that InnoDB has reported to ``grastate.dat``, which has lost it."""
@@ -312,7 +322,8 @@ def _parse_gvwstate(text: str) -> tuple[str, tuple[str, ...]]:
     pairs = _pairs(text)
     if [key for key, _ in pairs] != ["my_uuid", "view_id", "bootstrap", *["member"] * (len(lines) - 5)]:
         return "", ()
-    own, members = pairs[0][1], tuple(value for _, value in pairs[3:])
+    own = dict(pairs)["my_uuid"]
+    members = tuple(value for key, value in pairs if key == "member")
     return (own, members) if own in members and all(map(is_uuid, members)) else ("", ())
 
 

@@ -9,22 +9,19 @@ in ``DATADIR.diverged``. A node with that marker fails its monitor, and does not
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 from quorate.agents.common.clustered import Diverged
 from quorate.agents.common.rebuild import advise_rebuild, is_majority
 from quorate.agents.common.recovery import recovery_advice
 from quorate.agents.common.timeline import Fork, newest
-from quorate.agents.galera.state import RUN, NodeState
+from quorate.agents.galera.client import Component, GaleraClient
+from quorate.agents.galera.datadir import Datadir
+from quorate.agents.galera.state import RUN, GaleraStore, NodeState
+from quorate.lib.ocf.agent import Context
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
-
-if TYPE_CHECKING:
-    from quorate.agents.galera.client import Component, GaleraClient
-    from quorate.agents.galera.datadir import Datadir
-    from quorate.agents.galera.state import GaleraStore
-    from quorate.lib.ocf.agent import Context
-    from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.deadline import Deadline
 
 REPLICATION_OFF = "it ran with wsrep_on=OFF"
 SECOND_COMPONENT = "it ran as a second primary component"
@@ -46,7 +43,8 @@ class Guard:
 
         That is a rebuild only while a majority is running elsewhere. Otherwise this node may have the newest data.
         """
-        text, resource = f"May have rows that its peers lack: {cause}", self._context.instance
+        text = f"May have rows that its peers lack: {cause}"
+        resource = self._context.instance
         try:
             replaceable = is_majority(len(self._running_peers()), len(self._store.peers()))
         except OcfError:
@@ -81,7 +79,8 @@ class Guard:
         if forced and outside > 0:
             self.record(SECOND_COMPONENT)
         if outside > component.size:
-            if store.track_disconnection() > STALE_STATE_TIMEOUT:
+            elapsed = store.track_disconnection()
+            if elapsed > STALE_STATE_TIMEOUT:
                 self.record(SECOND_COMPONENT)
             raise OcfError(DEGRADED, f"Primary component of {component.size}, but {', '.join(running)} run outside it")
         if forced:

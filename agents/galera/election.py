@@ -61,7 +61,7 @@ def decide(
         or _wait_for_quorum_and_bootstrap(me, states, quorate)
         or _refuse_unrelated_data(states)
         or _wait_for_servers_to_stop(states)
-        or _elect(me, peers, _candidates(states, ineligible), lost, timeline_is_current)
+        or _elect(me, peers, _candidates(states, ineligible), lost=lost, timeline_is_current=timeline_is_current)
     )
 
 

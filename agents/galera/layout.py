@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import os
+from typing import TYPE_CHECKING
 
+from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, OcfError
 from quorate.lib.system import addresses
+from quorate.lib.system.deadline import Deadline
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.ocf.params import Params
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
 # Seconds.
@@ -34,8 +34,8 @@ def server_options(host: Host, params: Params, deadline: Deadline) -> dict[str, 
     result = host.run(argv, timeout=deadline.at_most(READ_TIMEOUT), user=params.text("user"), env={})
     if result.rc:
         return {}
-    words = " ".join(f"{result.out} {params.text('options')}".split())
-    pairs = (option.partition("=") for option in words.split(" --")[1:])
+    arguments = " ".join(f"{result.out} {params.text('options')}".split())
+    pairs = (option.partition("=") for option in arguments.split(" --")[1:])
     return {name.replace("-", "_").removeprefix("loose_"): value for name, _, value in pairs}
 
 
@@ -68,7 +68,7 @@ def replication_ports(options: dict[str, str], group_port: int) -> list[int]:
 
     def port_of(url: str, default: int) -> int:
         address = url.rpartition("://")[2].partition("?")[0].partition("/")[0]
-        port = addresses.split_port(address)[1]
+        _, port = addresses.split_port(address)
         return int(port) if port.isdecimal() else default
 
     ports = {group_port, port_of(options.get("wsrep_sst_receive_address", ""), DEFAULT_SST_PORT)}

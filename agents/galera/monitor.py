@@ -1,5 +1,8 @@
 """Monitor logic beyond the basic status query: diagnosis of a joining or non-primary node, and the depth-10 check."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Joining

@@ -7,6 +7,9 @@ The rules are in ``packet_filter.nft``. They have their own nftables table, whic
 A stop leaves them in place, because the peers still admit this node's address.
 """
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import parse_peers

@@ -50,7 +50,8 @@ def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Lo
     cluster = grastate.uuid if grastate and intact else datadir.last_cluster()
     try:
         if grastate and grastate.seqno >= 0:
-            uuid, seqno = grastate.uuid, grastate.seqno
+            uuid = grastate.uuid
+            seqno = grastate.seqno
         else:
             uuid, seqno = _parse_recovery(wsrep_recover())
     except UnreadableData as error:
@@ -67,10 +68,10 @@ def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Lo
         # InnoDB's files may have arrived before the rest of an SST, or a backup was restored after a failed join.
         return NodeState(WAIT, cluster, condition=UNKNOWN)
     if grastate is None:
-        return NodeState(WAIT, uuid, seqno, RECOVERED, datadir.view())
+        return NodeState(WAIT, uuid, seqno, RECOVERED, view=datadir.view())
     if grastate.safe:
-        return NodeState(WAIT, uuid, seqno, SAFE_TO_BOOTSTRAP, datadir.view())
-    return NodeState(WAIT, uuid, seqno, NORMAL if intact else INTERRUPTED_DDL, datadir.view())
+        return NodeState(WAIT, uuid, seqno, SAFE_TO_BOOTSTRAP, view=datadir.view())
+    return NodeState(WAIT, uuid, seqno, NORMAL if intact else INTERRUPTED_DDL, view=datadir.view())
 
 
 def _after_failed_join(datadir: Datadir, wsrep_recover: Callable[[], Result]) -> NodeState:

@@ -79,7 +79,9 @@ class ReadinessCheck:
         primary = size = state = 0
         try:
             component = self._client.require_serving(deadline)
-            primary, size, state = 1, component.size, component.state
+            primary = 1
+            size = component.size
+            state = component.state
             return component
         finally:
             self._agent.gauges.update(galera_primary=primary, galera_cluster_size=size, galera_local_state=state)

@@ -46,7 +46,8 @@ from quorate.lib.system.process import BASE_PATH, TAG
 POLL_INTERVAL = 0.5
 # Used for the first FAST_POLL_PERIOD of a start, by which time most have finished. Every node adds its polling delay
 # to the start of the next one.
-FAST_POLL_INTERVAL, FAST_POLL_PERIOD = 0.2, 10.0
+FAST_POLL_INTERVAL = 0.2
+FAST_POLL_PERIOD = 10.0
 # Wait for peers that are not being started. The start then fails, so that Pacemaker can start all nodes together.
 PEER_START_TIMEOUT = 15.0
 # Wait for online peers that the bootstrap does not need. One that is being started usually reports within this time.
@@ -54,7 +55,8 @@ LATE_PEER_TIMEOUT = 5.0
 # A joiner with no primary component left to join is stopped after this time, and the election is repeated.
 NO_PRIMARY_TIMEOUT = 20.0
 # Time that an earlier joiner gets to launch its server, and then to finish or to begin a long transfer.
-LAUNCH_TURN_TIMEOUT, JOIN_TURN_TIMEOUT = 4.0, 20.0
+LAUNCH_TURN_TIMEOUT = 4.0
+JOIN_TURN_TIMEOUT = 20.0
 # A joiner that has become Disconnected never recovers, so it is restarted after this time.
 DISCONNECTED_TIMEOUT = 2.0
 # One that has left the primary component, e.g. after a failed IST, may not either. Its start fails after this time,
@@ -72,6 +74,7 @@ class Start:
     def __init__(
         self,
         params: Params,
+        *,
         store: GaleraStore,
         datadir: Datadir,
         client: GaleraClient,
@@ -117,11 +120,12 @@ class Start:
     # --- election
 
     def _publish_initial_state(self) -> NodeState:
-        if moved_to := self._datadir.move_truncated_tc_log():
+        moved_to = self._datadir.move_truncated_tc_log()
+        if moved_to:
             self._log.warning(f"start: tc.log has no valid header; moved it to {moved_to}")
         own = self._read_and_report()
         if self._datadir.disk_full and own.condition in (SAFE_TO_BOOTSTRAP, NORMAL):
-            own = NodeState(WAIT, own.uuid, own.seqno, DISK_FULL, own.view, own.failures)
+            own = NodeState(WAIT, own.uuid, own.seqno, DISK_FULL, view=own.view, failures=own.failures)
         self._publish(own)
         self._log.info(f"start: this node's data is at {own.uuid}:{own.seqno} ({CONDITIONS[own.condition]})")
         return own
@@ -150,8 +154,12 @@ class Start:
                     return
             joining = decision.action is Step.JOIN
             own = self._follow_leaders(own, states, joining=joining)
-            if joining and self._ready_to_join(running, states):
-                if self._try_join(own, states[running[0]].uuid):
+            may_join = False
+            if joining:
+                may_join = self._ready_to_join(running, states)
+            if may_join:
+                has_joined = self._try_join(own, states[running[0]].uuid)
+                if has_joined:
                     return
                 self._join_turns.clear()
                 # The failed join may have changed the data.
@@ -266,7 +274,7 @@ class Start:
         except OcfError:
             self._store.record_failed_start()
             raise
-        self._publish(NodeState(BOOT, own.uuid, own.seqno, own.condition, own.view, own.failures))
+        self._publish(NodeState(BOOT, own.uuid, own.seqno, own.condition, view=own.view, failures=own.failures))
         states = self._wait_for_acknowledgement(elected_by)
         # Repeat the election: a node that had not published before may have newer data.
         decision = self._decide(states)
@@ -296,7 +304,7 @@ class Start:
         if error.reason == DISABLED or not self._startup.spawned:
             return error
         if failure := transfer.find_failure(self._startup.boot_log(LOG_LINES)):
-            return OcfError(ERR_GENERIC, f"SST{f' from {failure[0]}' if failure[0] else ''} failed: {failure[1]}")
+            return OcfError(ERR_GENERIC, failure.describe())
         return advise_rebuild(self._startup.logged_error() or error.reason, self._instance, self._me)
 
     def _checked_settings(self) -> dict[str, str]:
@@ -369,16 +377,16 @@ class Start:
 
     def _ready_to_join(self, running: list[str], states: dict[str, NodeState]) -> bool:
         """Return whether our crashed server, if any, has been evicted, and all earlier joiners have had their turn."""
-        if not confirm_eviction(self._store, running, self._params.seconds("suspect_timeout")):
+        is_evicted = confirm_eviction(self._store, running, self._params.seconds("suspect_timeout"))
+        if not is_evicted:
             return False
         now = self._host.clock.monotonic()
         for name in election.earlier_joiners(self._me, self._peers, states):
             if name not in self._join_turns:
                 self._log.info(f"start: waiting for {name} to join first")
                 self._join_turns[name] = now
-            if now - self._join_turns[name] < (
-                LAUNCH_TURN_TIMEOUT if states[name].phase == WAIT else JOIN_TURN_TIMEOUT
-            ):
+            timeout = LAUNCH_TURN_TIMEOUT if states[name].phase == WAIT else JOIN_TURN_TIMEOUT
+            if now - self._join_turns[name] < timeout:
                 return False
         return True
 
@@ -403,9 +411,8 @@ class Start:
         if earlier and (names := ", ".join(sorted(earlier & self._rejected_options()))):
             raise OcfError(ERR_GENERIC, f"MariaDB rejects option {names}: correct its name or value")
 
-    def join(self, own: NodeState, cluster: str) -> bool:
-        """Join the cluster with this UUID. Return False, with the server stopped, if the election must be repeated."""
-        startup, clock, check_timeout = self._startup, self._host.clock, self._params.seconds("check_timeout")
+    def _spawn_joiner(self, own: NodeState, cluster: str) -> None:
+        """Publish JOIN, prepare the datadir, and start the server as a joiner of the cluster with this UUID."""
         settings = self._checked_settings()
         # The data is about to change, so the published position must no longer count in an election.
         self._publish(NodeState(JOIN, own.uuid))
@@ -420,6 +427,13 @@ class Start:
         replaces_files = "rsync" not in settings.get("wsrep_sst_method", "rsync")
         self._datadir.begin_join(cluster, own.seqno if start_position and replaces_files else -1)
         self._spawn(self._cluster_address(), *start_position)
+
+    def join(self, own: NodeState, cluster: str) -> bool:
+        """Join the cluster with this UUID. Return False, with the server stopped, if the election must be repeated."""
+        startup = self._startup
+        clock = self._host.clock
+        check_timeout = self._params.seconds("check_timeout")
+        self._spawn_joiner(own, cluster)
         primary_seen_at = connected_at = in_primary_at = clock.monotonic()
         entered_view_at: float | None = None
         while True:
@@ -438,13 +452,15 @@ class Start:
                 self._log.warning(f"start: restarting the server, which disconnected after joining: {problem}")
                 startup.abort()
                 return False
-            in_primary_at = in_primary_at if isinstance(error, NotPrimary) else now
+            if not isinstance(error, NotPrimary):
+                in_primary_at = now
             states = self._store.node_states()
             if any(state.phase in (RUN, BOOT) for name, state in states.items() if name != self._me):
                 primary_seen_at = now
                 if now - in_primary_at > NON_PRIMARY_TIMEOUT:
                     raise OcfError(ERR_GENERIC, f"Left the primary component while joining{startup.log_excerpt()}")
-                if not isinstance(error, NotPrimary) and self._leave_transfer_to_monitor(cluster, entered_view_at):
+                if not isinstance(error, NotPrimary) and self._is_long_transfer(entered_view_at):
+                    self._leave_transfer_to_monitor(cluster)
                     return True
             timeout = DEAD_PEER_TIMEOUT if election.peer_needs_recovery(self._me, states) else NO_PRIMARY_TIMEOUT
             if now - primary_seen_at > timeout:
@@ -457,14 +473,14 @@ class Start:
                 )
             self._wait_for_next_poll()
 
-    def _leave_transfer_to_monitor(self, cluster: str, began: float | None) -> bool:
-        """Return whether the start ends here, because the transfer that *began* then (monotonic time) is a long one."""
-        if began is None or self._host.clock.monotonic() - began < self._params.seconds("transfer_wait"):
-            return False
+    def _is_long_transfer(self, began: float | None) -> bool:
+        """Return whether ``transfer_wait`` has passed since the monotonic time *began*. None means not yet begun."""
+        return began is not None and self._host.clock.monotonic() - began >= self._params.seconds("transfer_wait")
+
+    def _leave_transfer_to_monitor(self, cluster: str) -> None:
         self._store.mark_publish_pending()
         self._publish(NodeState(TRANSFER, cluster))
         self._log.info("start: the state transfer continues; the monitor reports degraded until it ends")
-        return True
 
     def _cluster_address(self) -> str:
         group_port = self._params.number("group_port")

@@ -170,6 +170,7 @@ class NodeState:
         uuid: str = NO_UUID,
         seqno: int = -1,
         condition: DatadirCondition = NORMAL,
+        *,
         view: tuple[str, ...] = (),
         failures: int = 0,
     ) -> None:
@@ -217,11 +218,39 @@ class NodeState:
         if phase not in (WAIT, BOOT):
             return cls(phase, fields[1]) if len(fields) == 2 else None
         failures = parse_integer(fields.pop()) if len(fields) == 5 else 0
-        if len(fields) != 4 or failures is None or (seqno := parse_integer(fields[2])) is None:
+        if len(fields) != 4 or failures is None:
             return None
-        name, _, view = fields[3].partition("/")
+        _, uuid, seqno_text, condition_and_view = fields
+        seqno = parse_integer(seqno_text)
+        if seqno is None:
+            return None
+        name, _, view = condition_and_view.partition("/")
         condition: DatadirCondition = next((known for known in CONDITIONS if known == name), UNKNOWN)
-        return cls(phase, fields[1], seqno, condition, tuple(view.split(",")) if view else (), failures)
+        return cls(phase, uuid, seqno, condition, view=tuple(view.split(",")) if view else (), failures=failures)
+
+
+class TransferFailure:
+    """A failed state transfer.
+
+    Attributes:
+        donor: The donor's node name, or "" if it is unknown.
+        count: How many transfers have failed in a row, including this one.
+        age: The seconds since it failed.
+    """
+
+    __slots__ = ("age", "cause", "count", "donor")
+
+    def __init__(self, *, donor: str, cause: str, count: int = 1, age: float = 0.0) -> None:
+        self.donor = donor
+        self.cause = cause
+        self.count = count
+        self.age = age
+
+    def describe(self) -> str:
+        """Return a text such as ``SST from n2 failed 3 times: CAUSE``."""
+        source = f" from {self.donor}" if self.donor else ""
+        times = f" {self.count} times" if self.count > 1 else ""
+        return f"SST{source} failed{times}: {self.cause}"
 
 
 class GaleraStore(DatabaseStore):
@@ -256,7 +285,8 @@ class GaleraStore(DatabaseStore):
         self._host.files.write(self._marker(FAILED_STARTS), f"{starts}\n{transfers}".encode())
 
     def failed_starts(self) -> int:
-        return self._failures()[0]
+        starts, _ = self._failures()
+        return starts
 
     def record_failed_start(self) -> None:
         starts, transfers = self._failures()
@@ -265,16 +295,19 @@ class GaleraStore(DatabaseStore):
     def forget_failed_starts(self) -> None:
         self._host.files.remove(self._marker(FAILED_STARTS))
 
-    def failed_transfers(self) -> tuple[int, float, str, str] | None:
-        """Return how many transfers have failed in a row, the seconds since the last, its donor and its cause."""
+    def last_transfer_failure(self) -> TransferFailure | None:
+        """Return the last failure, or None if no transfer has failed since the server was a member."""
+        _, record = self._failures()
         try:
-            count, time, donor, cause = self._failures()[1].split("\n", 3)
-            return int(count), self._host.clock.monotonic() - float(time), donor, cause
+            count, time, donor, cause = record.split("\n", 3)
+            age = self._host.clock.monotonic() - float(time)
+            return TransferFailure(donor=donor, cause=cause, count=int(count), age=age)
         except ValueError:
             return None
 
     def record_failed_transfer(self, donor: str, cause: str) -> None:
-        count = (self.failed_transfers() or (0,))[0] + 1
+        last = self.last_transfer_failure()
+        count = last.count + 1 if last else 1
         self._save_failures(self.failed_starts(), f"{count}\n{self._host.clock.monotonic():.3f}\n{donor}\n{cause}")
 
     def publish_donor_error(self, cause: str) -> None:
@@ -324,12 +357,15 @@ class GaleraStore(DatabaseStore):
 
     def update_flow_control(self, paused_ns: int, sent: int) -> tuple[float, int, int] | None:
         """Store the counters. Return the seconds since the last call and each counter's increase, if known."""
-        files, path, now = self._host.files, self._marker(FLOW_CONTROL), self._host.clock.time()
+        files = self._host.files
+        path = self._marker(FLOW_CONTROL)
+        now = self._host.clock.time()
         try:
             previous = files.read(path).split() if files.exists(path) else []
             files.write(path, f"{now:.3f} {paused_ns} {sent}".encode())
-            return now - float(previous[0]), paused_ns - int(previous[1]), sent - int(previous[2])
-        except (OSError, IndexError, ValueError):
+            last_time, last_paused_ns, last_sent = previous
+            return now - float(last_time), paused_ns - int(last_paused_ns), sent - int(last_sent)
+        except (OSError, ValueError):
             return None
 
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
+from quorate.agents.common.sql_monitor import load_pymysql
 from quorate.agents.galera.client import GaleraClient
 from quorate.agents.galera.datadir import Datadir
 from quorate.agents.galera.state import GaleraStore
@@ -73,7 +74,10 @@ class Evictor:
         try:
             published = self._store.crashed_members()
             crashed = {node: published[node] for node in nodes if node in published}
-            if crashed and self._evict(crashed):
+            if not crashed:
+                return
+            are_evicted = self._evict(crashed)
+            if are_evicted:
                 self._store.publish_evicted(crashed.values())
         except (OSError, OcfError) as error:
             self._log.warning(f"notify: cannot evict crashed members; Galera will time them out: {error}")
@@ -85,7 +89,7 @@ class Evictor:
         """
         try:
             if self._store.crashed_members():
-                self._clear_evict_list(Deadline(self._clock, VIEW_CHANGE_TIMEOUT))
+                self._clear_evict_list(self._view_change_deadline())
         except OcfError as error:
             self._log.info(f"notify: {error.reason}")
 
@@ -96,7 +100,7 @@ class Evictor:
         # Evicting half or more would leave a minority primary, although the others may have committed more.
         if not members or 2 * len(in_view) >= len(members):
             return False
-        deadline = Deadline(self._clock, VIEW_CHANGE_TIMEOUT)
+        deadline = self._view_change_deadline()
         try:
             for member in in_view.values():
                 self._client.evict(member, deadline)
@@ -112,6 +116,11 @@ class Evictor:
             self._log.info(f"notify: evicted the crashed server on {', '.join(in_view)}")
         self._clear_evict_list(deadline)
         return True
+
+    def _view_change_deadline(self) -> Deadline:
+        # On a busy host, the import would use up much of this time.
+        load_pymysql()
+        return Deadline(self._clock, VIEW_CHANGE_TIMEOUT)
 
     def _clear_evict_list(self, deadline: Deadline) -> None:
         with suppress(HealthCheckError):

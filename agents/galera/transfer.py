@@ -6,23 +6,23 @@ The logs that are read here only supply the text of a message.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from quorate.agents.galera.state import GaleraStore, TransferFailure
 from quorate.lib.ocf.log_excerpt import first_error
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.redact import redact
-from quorate.lib.system.process import POLL_INTERVAL, SIGCONT, SIGTERM
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.process import POLL_INTERVAL, SIGCONT, SIGTERM, Process
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from quorate.agents.galera.state import GaleraStore
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
-    from quorate.lib.system.process import Process
 
 # Seconds between two transfers: this much for each failure in a row, up to the maximum. The first retry is immediate.
-RETRY_DELAY, MAX_RETRY_DELAY = 30.0, 120.0
+RETRY_DELAY = 30.0
+MAX_RETRY_DELAY = 120.0
 BACKUP_LOGS = ("mariabackup.backup.log", "mariadb-backup.backup.log")
 _DONOR = re.compile(r"requested state transfer from .*Selected \S+ \(([\w.-]+)\)")
 _FAILURE = re.compile(r"State transfer to .* failed: (.*)|WSREP_SST: \[ERROR\] (.*?)(?: \(\d+ [\d:.]+\))?$")
@@ -51,27 +51,33 @@ def end_helpers(host: Host, server: Process, find: Callable[[], list[Process]], 
         host.clock.sleep(POLL_INTERVAL)
 
 
-def find_failure(log: list[str]) -> tuple[str, str] | None:
-    """Return the donor ("" if unknown) and the cause, if the joiner's last run in *log* shows a failed transfer."""
+def find_failure(log: list[str]) -> TransferFailure | None:
+    """Return the failed transfer that the joiner's last run in *log* shows, if any."""
     begin = max((index for index, line in enumerate(log) if "Starting MariaDB" in line), default=0)
-    matches = ((index, _FAILURE.search(log[index])) for index in range(begin, len(log)))
-    # If a command of the script fails, only the line before the script's cleanup says why.
-    causes = [
-        log[index - 1] if index and "Cleanup after exit" in match[0] else match[1] or match[2]
-        for index, match in matches
-        if match
-    ]
-    donors = [match[1] for line in log[begin:] if (match := _DONOR.search(line))]
+    donor = ""
+    causes = []
+    for index, line in enumerate(log[begin:], start=begin):
+        if match := _DONOR.search(line):
+            donor = match[1]
+        if match := _FAILURE.search(line):
+            if index and "Cleanup after exit" in match[0]:
+                # If a command of the script fails, only the line before the script's cleanup says why.
+                causes.append(log[index - 1])
+            else:
+                causes.append(match[1] or match[2])
     if not causes:
         return None
-    return donors[-1] if donors else "", redact(next((cause for cause in causes if "on donor" in cause), causes[0]))
+    cause = next((cause for cause in causes if "on donor" in cause), causes[0])
+    return TransferFailure(donor=donor, cause=redact(cause))
 
 
 def record_failure(store: GaleraStore, log: list[str]) -> None:
     """Record the failed transfer of a joiner that has exited, if it had begun one. Raises OSError."""
     failure = find_failure(log)
-    if failure or store.is_publish_pending():
-        store.record_failed_transfer(*(failure or ("", redact(first_error(log[-50:])) or "the server exited")))
+    if failure is None and store.is_publish_pending():
+        failure = TransferFailure(donor="", cause=redact(first_error(log[-50:])) or "the server exited")
+    if failure:
+        store.record_failed_transfer(failure.donor, failure.cause)
         store.clear_publish_pending()
 
 
@@ -86,21 +92,18 @@ def publish_donor_error(host: Host, store: GaleraStore, datadir: str) -> None:
 
 def describe_failures(store: GaleraStore) -> str:
     """Return the donor and the cause of this node's last transfer if it failed, and otherwise ""."""
-    failed = store.failed_transfers()
-    if failed is None:
+    failure = store.last_transfer_failure()
+    if failure is None:
         return ""
-    count, _, donor, cause = failed
-    try:
-        # Otherwise the donor's log may be that of an earlier transfer.
-        if "on donor" in cause:
-            cause = store.donor_errors().get(donor) or cause
-    except OcfError:
-        pass
-    return f"SST{f' from {donor}' if donor else ''} failed{f' {count} times' if count > 1 else ''}: {cause}"
+    # Otherwise the donor's log may be that of an earlier transfer.
+    if "on donor" in failure.cause:
+        with suppress(OcfError):
+            failure.cause = store.donor_errors().get(failure.donor) or failure.cause
+    return failure.describe()
 
 
 def require_retry_due(store: GaleraStore) -> None:
     """Raise OcfError(ERR_GENERIC) if transfers keep failing and the last one is recent. Each one loads a donor."""
-    count, age, _, _ = store.failed_transfers() or (0, 0.0, "", "")
-    if count > 1 and 0 <= age < min(count * RETRY_DELAY, MAX_RETRY_DELAY):
+    failure = store.last_transfer_failure()
+    if failure and failure.count > 1 and 0 <= failure.age < min(failure.count * RETRY_DELAY, MAX_RETRY_DELAY):
         raise OcfError(ERR_GENERIC, describe_failures(store))

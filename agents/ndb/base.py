@@ -1,5 +1,8 @@
 """Base class and parameters shared by the three NDB agents."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Clustered, peers_parameter

@@ -28,7 +28,10 @@ def require_control_files(files: Files, file_system: str) -> None:
     """
     lists = _list(files, f"{file_system}/D1/DBDIH")
     tables = {f"T{name[1:].removesuffix('.FragList')}" for name in lists if name.endswith(".FragList")}
-    valid, invalid, empty, with_rows = set[str](), set[str](), set[str](), set[str]()
+    valid = set[str]()
+    invalid = set[str]()
+    empty = set[str]()
+    with_rows = set[str]()
     for directory in _list(files, f"{file_system}/LCP"):
         for name in _list(files, f"{file_system}/LCP/{directory}"):
             fragment, _, kind = name.partition(".")
@@ -38,8 +41,12 @@ def require_control_files(files: Files, file_system: str) -> None:
                 with_rows.add(fragment)
             elif kind == "ctl":
                 content = files.head(f"{file_system}/LCP/{directory}/{name}", max(CONTROL_FILE_SIZES) + 1)
-                is_valid = content.startswith(MAGIC) and len(content) in CONTROL_FILE_SIZES
-                (valid if is_valid else invalid if content else empty).add(fragment)
+                if content.startswith(MAGIC) and len(content) in CONTROL_FILE_SIZES:
+                    valid.add(fragment)
+                elif content:
+                    invalid.add(fragment)
+                else:
+                    empty.add(fragment)
     if lost := (invalid | (with_rows - empty)) - valid:
         raise ValueError(f"The checkpoint file LCP/*/{min(lost)}.ctl is missing or invalid")
     # NDB's own tables are checkpointed before a node first counts as started.

@@ -3,6 +3,9 @@
 A request takes 0.2 ms, compared with 180 ms for running ``ndb_mgm``.
 """
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.probes.tcp import Connection, HealthCheckError, TlsVerificationError
@@ -16,7 +19,9 @@ if TYPE_CHECKING:
     from quorate.lib.probes.tls import TlsConnection
     from quorate.lib.system.host import Host
 
-STARTED, STARTING, SHUTTING_DOWN = "STARTED", "STARTING", "SHUTTING_DOWN"
+STARTED = "STARTED"
+STARTING = "STARTING"
+SHUTTING_DOWN = "SHUTTING_DOWN"
 # The statuses of a node that the management node has lost, or has not contacted yet.
 NOT_CONNECTED = ("NO_CONTACT", "UNKNOWN")
 # Far more than the largest reply: 255 nodes with ten short lines each.
@@ -188,11 +193,14 @@ def status(
     for line in lines:
         key, _, value = line.partition(": ")
         fields = key.split(".")
-        if len(fields) != 3 or not fields[1].isdecimal():
+        if len(fields) != 3:
             continue
-        node = statuses.setdefault(int(fields[1]), NodeStatus(""))
-        if fields[2] == "status":
+        _, node_id, name = fields
+        if not node_id.isdecimal():
+            continue
+        node = statuses.setdefault(int(node_id), NodeStatus(""))
+        if name == "status":
             node.status = value
-        elif fields[2] == "startphase" and value.isdecimal():
+        elif name == "startphase" and value.isdecimal():
             node.phase = int(value)
     return statuses

@@ -12,7 +12,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
 # Each node type has a range of MAX_HOSTS node ids.
-FIRST_MANAGEMENT_ID, FIRST_DATA_ID, FIRST_SQL_ID, FIRST_API_ID = 1, 11, 21, 31
+FIRST_MANAGEMENT_ID = 1
+FIRST_DATA_ID = 11
+FIRST_SQL_ID = 21
+FIRST_API_ID = 31
 MAX_HOSTS = 10
 # API slots per host, for programs such as ndb_desc and ndb_restore.
 API_SLOTS_PER_HOST = 2
@@ -21,7 +24,8 @@ MAX_REPLICAS = 4
 # The data nodes shut down at this global checkpoint (MAX_SAFE_GCI_VALUE in DbdihMain.cpp, MySQL bug 35749589).
 MAX_GCI = 2**31 - 1
 
-MANAGEMENT_PORT, DATA_PORT = 1186, 2202
+MANAGEMENT_PORT = 1186
+DATA_PORT = 2202
 MANAGEMENT_DIR = "/var/lib/mysql-cluster/mgmd"
 DATA_DIR = "/var/lib/mysql-cluster/data"
 CLUSTER_LOG = "/var/log/mysql/ndb-cluster.log"

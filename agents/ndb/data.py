@@ -1,5 +1,8 @@
 """The ``ndb-data`` agent: its declaration and OCF actions. Data nodes store the rows, in memory and on disk."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import TRANSFER_WAIT, Diverged, Joining
@@ -182,9 +185,15 @@ class NdbData(NdbNode):
 
         store = self.store()
         try:
-            client, own_id, groups = self.management_client(), self.own_id(), self.groups()
             Start(
-                self.params, store, client, self.startup, own_id, groups, self.node_command, self.announce_running
+                self.params,
+                store=store,
+                client=self.management_client(),
+                startup=self.startup,
+                own_id=self.own_id(),
+                groups=self.groups(),
+                command=self.node_command,
+                announce_running=self.announce_running,
             ).run()
         except Exception:
             # Peers must not wait for this node: Pacemaker retries it only after their starts have returned.
@@ -248,7 +257,8 @@ class NdbData(NdbNode):
         self.store().recovery().publish()
 
     def check_health(self, deadline: Deadline) -> None:
-        own_id, client = self.own_id(), self.management_client()
+        own_id = self.own_id()
+        client = self.management_client()
         while True:
             node = client.data_node_status(own_id, deadline)
             if node.status == STARTED:
@@ -369,5 +379,5 @@ class NdbData(NdbNode):
             restart_due = False
         if restart_due and self.may_change("restart the data node for its new configuration"):
             raise OcfError(ERR_GENERIC, "Rolling restart: this data node must restart to apply a configuration change")
-        check_certificates(self.context, self.params, self.deadline)
+        check_certificates(self.context, self.params)
         check_checkpoint_numbers(self.store())

@@ -57,7 +57,7 @@ def decide(
         cause = "data has diverged or was erased" if me in ineligible else "files are damaged or unreadable"
         return Decision(Step.WAIT, f"Cannot start: this node's {cause}", unproven=True)
     if split := find_split_brain(present):
-        return Decision(Step.REFUSE, f"Split brain: {split[0]} and {split[1]} each ran without the other")
+        return Decision(Step.REFUSE, f"Split brain: {' and '.join(split)} each ran without the other")
     missing = tuple(node for node in nodes if node not in present)
     if not missing:
         return Decision(Step.BOOTSTRAP, "all data nodes are present")

@@ -16,6 +16,7 @@ from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.system.certificates import expiry_times
 from quorate.lib.system.deadline import Deadline
 
 CERTIFICATE_NAMES = ("ndb-mgm-server", "ndb-data-node", "ndb-api")
@@ -51,7 +52,8 @@ def check_restart_due(
     if any(statuses[node_id].status != STARTED for node_id in names if node_id in statuses):
         log.info("monitor: configuration changed; the rolling restart waits until all data nodes are started")
         return False
-    up_to_date, me = store.nodes_running_with(current), store.node()
+    up_to_date = store.nodes_running_with(current)
+    me = store.node()
     next_node = next((node for node in names.values() if node not in up_to_date), me)
     if next_node != me:
         log.info(f"monitor: configuration changed; {next_node} is next in the rolling restart")
@@ -68,15 +70,26 @@ def check_checkpoint_numbers(store: DataNodeStore) -> None:
         )
 
 
-def check_certificates(context: Context, params: Params, deadline: Deadline) -> None:
+def check_certificates(context: Context, params: Params) -> None:
     """Raise OcfError(DEGRADED) if an NDB certificate on this host expires within ``certificate_days``.
 
     Open connections survive the expiry, so it would go unnoticed until a node has to restart. By default, a data
     node's certificate is valid for only about four months.
     """
-    directory, days = params.text("certificates"), params.number("certificate_days")
-    paths = [path for name in CERTIFICATE_NAMES if context.host.files.exists(path := f"{directory}/{name}-cert")]
-    expiring = [path for path in paths if _expires_within(context, path, days, params.text("user"), deadline)]
+    directory = params.text("certificates")
+    days = params.number("certificate_days")
+    paths = [f"{directory}/{name}-cert" for name in CERTIFICATE_NAMES]
+    limit = context.host.clock.time() + days * SECONDS_PER_DAY
+    expiring = []
+    for path in filter(context.host.files.exists, paths):
+        try:
+            if _expiry_time(context.host.files.read(path)) <= limit:
+                expiring.append(path)
+        except OSError as error:
+            context.log.info(f"monitor: cannot check the expiry of certificate {path}: {error.strerror}")
+        except Exception as error:
+            # Neither an invalid file nor a broken library may restart the data node.
+            context.log.info(f"monitor: cannot check the expiry of certificate {path}: {error}")
     if expiring:
         raise OcfError(
             DEGRADED,
@@ -85,15 +98,9 @@ def check_certificates(context: Context, params: Params, deadline: Deadline) -> 
         )
 
 
-def _expires_within(context: Context, path: str, days: int, user: str, deadline: Deadline) -> bool:
-    try:
-        certificate = context.host.files.read(path)
-    except OSError as error:
-        context.log.info(f"monitor: cannot check the expiry of certificate {path}: {error.strerror}")
-        return False
-    argv = ["openssl", "x509", "-noout", "-checkend", str(days * SECONDS_PER_DAY)]
-    result = context.host.run(argv, timeout=deadline.at_most(5.0), user=user, stdin=certificate)
-    if result.rc and "will expire" not in result.out:
-        context.log.info(f"monitor: cannot check the expiry of certificate {path}: {result.last_line()}")
-        return False
-    return result.rc != 0
+def _expiry_time(pem: bytes) -> float:
+    """Return the Unix time at which the node's own certificate, the first in *pem*, expires. Raises ValueError."""
+    times = expiry_times(pem)
+    if not times:
+        raise ValueError("it contains no certificate")
+    return times[0]

@@ -1,5 +1,8 @@
 """The ``ndb-sql`` agent. An SQL node is the MySQL server that clients connect to."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import disconnection_timeout_parameter
@@ -16,7 +19,7 @@ from quorate.agents.common.parameters import (
     port_parameter,
     supervision_parameters,
 )
-from quorate.agents.common.sql_monitor import SqlMonitor
+from quorate.agents.common.sql_monitor import MONITOR_ACTIONS, SqlMonitor, load_pymysql, require_pymysql
 from quorate.agents.ndb import config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, MANAGEMENT_PORT, PEERS, NdbNode
 from quorate.agents.ndb.client import STARTED
@@ -24,7 +27,7 @@ from quorate.agents.ndb.state import SqlNodeStore
 from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError, accepts
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, OcfError
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, OcfError
 from quorate.lib.system.addresses import connectable, numeric
 from quorate.lib.system.deadline import Deadline
 
@@ -46,14 +49,14 @@ IDLE_CLIENTS_QUERY = (
     " AND id NOT IN (SELECT mysql_connection_id FROM ndbinfo.server_transactions WHERE count_operations > 0)"
 )
 # The server repeats the test just before the KILL, because the client may have begun a request since the query.
-# The statements must be pipelined. On a busy host, a round trip between them is long enough for a client to begin one.
+# The statements are sent together. On a busy host, a round trip between them is long enough for a client to begin one.
 KILL_IF_IDLE = (
-    f"SET @statement = IFNULL((SELECT CONCAT('KILL CONNECTION ', id) {IDLE} AND id = {{connection}}), 'DO 0')",
-    "PREPARE close_client FROM @statement",
-    "EXECUTE close_client",
+    f"SET @statement = IFNULL((SELECT CONCAT('KILL CONNECTION ', id) {IDLE} AND id = {{connection}}), 'DO 0');"
+    " PREPARE close_client FROM @statement; EXECUTE close_client"
 )
 # Seconds that a starting server waits for the data nodes, and for schema synchronisation, before accepting clients.
-WAIT_CONNECTED, WAIT_SETUP = 10, 20
+WAIT_CONNECTED = 10
+WAIT_SETUP = 20
 
 
 class NdbSql(NdbNode):
@@ -142,6 +145,8 @@ class NdbSql(NdbNode):
             raise OcfError(
                 ERR_ARGS, f"No database in {datadir}: run mysqld --initialize-insecure or fix parameter datadir"
             )
+        if self.context.action in ("start", "validate-all"):
+            require_pymysql(ERR_INSTALLED)
         # A start does not depend on the file, because socket authentication may still work.
         if self.context.action == "validate-all":
             SqlMonitor(self.host, self.params).validate(self.check_deadline())
@@ -190,6 +195,13 @@ class NdbSql(NdbNode):
     def _bind_addresses(self) -> list[str]:
         return [numeric(address) or address for address in (self.params.text("bind") or self.address()).split(",")]
 
+    def before_stop(self) -> None:
+        super().before_stop()
+        server = self.processes.main()
+        if server and not server.stopped:
+            # The check before the drain has too little time for the import.
+            load_pymysql()
+
     def port_block(self) -> PortBlock:
         from quorate.agents.common.sql_drain import client_port_block
 
@@ -206,13 +218,15 @@ class NdbSql(NdbNode):
         seconds = 2 if idle_seconds > 0.5 else 1
         monitor = SqlMonitor(self.host, self.params)
         for (connection,) in monitor.query(IDLE_CLIENTS_QUERY.format(seconds=seconds), deadline):
-            *before, kill = (
-                statement.format(seconds=seconds, connection=int(connection)) for statement in KILL_IF_IDLE
-            )
-            monitor.query(kill, deadline, tuple(before), pipelined=True)
+            statements = KILL_IF_IDLE.format(seconds=seconds, connection=int(connection))
+            monitor.query(statements, deadline, multi_statements=True)
 
     def check_health(self, deadline: Deadline) -> None:
-        rows = SqlMonitor(self.host, self.params).query(STATUS_QUERY, deadline)
+        monitor = SqlMonitor(self.host, self.params, depth_0=self.context.action in MONITOR_ACTIONS)
+        self._require_data_nodes(monitor, deadline)
+
+    def _require_data_nodes(self, monitor: SqlMonitor, deadline: Deadline) -> None:
+        rows = monitor.query(STATUS_QUERY, deadline)
         if not rows:
             raise HealthCheckError("The ndbcluster storage engine is not enabled in mysqld")
         if rows[0][-1] == "0":
@@ -230,19 +244,29 @@ class NdbSql(NdbNode):
         return Waits(SqlMonitor(self.host, self.params), NDB, self.node())
 
     def hindrance(self) -> str:
+        require_pymysql(DEGRADED)
         from quorate.agents.common.sql_readiness import with_disk_state
 
         return with_disk_state(self, self._waits().of_clients(self.check_deadline()))
 
     def deep_check(self) -> None:
+        from quorate.lib.ocf.readiness import require_ready
+
+        require_pymysql(DEGRADED)
         self._require_own_cluster()
-        self.require_ready()
+        require_ready(self.context, self.check_readiness, self.check_deadline())
+
+    def readiness_module(self) -> str:
+        return "quorate.agents.common.sql_readiness"
 
     def check_readiness(self, deadline: Deadline) -> None:
+        from quorate.lib.ocf.readiness import require_module
+
+        require_module(self.readiness_module())
         from quorate.agents.common.sql_readiness import WriteWaits, commit_write, explain_wait
 
         try:
-            self.check_health(deadline)
+            self._require_data_nodes(SqlMonitor(self.host, self.params), deadline)
             epoch = commit_write(self, COMMIT_EPOCH_QUERY, deadline)
         except NoDataNodes as error:
             raise OcfError(DEGRADED, error.detail) from None
@@ -264,7 +288,9 @@ class NdbSql(NdbNode):
 
     def _is_in_another_cluster(self) -> bool:
         """Return whether the server has data nodes, but not the started ones that our management nodes know."""
-        client, monitor, deadline = self.management_client(), SqlMonitor(self.host, self.params), self.check_deadline()
+        client = self.management_client()
+        monitor = SqlMonitor(self.host, self.params)
+        deadline = self.check_deadline()
         try:
             # It differs from own_id() if the server was started by hand.
             node_id = int(monitor.query(NODE_ID_QUERY, deadline)[0][-1])
@@ -284,14 +310,14 @@ class NdbSql(NdbNode):
 
     def sentinel_check(self, deadline: Deadline) -> str:
         """Report only an unresponsive server. The monitor handles one that has lost its data nodes."""
-        self._healthy = False
+        self.liveness.healthy = False
         try:
             self.check_health(deadline)
         except NoDataNodes:
             return ""
         except HealthCheckError as error:
             return "" if self.diagnose(error).rc == DEGRADED else error.detail
-        self._healthy = True
+        self.liveness.healthy = True
         return ""
 
     def diagnose(self, error: HealthCheckError) -> OcfError:

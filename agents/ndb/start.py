@@ -44,6 +44,7 @@ class Start:
     def __init__(
         self,
         params: Params,
+        *,
         store: DataNodeStore,
         client: ManagementClient,
         startup: Startup,
@@ -106,7 +107,8 @@ class Start:
                 raise self._recovery.needs_operator(decision.reason)
             if decision.action is not Step.WAIT:
                 self._choose_timeline(decision, states)
-                if self._launch(decision):
+                has_started = self._launch(decision)
+                if has_started:
                     return
                 last_progress_at = clock.monotonic()
             if self._deadline.remaining() < 2 * POLL_INTERVAL:
@@ -117,7 +119,8 @@ class Start:
 
     def _publish_position(self) -> None:
         """Read the stopped node's system files, and publish its position."""
-        own_id, directory = self._own_id, self._params.text("datadir")
+        own_id = self._own_id
+        directory = self._params.text("datadir")
         if foreign := sysfile.foreign_file_systems(self._host.files, directory, own_id):
             # Treating the directory as empty could create a new cluster beside the old data.
             raise OcfError(
@@ -181,11 +184,11 @@ class Start:
             # NDB would reinitialise the directory or start without its rows. The files may only have the wrong owner.
             raise advise_rebuild(self._unreadable, self._resource, self._me)
         running = {node: state for node, state in states.items() if node != self._me and state.phase == RUN}
-        objection = check_join(self._me, self._own, running)
-        if objection and objection.action is Step.REFUSE:
-            raise advise_rebuild(objection.reason, self._resource, self._me, certain=True)
+        obstacle = check_join(self._me, self._own, running)
+        if obstacle and obstacle.action is Step.REFUSE:
+            raise advise_rebuild(obstacle.reason, self._resource, self._me, certain=True)
         self._report_failed_restart()
-        return objection
+        return obstacle
 
     def _require_own_file_system(self) -> None:
         """Raise OcfError unless the data node will use the files that the election read. Raises HealthCheckError.
@@ -259,7 +262,7 @@ class Start:
         given_up = self._recovery.approved_absent(survey.position)
         if given_up != self._own.given_up:
             state = self._own
-            self._own = NodeState(WAIT, state.gci, state.down, given_up, state.attempt)
+            self._own = NodeState(WAIT, state.gci, state.down, given_up=given_up, attempt=state.attempt)
             self._store.publish(self._own.encode())
             if given_up:
                 self._log.warning(f"start: no longer waiting for {', '.join(sorted(given_up))}")
@@ -280,7 +283,8 @@ class Start:
 
     def _launch(self, decision: Decision) -> bool:
         """Start the data node. Return False, with the node stopped, if the election must be repeated."""
-        startup, clock = self._startup, self._host.clock
+        startup = self._startup
+        clock = self._host.clock
         startup.spawn(self._command(decision.without))
         last_progress_at = last_waiting_at = clock.monotonic()
         while True:

@@ -30,7 +30,8 @@ TRANSFER: Final = "transfer"
 # Never published. Readers substitute it for RUN if no management node reports the data node as started.
 UNREACHABLE: Final = "unreachable"
 # Special values of NodeState.gci.
-UNREADABLE, EMPTY = -1, 0
+UNREADABLE = -1
+EMPTY = 0
 
 CONFIG_DIGEST = StateFile(
     "{run}/{id}.config",
@@ -71,6 +72,7 @@ class NodeState:
         phase: Phase,
         gci: int = UNREADABLE,
         down: dict[str, int] | None = None,
+        *,
         given_up: frozenset[str] = frozenset(),
         attempt: int = 0,
         shared: dict[str, int] | None = None,
@@ -97,10 +99,13 @@ class NodeState:
             return None if shared is None else cls(RUN, shared=shared)
         if fields[0] != WAIT or len(fields) != 5:
             return None
-        attempt, gci, down = parse_integer(fields[1]), parse_integer(fields[2]), _decode_gcis(fields[3])
+        _, attempt_text, gci_text, down_text, given_up = fields
+        attempt = parse_integer(attempt_text)
+        gci = parse_integer(gci_text)
+        down = _decode_gcis(down_text)
         if attempt is None or gci is None or down is None:
             return None
-        return cls(WAIT, gci, down, frozenset(fields[4].split(",") if fields[4] else ()), attempt)
+        return cls(WAIT, gci, down, given_up=frozenset(given_up.split(",") if given_up else ()), attempt=attempt)
 
 
 def _encode_gcis(gcis: dict[str, int]) -> str:
@@ -176,7 +181,8 @@ class DataNodeStore(DatabaseStore):
 
     def unfinished_restart(self) -> int | None:
         """Return the pid of the last data node, if it was left to the monitor and never seen started."""
-        return parse_integer(self._restart()[0])
+        pid, _ = self._restart()
+        return parse_integer(pid)
 
     def forget_restart(self) -> None:
         self._save_restart("", self.failed_restart())
@@ -187,7 +193,8 @@ class DataNodeStore(DatabaseStore):
 
     def failed_restart(self) -> str:
         """Return why the last node restart failed after its start had returned, or "" if it did not."""
-        return self._restart()[1]
+        _, cause = self._restart()
+        return cause
 
     def forget_failed_restart(self) -> None:
         self._save_restart("", "")
@@ -215,7 +222,8 @@ class SqlNodeStore(StateStore):
 
     def track_no_data_nodes(self) -> float:
         """Return the seconds for which the server has reached no data node. The first call starts the timer."""
-        path, now = self._marker(NO_DATA_NODES), self._host.clock.monotonic()
+        path = self._marker(NO_DATA_NODES)
+        now = self._host.clock.monotonic()
         try:
             since = float(self._host.files.read(path))
         except (OSError, ValueError):
@@ -227,5 +235,6 @@ class SqlNodeStore(StateStore):
         return now - since
 
     def reset_no_data_nodes(self) -> None:
-        if self._host.files.exists(path := self._marker(NO_DATA_NODES)):
+        path = self._marker(NO_DATA_NODES)
+        if self._host.files.exists(path):
             self._host.files.remove(path)

@@ -19,10 +19,16 @@ if TYPE_CHECKING:
 
 MAGIC = b"NDBSYSF2"
 HEADER_WORDS = 13
-RESTART_BITS, NEWEST_GCI = 7, 11
+# Indexes of words in the header.
+HIGHEST_NODE_ID = 2
+GCI_COUNT = 4
+RESTART_BITS = 7
+NEWEST_GCI = 11
 # A restart bit: the cluster's initial start has not completed.
 INITIAL_START_ONGOING = 1
-ACTIVE, DOWN = 0, 1
+# A node's status.
+ACTIVE = 0
+DOWN = 1
 MAX_DATA_NODE_ID = 144
 # In a crash, the last global checkpoint may have reached only some of the nodes.
 GCI_TOLERANCE = 1
@@ -43,10 +49,10 @@ def decode(data: bytes) -> Sysfile | None:
     if len(data) < 4 * HEADER_WORDS or data[:8] != MAGIC:
         return None
     words = [int.from_bytes(data[at : at + 4], "little") for at in range(0, len(data) - 3, 4)]
-    max_node_id = words[2]
+    max_node_id = words[HIGHEST_NODE_ID]
     status_offset = HEADER_WORDS + (max_node_id + 31) // 32
     gci_offset = status_offset + (max_node_id * 4 + 31) // 32
-    if not 0 < max_node_id <= MAX_DATA_NODE_ID or len(words) < gci_offset + words[4]:
+    if not 0 < max_node_id <= MAX_DATA_NODE_ID or len(words) < gci_offset + words[GCI_COUNT]:
         return None
     if words[RESTART_BITS] & INITIAL_START_ONGOING:
         return Sysfile({})

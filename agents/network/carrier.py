@@ -130,7 +130,8 @@ class Carrier(Agent):
         for address in sorted(without_carrier):
             self._update(address, "--update-both", "1", "--delay", str(dampening))
         for address in sorted(marked - without_carrier):
-            if self._update(address, "--delete"):
+            is_deleted = self._update(address, "--delete")
+            if is_deleted:
                 marked.remove(address)
                 self._remember(marked)
         if lost:

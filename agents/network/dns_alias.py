@@ -4,6 +4,9 @@ Each instance publishes its usable addresses in the private node attribute ``quo
 the node leaves. :mod:`quorate.agents.network.records` has the rules for changing the records.
 """
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.parameters import check_timeout_parameter
@@ -20,6 +23,11 @@ from quorate.lib.system.deadline import Deadline
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from typing import TypeVar
+
+    from quorate.lib.ocf.params import Params
+
+    T = TypeVar("T")
 
 KEY_FILE = "/etc/quorate/dns-alias.key"
 NO_ADDRESSES = "none"
@@ -67,20 +75,23 @@ def parse_owners(text: str) -> dict[str, str]:
     return owners
 
 
+def _parse_parameter(params: Params, name: str, parse: Callable[[str], T]) -> T:
+    try:
+        return parse(params.text(name))
+    except ValueError as error:
+        raise OcfError(ERR_CONFIGURED, f"Parameter {name} is invalid: {error}") from None
+
+
 class Alias:
     """The parsed parameters. *owners* is ``{address: node}``. Raises OcfError(ERR_CONFIGURED)."""
 
     __slots__ = ("name", "owners", "server", "ttl", "zone")
 
-    def __init__(self, agent: Agent) -> None:
-        params, key = agent.params, ""
-        try:
-            self.name = parse_name(params.text(key := "name"))
-            self.zone = parse_name(params.text(key := "zone"))
-            self.server = parse_address(params.text(key := "server")), params.number("port")
-            self.owners = parse_owners(params.text(key := "addresses"))
-        except ValueError as error:
-            raise OcfError(ERR_CONFIGURED, f"Parameter {key} is invalid: {error}") from None
+    def __init__(self, params: Params) -> None:
+        self.name = _parse_parameter(params, "name", parse_name)
+        self.zone = _parse_parameter(params, "zone", parse_name)
+        self.server = _parse_parameter(params, "server", parse_address), params.number("port")
+        self.owners = _parse_parameter(params, "addresses", parse_owners)
         if not f".{self.name}".endswith(f".{self.zone}"):
             raise OcfError(ERR_CONFIGURED, f"Parameter name must be in the zone {self.zone}, but is {self.name}")
         self.ttl = round(params.seconds("ttl"))
@@ -177,7 +188,7 @@ class DnsAlias(Agent):
         return ADDRESSES_ATTRIBUTE.name(self.context.instance)
 
     def validate(self) -> None:
-        alias = Alias(self)
+        alias = Alias(self.params)
         # A start succeeds without these, so that the instance recovers by itself once they are corrected.
         if self.context.action == "validate-all":
             from quorate.agents.network import nsupdate
@@ -193,18 +204,18 @@ class DnsAlias(Agent):
     def start(self) -> None:
         self.host.files.make_dir(RUN_DIR, 0o700)
         self.host.files.write(self._marker, b"")
-        self._best_effort(lambda: self._synchronise(Alias(self), running=True))
+        self._best_effort(lambda: self._synchronise(Alias(self.params), running=True))
 
     def stop(self) -> None:
         if self.host.files.exists(self._marker):
             self._best_effort(lambda: self.host.files.remove(self._marker))
-            self._best_effort(lambda: self._synchronise(Alias(self), running=False))
+            self._best_effort(lambda: self._synchronise(Alias(self.params), running=False))
 
     def reload(self) -> None:
         """Apply the parameters now, and withdraw this node's records whose addresses are no longer listed."""
 
         def apply() -> None:
-            alias = Alias(self)
+            alias = Alias(self.params)
             answering = self._answering(alias)
             # Once this node has published its new addresses, the old ones look like somebody else's records.
             for address in self._published().get(self.node(), ()):
@@ -224,7 +235,7 @@ class DnsAlias(Agent):
         def withdraw() -> None:
             # A member withdraws its own records. Trying again here could only delay the recovery of its service.
             if not self.host.attributes.members().issuperset(nodes):
-                self._converge(Alias(self), None)
+                self._converge(Alias(self.params), None)
 
         if not self.host.files.exists(self._marker):
             return
@@ -239,9 +250,9 @@ class DnsAlias(Agent):
             return NOT_RUNNING
         if self.context.probe:
             # A restart of Pacemaker in maintenance mode loses the attribute.
-            self._best_effort(lambda: self._publish(self._answering(Alias(self))))
+            self._best_effort(lambda: self._publish(self._answering(Alias(self.params))))
             return SUCCESS
-        alias = Alias(self)
+        alias = Alias(self.params)
         if depth and self.context.recurring:
             # Leave the report to depth 0. Pacemaker 2.1.5 records both monitors' warnings in one history entry, so if
             # the first result of both is OCF_DEGRADED, one stays pending, and `crm_resource --wait` never returns.
@@ -267,7 +278,7 @@ class DnsAlias(Agent):
         """Return whether a depth-0 monitor would find nothing to do. Raises HealthCheckError, OcfError, OSError."""
         if not self.host.files.exists(self._marker):
             return False
-        alias = Alias(self)
+        alias = Alias(self.params)
         answering = self._answering(alias)
         return answering == self._local(alias) and self._is_unchanged(alias, answering)
 
@@ -283,7 +294,7 @@ class DnsAlias(Agent):
         self._publish(answering)
         records = self._converge(alias, answering)
         # Report a bad key now, not when a node has failed.
-        self._send(alias, Update([], [], []))
+        self._send(alias, Update(add=[], remove=[], expected=[]))
         self._remember(_observation(alias, records, answering))
 
     def _synchronise(self, alias: Alias, *, running: bool) -> None:
@@ -320,22 +331,23 @@ class DnsAlias(Agent):
             return decide(records, ours=ours, local=local, usable=answering or set(), ttl=alias.ttl)
 
         # A stop leaves the peers alone. It also runs on a node that is rejoining, whose CIB may still be outdated.
-        doubtful: dict[str, str] = {}
+        unconfirmed: dict[str, str] = {}
         if peers and self.context.action != "stop":
             published = self._usable_on_peers()
-            doubtful = {address: peer for address, peer in peers.items() if address not in published.get(peer, ())}
-        update = update_without(set(doubtful))
-        if doubtful or update.add:
+            unconfirmed = {address: peer for address, peer in peers.items() if address not in published.get(peer, ())}
+        update = update_without(set(unconfirmed))
+        if unconfirmed or update.add:
             self._await_echo(alias)
-        if doubtful:
-            return update_without(self._unusable(alias, doubtful))
+        if unconfirmed:
+            return update_without(self._unusable(alias, unconfirmed))
         if update:
             self._require_quorum(alias)
         return update
 
     def _unusable(self, alias: Alias, owners: dict[str, str]) -> set[str]:
         """Return the addresses in *owners* (``{address: peer}``) whose records may be removed."""
-        attributes, port = self.host.attributes, self.params.number("service_port")
+        attributes = self.host.attributes
+        port = self.params.number("service_port")
         members = attributes.members()
         self._require_quorum(alias)
         published = self._usable_on_peers()
@@ -359,8 +371,10 @@ class DnsAlias(Agent):
         pacemaker-attrd applies even a local update only when Corosync delivers it (``attrd_client_update`` in
         daemons/attrd/attrd_ipc.c). That needs a working ring, and follows all earlier messages and membership changes.
         """
-        clock, name = self.host.clock, ECHO_ATTRIBUTE.name(self.context.instance)
-        deadline, sent = Deadline(clock, self._timeout()), int(clock.monotonic() * 1000)
+        clock = self.host.clock
+        name = ECHO_ATTRIBUTE.name(self.context.instance)
+        deadline = Deadline(clock, self._timeout())
+        sent = int(clock.monotonic() * 1000)
         while True:
             self.host.attributes.set(name, str(sent))
             echo = self.host.attributes.all(name).get(self.node(), "")

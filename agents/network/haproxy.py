@@ -1,5 +1,8 @@
 """The ``haproxy`` agent. The services on a node reach the database and each other only through its HAProxy."""
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.parameters import check_timeout_parameter, supervision_parameters
@@ -59,7 +62,6 @@ class Haproxy(Daemon):
         Action("meta-data", 5),
     )
     readiness_interval = 1.0
-    steers_traffic = True
 
     def command(self) -> Command:
         return Command([self.params.text("binary"), "-W", "-db", "-f", self.params.text("config")])
@@ -104,6 +106,11 @@ class Haproxy(Daemon):
     def steer_traffic(
         self, withdrawn: frozenset[tuple[str, str]], deadline: Deadline, writers: list[str | None] | None = None
     ) -> str | None:
+        """Make HAProxy avoid exactly the *withdrawn* (agent, node) pairs. Raises HealthCheckError.
+
+        Returns the node whose database it prefers, "" if it has not chosen, or None if it cannot prefer one.
+        *writers* has these results of the other nodes, and is None without a sentinel.
+        """
         from quorate.agents.network.steering import commands
 
         servers = self.servers(deadline)
@@ -118,7 +125,8 @@ class Haproxy(Daemon):
         from quorate.agents.network import writer
         from quorate.lib.untrusted import is_plain_name
 
-        service, marked = servers[0].service, {server.name for server in servers if server.is_writer}
+        service = servers[0].service
+        marked = {server.name for server in servers if server.is_writer}
         usable = list(filter(is_plain_name, writer.usable_nodes(servers)))
         chosen = writer.choose(usable, min(marked, default=""), peers)
         if marked != {chosen} - {""} and self.may_change("prefer another database server"):

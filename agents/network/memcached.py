@@ -50,7 +50,8 @@ class Memcached(Daemon):
 
     def listens_on(self) -> tuple[str, int]:
         # Each distribution keeps the option --listen in another file and syntax, so the kernel is asked instead.
-        port, pid = self.params.number("port"), self.processes.pid()
+        port = self.params.number("port")
+        pid = self.processes.pid()
         owners = user_ids(self.host, pid) if pid else ()
         bound = (listener.address for listener in self.host.listeners(port) if listener.uid in owners)
         return connectable(min(bound, default=ANY_IPV4)), port

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
+from quorate.agents.network.records import Update
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, OcfError
 from quorate.lib.system.addresses import is_ipv6, with_port
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.host import TIMED_OUT
 from quorate.lib.system.secret_file import read_private
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.network.records import Update
     from quorate.lib.system.host import Host
 
 PROGRAM = "/usr/bin/nsupdate"
@@ -32,24 +33,22 @@ _REMEDIES = {
 }
 
 
+@dataclass(frozen=True)
 class Key:
     """A TSIG key. *secret* is in base64."""
 
-    __slots__ = ("algorithm", "name", "secret")
-
-    def __init__(self, name: str, algorithm: str, secret: str) -> None:
-        self.name = name
-        self.algorithm = algorithm
-        self.secret = secret
+    name: str
+    algorithm: str
+    secret: str = field(repr=False)
 
 
 def parse_key(content: bytes) -> Key:
     """Parse the output of ``tsig-keygen``. Raises ValueError, which never quotes *content*, unlike BIND's tools."""
     text = re.sub(r"(?m)(?:^|(?<=\s))(?:#|//).*", "", content.decode("ascii", "replace"))
-    fields = [re.findall(pattern, text) for pattern in _KEY_FIELDS]
-    if any(len(field) != 1 for field in fields) or len(fields[2][0]) % 4:
+    names, algorithms, secrets = (re.findall(pattern, text) for pattern in _KEY_FIELDS)
+    if any(len(found) != 1 for found in (names, algorithms, secrets)) or len(secrets[0]) % 4:
         raise ValueError("must contain one key statement, as written by tsig-keygen")
-    return Key(*(field[0] for field in fields))
+    return Key(name=names[0], algorithm=algorithms[0], secret=secrets[0])
 
 
 def read_key(host: Host, path: str) -> Key:

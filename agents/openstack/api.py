@@ -1,5 +1,8 @@
 """The base class of OpenStack APIs, which distinguishes a failed service from a failed database."""
 
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.openstack import health, oslo_service, parameters
@@ -77,8 +80,8 @@ class ApiService(HttpService):
             return "httpd.service" if self._program() == "httpd" else "apache2.service"
         return super().unit_name()
 
-    def _owns_unit(self, main: Process, started: bool) -> bool:
-        return not self._belongs_to_another(main) and super()._owns_unit(main, started)
+    def owns_unit(self, main: Process, started: bool) -> bool:
+        return not self._belongs_to_another(main) and super().owns_unit(main, started)
 
     def use_server(self, main: Process) -> None:
         if not self._belongs_to_another(main):
@@ -86,12 +89,14 @@ class ApiService(HttpService):
 
     def _belongs_to_another(self, main: Process) -> bool:
         """Return whether only another resource has recorded *main*. No server but Apache can be shared."""
-        files, owners = self.host.files, []
+        files = self.host.files
+        owners = []
         if self._under_apache() or not files.exists(RUN_DIR):
             return False
         record = PidRecord(main.pid, main.start).encode()
         for name in files.listdir(RUN_DIR):
-            instance, path = name.rpartition(".")[0], f"{RUN_DIR}/{name}"
+            instance = name.rpartition(".")[0]
+            path = f"{RUN_DIR}/{name}"
             try:
                 if path == PID_FILE.path(instance) and files.read(path) == record:
                     owners.append(instance)
@@ -138,13 +143,17 @@ class ApiService(HttpService):
         timeout = self.deadline.at_most(BACKEND_TIMEOUT)
         return database_rejection(self.host, self.params.text("config"), self.database_sections, timeout)
 
+    def readiness_module(self) -> str:
+        return "quorate.agents.openstack.service_token" if self.protected_path else ""
+
     def check_readiness(self, deadline: Deadline) -> None:
-        from quorate.lib.ocf.readiness import Unverified
+        from quorate.lib.ocf.readiness import Unverified, require_module
 
         if not self.protected_path:
             super().check_readiness(deadline)
             return
         try:
+            require_module(self.readiness_module())
             self._check_as_client(deadline)
         except OcfError as error:
             # The request uses the health check's parameters, so that check can tell whether those are the cause.
@@ -182,9 +191,11 @@ class ApiService(HttpService):
         from quorate.agents.openstack.client_check import accepts_token
 
         # Another account's program must neither pass this check nor get a token.
-        self._require_own_listener()
+        self.processes.require_own_listener(self.listens_on())
         endpoint = self.health.endpoint()
-        return accepts_token(self.host, self.listens_on()[0], endpoint, self.protected_path, token, deadline)
+        return accepts_token(
+            self.host, self.listens_on()[0], endpoint, path=self.protected_path, token=token, deadline=deadline
+        )
 
     def inspect(self) -> str:
         try:

@@ -6,18 +6,18 @@ Keystone logs no error.
 
 from __future__ import annotations
 
+from ssl import SSLContext
 from typing import TYPE_CHECKING
 
+from quorate.agents.openstack.endpoint import Endpoint
 from quorate.lib.ocf.readiness import Unverified
 from quorate.lib.probes import http
 from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.probes.tls import client_context
 from quorate.lib.rc import DEGRADED, OcfError
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
-    from ssl import SSLContext
-
-    from quorate.agents.openstack.endpoint import Endpoint
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
 
@@ -25,10 +25,10 @@ def accepts_token(
     host: Host,
     address: str,
     endpoint: Endpoint,
+    *,
     path: str,
     token: str,
     deadline: Deadline,
-    *,
     tls: SSLContext | None = None,
 ) -> bool:
     """Read *path*, which is relative to that of *endpoint*, on *address*. Return false if the API rejects *token*.
@@ -40,8 +40,6 @@ def accepts_token(
         OcfError: DEGRADED if the application fails, and Unverified if its response shows nothing.
     """
     if endpoint.tls and tls is None:
-        from quorate.lib.probes.tls import client_context
-
         tls = client_context()
     try:
         response = http.request(

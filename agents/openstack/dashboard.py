@@ -1,5 +1,8 @@
 """The ``dashboard`` agent: Horizon under Apache."""
 
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.openstack.http_service import HttpService

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+from urllib.parse import parse_qsl, unquote
+
 from quorate.agents.openstack import oslo_config
-from quorate.lib.probes.mysql import TOO_MANY_CONNECTIONS
+from quorate.lib.probes.mysql import TOO_MANY_CONNECTIONS, SqlError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
-from quorate.lib.system import site_packages
 from quorate.lib.system.addresses import numeric, split_port, with_port
+from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.secret_file import require_private
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
@@ -21,24 +25,20 @@ class InvalidUrlError(ValueError):
     """A URL cannot work, and quoting what SQLAlchemy takes for its host could reveal the password."""
 
 
+@dataclass(frozen=True)
 class Connection:
     """One ``[section] connection = mysql+pymysql://user:password@host:port/name`` of a service's configuration.
 
     *ca_file* is the URL's ``ssl_ca``, or empty without TLS.
     """
 
-    __slots__ = ("ca_file", "database", "host", "password", "port", "section", "user")
-
-    def __init__(
-        self, section: str, user: str, password: str, host: str, port: int, database: str, ca_file: str = ""
-    ) -> None:
-        self.section = section
-        self.user = user
-        self.password = password
-        self.host = host
-        self.port = port
-        self.database = database
-        self.ca_file = ca_file
+    section: str
+    user: str
+    password: str = field(repr=False)
+    host: str
+    port: int
+    database: str
+    ca_file: str = ""
 
     @property
     def label(self) -> str:
@@ -54,7 +54,6 @@ def parse_url(section: str, url: str) -> Connection | None:
     Raises:
         InvalidUrlError: The scheme is incomplete, or the password contains an unescaped '@'.
     """
-    from urllib.parse import parse_qsl, unquote
 
     scheme, slashes, rest = url.partition("://")
     if not scheme.startswith("mysql"):
@@ -74,7 +73,15 @@ def parse_url(section: str, url: str) -> Connection | None:
         return None
     database, _, query = database.partition("?")
     ca_file = dict(parse_qsl(query)).get("ssl_ca", "")
-    return Connection(section, unquote(user), unquote(password), host, int(port), database, ca_file)
+    return Connection(
+        section=section,
+        user=unquote(user),
+        password=unquote(password),
+        host=host,
+        port=int(port),
+        database=database,
+        ca_file=ca_file,
+    )
 
 
 def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
@@ -84,12 +91,12 @@ def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
     return [connection for connection in parsed if connection]
 
 
-def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout: float, deep: bool) -> str:
+def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout: float, *, deep: bool) -> str:
     """Describe the first problem with the databases in file *config*, without credentials. Return "" if there is none.
 
     With *deep*, log in, run ``SELECT 1``, and also report an unusable configuration file. Otherwise only wait for the
     server's handshake and ignore configuration errors, which cannot explain a hung service. *timeout* is in seconds
-    and applies to each step.
+    and applies to each name lookup, each step of a handshake, and each whole test query.
     """
     try:
         require_private(host, config, "config", oslo_config.ALLOWED_MODE)
@@ -108,12 +115,10 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
         address = _resolve(host, connection.host, timeout)
         if not address:
             problem = "has a host name that cannot be resolved"
+        elif deep:
+            _, problem = _run_test_query(host, connection, address, timeout)
         else:
-            problem = (
-                _run_test_query(host, connection, address, timeout)[1]
-                if deep
-                else _handshake_problem(host, (address, connection.port), timeout)
-            )
+            problem = _handshake_problem(host, (address, connection.port), timeout)
         if problem:
             return f"{connection.label} {problem}"
     return ""
@@ -160,41 +165,39 @@ def _handshake_problem(host: Host, address: tuple[str, int], timeout: float) -> 
         sock.close()
 
 
-def _run_test_query(host: Host, connection: Connection, address: str, timeout: float) -> tuple[object, str]:
-    """Return MySQL's error code or None, and a description of the failure or ""."""
-    site_packages.enable()
+def _run_test_query(host: Host, connection: Connection, address: str, timeout: float) -> tuple[int | None, str]:
+    """Log in and query within *timeout* seconds. Return the server's error code or None, and the failure or ""."""
     try:
-        import pymysql
+        # A failing depth-0 monitor usually needs only the handshake.
+        from quorate.lib.probes import mysql_client, tls  # noqa: PLC0415
     except ImportError:
         return None, "cannot be checked: python3-pymysql is not installed"
-    seconds, tls = max(1, round(timeout)), None
+    context = None
     if connection.ca_file:
-        from quorate.lib.probes.tls import client_context
-
         try:
             # The name is not verified, because this connection goes to the address that it was resolved to.
-            tls = client_context(host.files.read(connection.ca_file))
+            context = tls.client_context(host.files.read(connection.ca_file))
         except (OSError, ValueError):
             return None, "cannot be checked: its ssl_ca is not a readable PEM certificate file"
     try:
-        session = pymysql.connect(
-            host=address,
-            port=connection.port,
+        mysql_client.query(
+            host,
+            (address, connection.port),
             user=connection.user,
-            password=connection.password,
+            statement="SELECT 1",
+            deadline=Deadline(host.clock, max(1.0, timeout)),
+            # The service's own PyMySQL uses this encoding.
+            password=connection.password.encode("latin-1"),
             database=connection.database,
-            connect_timeout=seconds,
-            read_timeout=seconds,
-            write_timeout=seconds,
-            ssl=tls,
+            tls=context,
         )
-        with session, session.cursor() as cursor:
-            cursor.execute("SELECT 1")
-            cursor.fetchall()
-    except pymysql.MySQLError as error:
-        message = error.args[1] if len(error.args) > 1 else error
-        return next(iter(error.args), None), f"failed the test query: {message}"
-    except (OSError, RuntimeError, UnicodeError) as error:
-        # Raised by PyMySQL itself, e.g. for an invalid host name or a missing authentication package.
+    except SqlError as error:
+        return error.code, f"failed the test query: {error.message}"
+    except HealthCheckError as error:
+        return None, f"failed the test query: {error.detail}"
+    except OcfError as error:
+        return None, f"cannot be checked: {error.reason}"
+    except UnicodeError as error:
+        # Its text would quote a part of the password.
         return None, f"cannot be checked: {type(error).__name__}"
     return None, ""

@@ -16,7 +16,7 @@ class Endpoint:
 
     __slots__ = ("authority", "bind", "path", "port", "tls")
 
-    def __init__(self, bind: str, port: int, tls: bool, authority: str, path: str) -> None:
+    def __init__(self, *, bind: str, port: int, tls: bool, authority: str, path: str) -> None:
         self.bind = bind
         self.port = port
         self.tls = tls
@@ -32,6 +32,9 @@ class Endpoint:
     def decode(cls, data: bytes, key: str) -> Endpoint | None:
         """Reverse :meth:`encode`. Return None if *data* is malformed or has another key."""
         fields = data.decode(errors="replace").split("\n")
-        if len(fields) != 6 or fields[0] != key or not fields[2].isdecimal():
+        if len(fields) != 6:
             return None
-        return cls(fields[1], int(fields[2]), fields[3] == "https", fields[4], fields[5])
+        saved_key, bind, port, scheme, authority, path = fields
+        if saved_key != key or not port.isdecimal():
+            return None
+        return cls(bind=bind, port=int(port), tls=scheme == "https", authority=authority, path=path)

@@ -1,5 +1,8 @@
 """The health check of an HTTP service: find its endpoint, verify its certificate, and follow its redirects."""
 
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.openstack.endpoint import Endpoint
@@ -54,6 +57,7 @@ class HealthCheck:
         self,
         processes: Processes,
         params: Params,
+        *,
         path: str,
         configured: Callable[[bool], Endpoint],
         text: bytes,
@@ -72,7 +76,8 @@ class HealthCheck:
 
     def _malformed(self) -> dict[str, str]:
         """Return a message for each parameter that cannot be part of a request, by its name."""
-        given, problems = self._params.given, {}
+        given = self._params.given
+        problems = {}
         for name in given.keys() & {"bind", "host_header"}:
             address, port = split_port(given[name]) if name == "host_header" else (given[name], "")
             try:
@@ -85,7 +90,7 @@ class HealthCheck:
         return problems
 
     def validate(self, *, starting: bool) -> None:
-        """Raise OcfError(ERR_ARGS) for an invalid parameter. If *starting*, only for one that the server needs."""
+        """Raise OcfError(ERR_ARGS) for an invalid parameter. starting: Check only what the server needs."""
         given = self._params.given
         for name, problem in self._malformed().items():
             if name == "bind" or not starting:
@@ -115,7 +120,8 @@ class HealthCheck:
 
     def _discover(self, *, reread: bool = False) -> Endpoint:
         """Combine the parameters, the server's sockets and its configuration, in this order of precedence."""
-        configured, malformed = self._configured(reread), self._malformed()
+        configured = self._configured(reread)
+        malformed = self._malformed()
         given = {name: value for name, value in self._params.given.items() if name not in malformed}
         port = int(given.get("port", configured.port))
         bound = bound_addresses(self._host, self._processes.pid(), port)
@@ -125,7 +131,13 @@ class HealthCheck:
         tls = self.requires_tls() or (configured.tls and given.get("tls") != "false")
         authority = given.get("host_header", configured.authority)
         authority = bracketed(numeric(authority)) or authority
-        return Endpoint(numeric(bind) or bind, port, tls, authority, given.get("probe_path", configured.path))
+        return Endpoint(
+            bind=numeric(bind) or bind,
+            port=port,
+            tls=tls,
+            authority=authority,
+            path=given.get("probe_path", configured.path),
+        )
 
     def _endpoint_key(self) -> str:
         return ascii((self._processes.pid(), self._params.given))
@@ -139,9 +151,11 @@ class HealthCheck:
         """
         endpoint = self.endpoint()
         # A server may never answer in the wrong protocol, so an unproven choice must leave time for the other one.
-        doubtful = not self._endpoint_saved and self._fixes_protocol() and endpoint.tls != self._configured(False).tls
+        may_be_wrong_protocol = (
+            not self._endpoint_saved and self._fixes_protocol() and endpoint.tls != self._configured(False).tls
+        )
         try:
-            self._request(deadline.share(0.4) if doubtful else deadline)
+            self._request(deadline.share(0.4) if may_be_wrong_protocol else deadline)
         except TlsVerificationError:
             raise
         except HealthCheckError as error:
@@ -165,7 +179,8 @@ class HealthCheck:
         given = self._params.given
         if deadline.passed() or not given.keys() & {"probe_path", "host_header", "tls", "ca_file"}:
             return ()
-        used, configured = self.endpoint(), self._configured(False)
+        used = self.endpoint()
+        configured = self._configured(False)
         protocol = "ca_file" if "ca_file" in given else "tls"
         has_effect = {
             "probe_path": used.path != configured.path,
@@ -175,14 +190,14 @@ class HealthCheck:
         suspects = [name for name in has_effect if name in given and has_effect[name]]
         for names in (chosen for count in (1, 2, 3) for chosen in combinations(suspects, count)):
             other = Endpoint(
-                used.bind,
-                used.port,
-                not used.tls if protocol in names else used.tls,
-                configured.authority if "host_header" in names else used.authority,
-                configured.path if "probe_path" in names else used.path,
+                bind=used.bind,
+                port=used.port,
+                tls=not used.tls if protocol in names else used.tls,
+                authority=configured.authority if "host_header" in names else used.authority,
+                path=configured.path if "probe_path" in names else used.path,
             )
             try:
-                last, response = fetch(self._host, self._processes.pid(), other, deadline.share(0.5), self._text)
+                last, response = fetch(self._host, self._processes.pid(), other, deadline.share(0.5), expect=self._text)
                 require_healthy(other, last, response, self._also_healthy)
             except HealthCheckError:
                 continue
@@ -210,8 +225,10 @@ class HealthCheck:
 
     def _check_again(self, deadline: Deadline) -> None:
         """Repeat a failed check, because a reload of the server may have aborted it or moved the endpoint."""
-        reread, self._endpoint_saved = self._endpoint_saved, False
-        previous, endpoint = self.endpoint(), self._discover(reread=reread)
+        reread = self._endpoint_saved
+        self._endpoint_saved = False
+        previous = self.endpoint()
+        endpoint = self._discover(reread=reread)
         if endpoint.port != previous.port and not bound_addresses(self._host, self._processes.pid(), endpoint.port):
             # The configuration has been edited but not loaded, or could not be read.
             endpoint = previous
@@ -223,7 +240,13 @@ class HealthCheck:
             if answered or error.refused or error.timed_out or self._fixes_protocol():
                 raise
             # A server drops a connection that uses the other protocol.
-            other = Endpoint(endpoint.bind, endpoint.port, not endpoint.tls, endpoint.authority, endpoint.path)
+            other = Endpoint(
+                bind=endpoint.bind,
+                port=endpoint.port,
+                tls=not endpoint.tls,
+                authority=endpoint.authority,
+                path=endpoint.path,
+            )
             try:
                 self._check(other, deadline)
             except HealthCheckError as second:
@@ -235,7 +258,7 @@ class HealthCheck:
         check_name = "host_header" in self._params.given
         try:
             tls = verifying_context(self._host, ca_file, check_name=check_name) if ca_file else None
-            last, response = fetch(self._host, self._processes.pid(), endpoint, deadline, self._text, tls)
+            last, response = fetch(self._host, self._processes.pid(), endpoint, deadline, expect=self._text, tls=tls)
         except TlsVerificationError as error:
             if not ca_file:
                 raise
@@ -266,7 +289,7 @@ def verifying_context(host: Host, ca_file: str, *, check_name: bool) -> SSLConte
 
 
 def fetch(
-    host: Host, pid: int, endpoint: Endpoint, deadline: Deadline, expect: bytes, tls: SSLContext | None = None
+    host: Host, pid: int, endpoint: Endpoint, deadline: Deadline, *, expect: bytes, tls: SSLContext | None = None
 ) -> tuple[Endpoint, http.Response]:
     """Request *endpoint*, follow redirects, and return the last endpoint and its response. Raises HealthCheckError.
 
@@ -327,9 +350,9 @@ def _redirected(host: Host, pid: int, endpoint: Endpoint, location: str) -> Endp
     same_socket = port == endpoint.port or (not url.port and (url.scheme == "https") == endpoint.tls)
     addresses = [] if same_socket else bound_addresses(host, pid, port)
     if not addresses:
-        return Endpoint(endpoint.bind, endpoint.port, endpoint.tls, authority, path)
+        return Endpoint(bind=endpoint.bind, port=endpoint.port, tls=endpoint.tls, authority=authority, path=path)
     bind = endpoint.bind if endpoint.bind in addresses else addresses[0]
-    return Endpoint(bind, port, url.scheme == "https", authority, path)
+    return Endpoint(bind=bind, port=port, tls=url.scheme == "https", authority=authority, path=path)
 
 
 def _label(endpoint: Endpoint) -> str:

@@ -1,5 +1,8 @@
 """The base class of services that answer HTTP. A subclass is a declaration, from which its metadata is derived."""
 
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.parameters import supervision_parameters
@@ -98,10 +101,10 @@ class HttpService(StatelessService):
         self.health = health.HealthCheck(
             self.processes,
             params,
-            self._marker(ENDPOINT),
-            self._configured_endpoint,
-            self.health_text,
-            self.also_healthy,
+            path=self._marker(ENDPOINT),
+            configured=self._configured_endpoint,
+            text=self.health_text,
+            also_healthy=self.also_healthy,
         )
 
     # --- hooks for subclasses
@@ -151,18 +154,23 @@ class HttpService(StatelessService):
         if self.processes.main():
             return
         # The sentinel may still watch a previous server.
-        self._unregister()
-        if self.context.action == "stop" or not self.processes.adopt_unit():
+        self.registration.unregister()
+        is_adopted = False
+        if self.context.action != "stop":
+            is_adopted = self.processes.adopt_unit() is not None
+        if not is_adopted:
             self.processes.adopt(main, "it serves this resource")
 
     def monitor(self, depth: int) -> Rc:
-        if (self.context.probe or not self.processes.main()) and not self.server.attach():
-            return NOT_RUNNING
+        if self.context.probe or not self.processes.main():
+            may_be_running = self.server.attach()
+            if not may_be_running:
+                return NOT_RUNNING
         rc = super().monitor(0)
         if rc == SUCCESS:
             self.note_answer()
             if depth >= 10:
-                self.in_time(self.deep_check)
+                self.run_with_timeout(self.deep_check)
         return rc
 
     def start(self) -> None:
@@ -177,7 +185,8 @@ class HttpService(StatelessService):
 
     def _log_files(self) -> list[str]:
         """Return the logs in the directories of the service's log and the server's, except Apache's access logs."""
-        files, paths = self.host.files, []
+        files = self.host.files
+        paths = []
         for directory in sorted({path.rpartition("/")[0] for path in (self.params.text("log"), self.command().log)}):
             try:
                 names = sorted(files.listdir(directory))
@@ -252,7 +261,9 @@ class HttpService(StatelessService):
 
         endpoint = self.health.endpoint()
         bind = "" if self.server.may_have_several_sockets else endpoint.bind
-        return PortBlock(self.host, self.log, self.context.instance, endpoint.port, bind, lifetime=self.context.timeout)
+        return PortBlock(
+            self.host, self.log, self.context.instance, port=endpoint.port, bind=bind, lifetime=self.context.timeout
+        )
 
     def check_health(self, deadline: Deadline) -> None:
         self.health.run(deadline)
@@ -267,7 +278,7 @@ class HttpService(StatelessService):
         has_worked = self.host.files.exists(self._marker(ENDPOINT))
         if self.context.action == "start" or (isinstance(error, health.BadResponseError) and not has_worked):
             return self._diagnose_unfinished_start(error)
-        return self.judge_silence(error.detail, answers=isinstance(error, health.BadResponseError))
+        return self.judge_unresponsive(error.detail, answers=isinstance(error, health.BadResponseError))
 
     def _diagnose_unfinished_start(self, error: HealthCheckError) -> OcfError:
         return OcfError(ERR_GENERIC, error.detail)
@@ -299,4 +310,7 @@ class HttpService(StatelessService):
         # The sentinel has a token, whereas this process would have to log in.
         request = f"ready {self.context.instance}"
         if not self.context.recurring or sentinel_client.ask(self.host, request, RUN_DIR) != "yes":
-            self.require_ready()
+            from quorate.lib.ocf.readiness import preload, require_ready
+
+            preload(self.readiness_module())
+            require_ready(self.context, self.check_readiness, self.check_deadline())

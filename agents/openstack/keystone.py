@@ -1,5 +1,8 @@
 """The ``keystone`` agent: OpenStack's identity service."""
 
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.openstack.api import ApiService
@@ -53,10 +56,14 @@ class Keystone(ApiService):
     _peers: tuple[tuple[str, str], ...] = ()
     _token_check: TokenCheck | None = None
 
+    def readiness_module(self) -> str:
+        # This check never logs in, so it needs no keystoneauth1.
+        return "quorate.agents.openstack.client_check"
+
     def _check_as_client(self, deadline: Deadline) -> None:
         """Validate the token of another API's check. Without one, test the server and its database separately."""
         from quorate.agents.openstack import oslo_service
-        from quorate.agents.openstack.service_token import tokens_in_use
+        from quorate.agents.openstack.shared_tokens import tokens_in_use
         from quorate.agents.openstack.token_check import TokenCheck
         from quorate.lib.ocf.readiness import ACTION, Unverified
 
@@ -71,7 +78,8 @@ class Keystone(ApiService):
             return self.deadline
 
         tokens = tokens_in_use(self.host)
-        if self._token_check.run(tokens, lambda token: self._accepts(token, own_deadline()), self._ask_peers):
+        is_accepted = self._token_check.run(tokens, lambda token: self._accepts(token, own_deadline()), self._ask_peers)
+        if is_accepted:
             return
         self._require_expected_answer(own_deadline())
         try:
@@ -84,7 +92,8 @@ class Keystone(ApiService):
     def _ask_peers(self, token: str) -> dict[str, Answer]:
         """Validate *token* on the other running instances. The load balancer would not tell which one answers."""
         try:
-            node, published = self.node(), self.host.attributes.all(self._address_attribute())
+            node = self.node()
+            published = self.host.attributes.all(self._address_attribute())
             self._peers = tuple((peer, address) for peer, address in published.items() if address and peer != node)
         except (OSError, OcfError):
             # The last known peers are asked, so that a failure of Pacemaker returns no faulty instance to service.
@@ -93,14 +102,16 @@ class Keystone(ApiService):
 
     def _ask_peer(self, address: str, token: str) -> Answer:
         from quorate.agents.openstack.client_check import accepts_token
-        from quorate.agents.openstack.service_token import peer_tls
+        from quorate.agents.openstack.shared_tokens import peer_tls
         from quorate.agents.openstack.token_check import Answer
 
         endpoint = self.health.endpoint()
         try:
             tls = peer_tls(self.host) if endpoint.tls else None
             deadline = Deadline(self.host.clock, PEER_TIMEOUT)
-            accepted = accepts_token(self.host, address, endpoint, self.protected_path, token, deadline, tls=tls)
+            accepted = accepts_token(
+                self.host, address, endpoint, path=self.protected_path, token=token, deadline=deadline, tls=tls
+            )
         except (HealthCheckError, OcfError, OSError, ValueError):
             return Answer.UNKNOWN
         return Answer.ACCEPTED if accepted else Answer.REJECTED
@@ -181,7 +192,8 @@ class Keystone(ApiService):
 
         attributes = self.host.attributes
         try:
-            node, own = self.node(), fernet.key_digests(self.host.files, self.params.text("config"))
+            node = self.node()
+            own = fernet.key_digests(self.host.files, self.params.text("config"))
             published = attributes.all(self._keys_attribute())
             changed = published.get(node) != ",".join(own)
             # Not for a manual call or quorate status, which must change nothing.

@@ -11,10 +11,11 @@ Invariants:
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple
+from dataclasses import dataclass
 
 
-class Decision(NamedTuple):
+@dataclass(frozen=True)
+class Decision:
     """Whether to *restart*, and the *reason*. *since* is the start of the grace period, or None if none is running."""
 
     restart: bool
@@ -22,7 +23,7 @@ class Decision(NamedTuple):
     reason: str
 
 
-def decide(since: float | None, now: float, grace: float, obstacle: str, peers: Mapping[str, bool]) -> Decision:
+def decide(since: float | None, now: float, *, grace: float, obstacle: str, peers: Mapping[str, bool]) -> Decision:
     """Judge a check that got no answer. Times are in seconds.
 
     Args:
@@ -31,10 +32,10 @@ def decide(since: float | None, now: float, grace: float, obstacle: str, peers: 
         peers: Whether each other running instance answers, by its node.
     """
     if obstacle:
-        return Decision(False, None, f"Not restarted, because {obstacle}")
+        return Decision(restart=False, since=None, reason=f"Not restarted, because {obstacle}")
     if peers and not any(peers.values()):
-        return Decision(False, None, "Not restarted, because no instance answers")
+        return Decision(restart=False, since=None, reason="Not restarted, because no instance answers")
     since = now if since is None else since
     if now - since < grace:
-        return Decision(False, since, "Not restarted before unresponsive_timeout")
-    return Decision(True, since, f"Unresponsive for {now - since:.0f} s")
+        return Decision(restart=False, since=since, reason="Not restarted before unresponsive_timeout")
+    return Decision(restart=True, since=since, reason=f"Unresponsive for {now - since:.0f} s")

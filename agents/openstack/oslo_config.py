@@ -1,5 +1,8 @@
 """Read a service's configuration files. See https://docs.openstack.org/oslo.config/latest/configuration/format.html."""
 
+# A probe or a failing depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 TYPE_CHECKING = False

@@ -9,6 +9,9 @@ The defaults of their parameters are those of Debian's packages. ``ApiService`` 
 * ``database_sections``: Sections of the configuration that name a database the service cannot work without.
 """
 
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.ocf.declare import Command, Parameter
@@ -82,4 +85,4 @@ def backend_problem(host: Host, params: Params, sections: tuple[str, ...], deadl
     from quorate.agents.openstack.db_check import database_problem
 
     timeout = deadline.at_most(BACKEND_TIMEOUT)
-    return database_problem(host, params.text("config"), sections, timeout, deep)
+    return database_problem(host, params.text("config"), sections, timeout, deep=deep)

@@ -4,6 +4,9 @@ Such a daemon has no port, and it stays alive when it has lost its queue or its 
 shows whether it works. :mod:`.liveness` says when a daemon that does not answer is restarted.
 """
 
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.parameters import check_timeout_parameter, log_parameter, supervision_parameters
@@ -164,7 +167,7 @@ class RpcService(StatelessService):
         waited = self.deadline.length - self.deadline.remaining()
         if waited > SILENT_START_TIMEOUT and not is_busy(self.host, self.processes.members()):
             # It may still be retrying a back end, but Pacemaker recovers no other resource while this start runs.
-            self._save_silence(None, self.startup.logged_error())
+            self._write_unresponsive(None, self.startup.logged_error())
             self.log.warning(f"start: leaving the daemon to the depth-10 monitor: {problem}")
             return ""
         self.host.clock.sleep(self.deadline.at_most(START_POLL_INTERVAL))
@@ -174,17 +177,17 @@ class RpcService(StatelessService):
         try:
             problem = self._problem()
         except BackendDown as error:
-            verdict = self.judge_silence(str(error), "it cannot be pinged")
+            verdict = self.judge_unresponsive(str(error), "it cannot be pinged")
             raise (OcfError(DEGRADED, str(error)) if verdict.rc == DEGRADED else verdict) from None
         if not problem:
             self.note_answer()
         problems: list[str] = []
         try:
-            self.in_time(lambda: problems.append(self._backend_problem(deep=True)))
+            self.run_with_timeout(lambda: problems.append(self._backend_problem(deep=True)))
         except OcfError as error:
             problems.append(error.reason)
         if problem:
-            raise self.judge_silence(self._with_start_error(problem), problems[0])
+            raise self.judge_unresponsive(self._with_start_error(problem), problems[0])
         if problems[0]:
             raise OcfError(DEGRADED, f"The daemon is running, but {problems[0]}")
 
@@ -207,14 +210,15 @@ class RpcService(StatelessService):
         return ""
 
     def _with_start_error(self, problem: str) -> str:
-        error = self._silence()[1]
+        _, error = self._read_unresponsive()
         return f"Logged at its start: {error}; {problem}" if error else problem
 
     def _problem(self) -> str:
         """Return why the daemon is not working although a broker is, or "". Raises BackendDown."""
         from quorate.agents.openstack import transport
 
-        main, processes = self.processes.main(), self.processes.members()
+        main = self.processes.main()
+        processes = self.processes.members()
         if suspended := suspended_worker(processes):
             return suspended
         if not self.topic and not self.uses_broker_when_idle:
@@ -228,8 +232,15 @@ class RpcService(StatelessService):
             brokers = transport.read_transport(options)
         except (OcfError, ValueError) as error:
             raise BackendDown(f"Cannot check the daemon: {error}") from None
-        timeouts = BACKEND_TIMEOUT, self.params.seconds("check_timeout")
-        reply = transport.ping(self.host, brokers, self.queues(options), self.service_user(), timeouts, self.deadline)
+        reply = transport.ping(
+            self.host,
+            brokers,
+            queues=self.queues(options),
+            user=self.service_user(),
+            broker_timeout=BACKEND_TIMEOUT,
+            reply_timeout=self.params.seconds("check_timeout"),
+            deadline=self.deadline,
+        )
         if not reply.broker_works:
             raise BackendDown(reply.problem)
         if not self.topic and not transport.is_connected(self.host, brokers, [process.pid for process in processes]):

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import os
 import signal
+import ssl
 import sys
 import time
 from collections.abc import Iterator
@@ -35,11 +36,9 @@ def _within(seconds: float) -> Iterator[None]:
         signal.setitimer(signal.ITIMER_REAL, 0)
 
 
-def _connect(request: dict[str, Any], host: str, port: int, username: str, password: str) -> Any:
+def _connect(request: dict[str, Any], host: str, port: int, *, username: str, password: str) -> Any:
     options = None
     if (tls := request["tls"]) is not None:
-        import ssl
-
         # Like oslo.messaging, verify the certificate only if a CA is configured, and the name only on request.
         context = ssl.create_default_context(cafile=tls["ca_file"] or None)
         context.check_hostname = bool(tls["ca_file"] and tls.get("verify_name"))
@@ -50,14 +49,21 @@ def _connect(request: dict[str, Any], host: str, port: int, username: str, passw
     credentials = pika.PlainCredentials(username, password)
     return pika.BlockingConnection(
         pika.ConnectionParameters(
-            host, port, request["vhost"], credentials, ssl_options=options, heartbeat=0, blocked_connection_timeout=0.1
+            host,
+            port,
+            virtual_host=request["vhost"],
+            credentials=credentials,
+            ssl_options=options,
+            heartbeat=0,
+            blocked_connection_timeout=0.1,
         )
     )
 
 
 def _ping(connection: Any, request: dict[str, Any]) -> str:
     """Return which queue has no working consumer, or "". Raises pika's errors and OSError if the broker fails."""
-    broker_timeout, reply_timeout = request["broker_timeout"], request["reply_timeout"]
+    broker_timeout = request["broker_timeout"]
+    reply_timeout = request["reply_timeout"]
     reply_queue = f"quorate-ping-{os.urandom(8).hex()}"
     pending: dict[str, str] = {}
 
@@ -112,7 +118,7 @@ def main() -> None:
     for host, port, username, password in request["brokers"]:
         try:
             with _within(request["broker_timeout"]):
-                connection = _connect(request, host, port, username, password)
+                connection = _connect(request, host, port, username=username, password=password)
             problem = _ping(connection, request) if request["queues"] else ""
         except Exception as error:  # pika also raises classes that are not derived from AMQPError
             failures.append(f"{host} {_describe(error)}")

@@ -92,7 +92,8 @@ class Server:
 
     def _adopt_listener(self) -> None:
         """Record a server that was started manually or by another agent, recognised by account, port and command."""
-        host, service = self.host, self.service
+        host = self.host
+        service = self.service
         if service.processes.record():
             # If that process has exited, the listener is an orphaned worker.
             return

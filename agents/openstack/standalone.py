@@ -40,13 +40,20 @@ class Standalone(Server):
         valid = port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536
         # A value such as $my_ip is left to be read from the listening socket. The health check detects TLS.
         bind = numeric(address or ANY_IPV4)
-        return Endpoint(bind, int(port) if valid else self.service.port, False, "", self.service.health_path)
+        return Endpoint(
+            bind=bind,
+            port=int(port) if valid else self.service.port,
+            tls=False,
+            authority="",
+            path=self.service.health_path,
+        )
 
     def validate(self) -> None:
         self._require_program(self.params.text("binary"))
         if self.service.listen_options is None:
             raise OcfError(ERR_ARGS, f"{self.service.name} has no standalone server: use uWSGI, or set unit=apache2")
-        configured, wanted = self.endpoint(), self.service.health.endpoint()
+        configured = self.endpoint()
+        wanted = self.service.health.endpoint()
         address = numeric(wanted.bind)
         if configured.port != wanted.port or (configured.bind and address and not covers(configured.bind, address)):
             raise OcfError(

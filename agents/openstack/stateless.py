@@ -1,5 +1,8 @@
 """The base class of HTTP services and RPC daemons. It applies the rule in :mod:`.liveness`."""
 
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.ocf.daemon import Daemon
@@ -52,15 +55,15 @@ class StatelessService(Daemon):
     """A service that no peer waits for, so that its restart is never urgent while its processes run."""
 
     def _backend_problem(self, *, deep: bool) -> str:
-        """Describe a database that is down or, if *deep*, that fails a query with the service's login."""
+        """Describe a database that is down, or return "". deep: Also run a query with the service's login."""
         return ""
 
     def sentinel_check(self, deadline: Deadline) -> str:
         if suspended := suspended_worker(descendants(self.host, self.processes.pid())):
             # In a shared Apache, the worker may belong to another resource. A request shows whether it matters.
-            if not self.probes_tcp_port or not self._healthy:
+            if not self.probes_tcp_port or not self.liveness.healthy:
                 return suspended
-            self._needs_full_check = True
+            self.liveness.needs_full_check = True
         return super().sentinel_check(deadline)
 
     def is_failure_urgent(self, error: HealthCheckError) -> bool:
@@ -77,7 +80,7 @@ class StatelessService(Daemon):
     def after_stop(self, *, was_running: bool) -> None:
         self._withdraw_attribute()
 
-    def in_time(self, step: Callable[[], object]) -> None:
+    def run_with_timeout(self, step: Callable[[], object]) -> None:
         """Run *step* of a monitor. Interrupt it and raise OcfError(DEGRADED) well before Pacemaker's timeout."""
         try:
             self.host.call_with_timeout(step, max(0.05, self.deadline.remaining() * TIME_SHARE))
@@ -88,24 +91,26 @@ class StatelessService(Daemon):
         """End the grace period, if one is running. The next monitor repeats what fails."""
 
         def clear() -> None:
-            self._save_silence(None, "")
+            self._write_unresponsive(None, "")
             self._withdraw_attribute()
             self.host.files.remove(self._marker(UNRESPONSIVE))
 
         if self.host.files.exists(self._marker(UNRESPONSIVE)):
-            self.best_effort("recording that the service answers", clear)
+            self.processes.best_effort("recording that the service answers", clear)
 
-    def judge_silence(self, problem: str, obstacle: str = "", *, answers: bool = False) -> OcfError:
+    def judge_unresponsive(self, problem: str, obstacle: str = "", *, answers: bool = False) -> OcfError:
         """Record that a monitor got no answer, tell the peers, and return the monitor's result.
 
-        *problem* describes the failed check, and *obstacle* a back end that is already known to fail. An instance
-        that *answers* with a server error is alive, but its peers must not take it for one that works.
+        Args:
+            problem: Describes the failed check.
+            obstacle: Describes a back end that is already known to fail.
+            answers: The service gave a server error. It is not restarted, but its peers do not count it as working.
         """
         from quorate.agents.openstack.liveness import decide
 
         if suspended := suspended_worker(self.processes.members()):
             return OcfError(ERR_GENERIC, suspended)
-        since, start_error = self._silence()
+        since, start_error = self._read_unresponsive()
         peers: dict[str, bool] = {}
 
         def investigate() -> None:
@@ -114,13 +119,13 @@ class StatelessService(Daemon):
             obstacle = obstacle or self._backend_problem(deep=False) or self._outage()
 
         try:
-            self.in_time(investigate)
+            self.run_with_timeout(investigate)
         except (OcfError, OSError) as error:
             obstacle = obstacle or str(error)
         obstacle = obstacle or ("it answers" if answers else "")
         grace = self.params.seconds("unresponsive_timeout")
-        decision = decide(since, self.host.clock.monotonic(), grace, obstacle, peers)
-        self._save_silence(decision.since, start_error)
+        decision = decide(since, self.host.clock.monotonic(), grace=grace, obstacle=obstacle, peers=peers)
+        self._write_unresponsive(decision.since, start_error)
         reason = f"{decision.reason}; {problem}" if obstacle else f"{problem}. {decision.reason}"
         return OcfError(ERR_GENERIC if decision.restart else DEGRADED, reason)
 
@@ -128,7 +133,8 @@ class StatelessService(Daemon):
         """Publish that this instance is unresponsive, and return whether each running peer answers. Raises OcfError."""
         from quorate.lib.system.attributes import COMMAND_TIMEOUT, ENVIRONMENT
 
-        instance, node = self.context.instance, self.context.node
+        instance = self.context.instance
+        node = self.context.node
         if not node:
             # A manual call may run without a cluster.
             return {}
@@ -151,7 +157,7 @@ class StatelessService(Daemon):
         if self.context.node:
             self.host.attributes.clear(UNRESPONSIVE_ATTRIBUTE.name(self.context.instance))
 
-    def _silence(self) -> tuple[float | None, str]:
+    def _read_unresponsive(self) -> tuple[float | None, str]:
         """Return the time and the start error in :data:`UNRESPONSIVE`."""
         try:
             text = self.host.files.read(self._marker(UNRESPONSIVE)).decode("utf-8", "replace")
@@ -160,7 +166,7 @@ class StatelessService(Daemon):
         except (OSError, ValueError):
             return None, ""
 
-    def _save_silence(self, since: float | None, start_error: str) -> None:
+    def _write_unresponsive(self, since: float | None, start_error: str) -> None:
         text = f"{'' if since is None else since}\n{start_error}"
         try:
             self.host.files.write(self._marker(UNRESPONSIVE), text.encode())

@@ -41,8 +41,10 @@ class TokenCheck:
             ask_peers: Validates a token on each other running instance, and returns the answers by node.
         """
         self._invalid.intersection_update(tokens)
-        if self._disputed and self._validate(self._disputed, accepts, ask_peers):
-            return True
+        if self._disputed:
+            has_recovered = self._validate(self._disputed, accepts, ask_peers)
+            if has_recovered:
+                return True
         candidates = sorted(set(tokens) - self._invalid)
         if not candidates:
             return False

@@ -46,7 +46,7 @@ class Transport(NamedTuple):
 
 
 class Reply(NamedTuple):
-    """The result of :func:`ping`. If *broker_works*, then a *problem* is the daemon's."""
+    """The result of :func:`ping`. *problem* describes the daemon if *broker_works* is true, and else the brokers."""
 
     broker_works: bool
     problem: str
@@ -81,14 +81,26 @@ def _broker(text: str) -> Broker:
 
 
 def ping(
-    host: Host, transport: Transport, queues: list[str], user: str, timeouts: tuple[float, float], deadline: Deadline
+    host: Host,
+    transport: Transport,
+    *,
+    queues: list[str],
+    user: str,
+    broker_timeout: float,
+    reply_timeout: float,
+    deadline: Deadline,
 ) -> Reply:
     """Send an RPC ping to each of *queues*, through the first broker that works. Without queues, only log in.
 
     The ping runs as *user*, because that account may control the configuration, which names TLS keys and the hosts to
-    present them to. *timeouts* are the seconds allowed for each broker's response, and for the daemon's.
+    present them to. Each broker gets *broker_timeout* seconds to respond, and the daemon gets *reply_timeout*.
     """
-    request = {**transport._asdict(), "queues": queues, "broker_timeout": timeouts[0], "reply_timeout": timeouts[1]}
+    request = {
+        **transport._asdict(),
+        "queues": queues,
+        "broker_timeout": broker_timeout,
+        "reply_timeout": reply_timeout,
+    }
     result = host.run(
         [sys.executable, "-I", PING_PROGRAM],
         timeout=deadline.share(PING_SHARE).remaining(),

@@ -35,7 +35,9 @@ class Uwsgi(Server):
         return service_command(self.params, [*self._argv, "--die-on-term"])
 
     def endpoint(self) -> Endpoint:
-        default = Endpoint("", self.params.number("port"), False, "", self.service.health_path)
+        default = Endpoint(
+            bind="", port=self.params.number("port"), tls=False, authority="", path=self.service.health_path
+        )
         endpoints = self._sockets(self._argv) if self._command_is_known else []
         return min(endpoints, key=lambda endpoint: endpoint.port != default.port, default=default)
 
@@ -167,7 +169,13 @@ class Uwsgi(Server):
             address, port = split_port(shared.get(socket, socket))
             if name in HTTP_OPTIONS and port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536:
                 endpoints.append(
-                    Endpoint(address or ANY_IPV4, int(port), "https" in name, "", self.service.health_path)
+                    Endpoint(
+                        bind=address or ANY_IPV4,
+                        port=int(port),
+                        tls="https" in name,
+                        authority="",
+                        path=self.service.health_path,
+                    )
                 )
         return endpoints
 

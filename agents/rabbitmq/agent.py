@@ -1,4 +1,7 @@
-"""Declaration and OCF actions of the RabbitMQ agent. Imports are deferred to keep the depth-0 monitor cheap."""
+"""Declaration and OCF actions of the RabbitMQ agent."""
+
+# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
 
 from __future__ import annotations
 
@@ -90,7 +93,7 @@ class RabbitMQ(Clustered):
         if self._broker is None:
             from quorate.agents.rabbitmq.server.broker import Broker
 
-            self._broker = Broker(self.context, self.params, self.state, self.node, lambda: self.deadline)
+            self._broker = Broker(self.context, self.params, self.state, node=self.node, deadline=lambda: self.deadline)
         return self._broker
 
     def validate(self) -> None:
@@ -198,7 +201,13 @@ class RabbitMQ(Clustered):
         self.state.clear_election_markers()
         self.state.last_database.remove()
 
+    def readiness_module(self) -> str:
+        return "quorate.agents.rabbitmq.checks.amqp_check"
+
     def check_readiness(self, deadline: Deadline) -> None:
+        from quorate.lib.ocf.readiness import require_module
+
+        require_module(self.readiness_module())
         from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
 
         self._readiness = self._readiness or ReadinessCheck(self.broker, self.may_change, self.gauges)
@@ -431,14 +440,22 @@ class RabbitMQ(Clustered):
     def deep_check(self) -> None:
         from quorate.agents.rabbitmq.checks.deep_monitor import TIME_SHARE, DeepMonitor
         from quorate.agents.rabbitmq.client_wait import record_connections
+        from quorate.lib.ocf.readiness import preload
 
+        preload(self.readiness_module())
         record_connections(self.broker)
         # The broker serves, even if these checks end as degraded.
         self.state.clear_election_markers()
         self.deadline = self.deadline.share(TIME_SHARE)
         self.broker.try_synchronise_membership()
-        checks = self.explain_timeout, self.check_readiness, self.may_change, self.skipped_changes
+        monitor = DeepMonitor(
+            self.broker,
+            explain_timeout=self.processes.explain_timeout,
+            check_readiness=self.check_readiness,
+            may_change=self.may_change,
+            skipped_changes=self.skipped_changes,
+        )
         try:
-            DeepMonitor(self.broker, *checks).run()
+            monitor.run()
         finally:
             self.end_readiness_checks()

@@ -56,7 +56,7 @@ def defer_start(broker: Broker) -> None:
     if not broker.state.client_wait.exists():
         return
     # The deep monitor imports this module too, and needs no XML.
-    from quorate.lib.ocf.backoff import StartDeferred, remove_delay
+    from quorate.lib.ocf.backoff import StartDeferred, remove_delay  # noqa: PLC0415
 
     try:
         reason = _continue_wait(broker)
@@ -66,10 +66,9 @@ def defer_start(broker: Broker) -> None:
     if reason:
         raise StartDeferred(reason, RECHECK_INTERVAL)
     broker.state.client_wait.remove()
-    if broker.context.node_id:
-        # If this node's clock is ahead, the last delay could otherwise begin during the boot.
-        with suppress(OcfError, OSError):
-            remove_delay(broker.context)
+    # If this node's clock is ahead, the last delay could otherwise begin during the boot.
+    with suppress(OSError):
+        remove_delay(broker.context)
 
 
 def _continue_wait(broker: Broker) -> str:

@@ -10,6 +10,7 @@ tables by timing or by node name. The tables of a broker that stopped earlier br
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
@@ -43,15 +44,13 @@ class StartAction(StrEnum):
     UNPAUSE = "unpause"
 
 
+@dataclass(frozen=True)
 class Decision:
     """An action, the reason to log for it, and the peers that it applies to."""
 
-    __slots__ = ("action", "peers", "reason")
-
-    def __init__(self, action: StartAction, reason: str, peers: tuple[str, ...] = ()) -> None:
-        self.action = action
-        self.reason = reason
-        self.peers = peers
+    action: StartAction
+    reason: str
+    peers: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
         return f"{self.action}: {self.reason}"

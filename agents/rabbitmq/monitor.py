@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from quorate.agents.common.state import StateStore
     from quorate.agents.rabbitmq.server.broker import Broker
 
-DRAINING, STOPPED = "draining", "stopped"
+DRAINING = "draining"
+STOPPED = "stopped"
 REASONS = {
     DRAINING: "Broker is drained for maintenance. To end that, run: rabbitmq-upgrade revive",
     STOPPED: "Broker application is stopped, as by rabbitmqctl stop_app. To start it, run: rabbitmqctl start_app",
@@ -64,7 +65,8 @@ def judge_failure(broker: Broker, store: StateStore, error: OcfError) -> OcfErro
         return booting
     if not broker.is_paused():
         return error
-    timeout, paused_for = broker.params.seconds("pause_timeout"), store.track_disconnection()
+    timeout = broker.params.seconds("pause_timeout")
+    paused_for = store.track_disconnection()
     state = _ask_why_closed(broker) or _recorded_state(broker)
     try:
         broker.state.closed.write(state)
@@ -96,7 +98,7 @@ def explain_refusal(broker: Broker, error: HealthCheckError, *, ask: bool) -> He
 
 
 def _ask_why_closed(broker: Broker) -> str:
-    """Return DRAINING, STOPPED or another word, or "" if the broker does not answer. STOPPED needs ``inject_code``."""
+    """Return DRAINING, STOPPED or another state, or "" if the broker does not answer. STOPPED needs ``inject_code``."""
     try:
         control = broker.control(broker.deadline().share(QUERY_SHARE))
         if broker.params.flag("inject_code"):

@@ -28,7 +28,8 @@ _CLEAR_MASTER_NODES = "yes = mnesia:system_info(is_running), ok = mnesia:set_mas
 def forget_absent(broker: Broker, absent: tuple[str, ...]) -> None:
     """Remove the *absent* nodes from the stopped broker's database, so that it boots without them."""
     control = broker.control()
-    membership, members = broker.membership(), broker.data_directory().members()
+    membership = broker.membership()
+    members = broker.data_directory().members()
     for node in absent:
         if broker.name_of(node) not in members and node not in membership.absent_from(members):
             raise OcfError(
@@ -85,7 +86,8 @@ def is_member_according_to(broker: Broker, peer: str) -> bool | None:
 
 def queues_only_here(broker: Broker, peer: str) -> list[str]:
     """Return the names of the queues that the running *peer* knows, and that only the stopped local broker has."""
-    control, via_peer = broker.control(), ("--node", broker.name_of(peer))
+    control = broker.control()
+    via_peer = ("--node", broker.name_of(peer))
     return [
         str(row.get("name"))
         for vhost in control.rows("list_vhosts", "name", *via_peer)
@@ -109,11 +111,13 @@ def require_nothing_to_lose(broker: Broker, peer: str) -> None:
 def prepare_join_as_new(broker: Broker, peer: str) -> None:
     """Have the running *peer* drop this node's old replicas and membership, then move the data directory aside."""
     empty = not broker.data_directory().has_database() or broker.state.joining.exists()
-    me, control = broker.name(), broker.control()
+    me = broker.name()
+    control = broker.control()
     via_peer = ("--node", broker.name_of(peer))
     # A quorum queue member that returns without its Raft log could vote for a leader that lacks messages.
     for row in _shrink(broker, peer):
-        queue, error = row.get("name"), str(row.get("result"))
+        queue = row.get("name")
+        error = str(row.get("result"))
         if is_probe_queue(queue):
             continue
         if not (empty and "last node" in error):

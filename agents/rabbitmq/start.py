@@ -171,7 +171,8 @@ class Coordinator:
 
     def decide(self, states: States, own_state: str | None = None) -> Decision:
         """Apply the election rule that fits the situation. *own_state* defaults to the published state."""
-        me, peers = self._me, self._peers
+        me = self._me
+        peers = self._peers
         states = {**states, me: own_state or self.published}
         statuses = statuses_of(states)
         if self.removed and any(statuses.get(node) != FRESH for node in peers):
@@ -197,7 +198,10 @@ class Coordinator:
         """
         self.publish(FORM)
         deadline = self._broker.deadline().within(PEER_START_TIMEOUT)
-        while (states := self.poll()).get(self._me) != FORM:
+        while True:
+            states = self.poll()
+            if states.get(self._me) == FORM:
+                break
             if deadline.passed():
                 raise OcfError(ERR_GENERIC, "Timed out waiting for attrd to confirm this node as bootstrap node")
             self._host.clock.sleep(POLL_INTERVAL / 5)
@@ -283,7 +287,8 @@ class Coordinator:
 
         This precedes the election, in which a standalone broker would appear to have stopped last.
         """
-        clock, marker = self._host.clock, self._state.conflicts
+        clock = self._host.clock
+        marker = self._state.conflicts
         self.publish(STANDALONE)
         # A peer clears its state when its start fails. That must not let this node win on its next attempt.
         conflicts = frozenset(marker.read().split() if marker.exists() else ())
@@ -413,8 +418,10 @@ class Start:
 
     def run(self) -> StartAction:
         """Start the broker, and return the action that succeeded. Raises OcfError."""
-        coordinator, clock = self._coordinator, self._clock
-        if self._data.protect_feature_flags(self._state.feature_flags):
+        coordinator = self._coordinator
+        clock = self._clock
+        was_restored = self._data.protect_feature_flags(self._state.feature_flags)
+        if was_restored:
             self._log.warning(f"start: {self._data.feature_flags_path} was empty after the last boot; restored it")
         coordinator.enter_election()
         last_logged = ""
@@ -437,7 +444,10 @@ class Start:
             if repr(decision) != last_logged:
                 self._log.info(f"start: {decision}")
                 last_logged = repr(decision)
-            if not waiting and self._carry_out(decision):
+            has_started = False
+            if not waiting:
+                has_started = self._carry_out(decision)
+            if has_started:
                 if not self.still_booting:
                     self._data.sync_feature_flags(self._state.feature_flags)
                 return decision.action
@@ -447,9 +457,11 @@ class Start:
 
     def _carry_out(self, decision: Decision) -> bool:
         """Boot the broker as decided. Return False if the election has to be repeated."""
-        broker, action = self._broker, decision.action
+        broker = self._broker
+        action = decision.action
         self._require_links()
-        if not self._confirm(decision):
+        is_confirmed = self._confirm(decision)
+        if not is_confirmed:
             return False
         if action is StartAction.JOIN_AS_NEW:
             removal.prepare_join_as_new(broker, decision.peers[0])
@@ -503,7 +515,8 @@ class Start:
         """Check the decision with the peers before changing any data. Return whether it still holds."""
         if decision.action in EXCLUSIVE:
             return self._coordinator.claim_bootstrap(decision.action)
-        broker, coordinator = self._broker, self._coordinator
+        broker = self._broker
+        coordinator = self._coordinator
         joins_empty = decision.action is StartAction.JOIN and not self._data.has_data()
         if joins_empty and removal.is_member_according_to(broker, decision.peers[0]):
             removal.require_nothing_to_lose(broker, decision.peers[0])
@@ -533,16 +546,21 @@ class Start:
 
     def _boot(self, decision: Decision) -> bool:
         """Spawn the broker and follow its boot. Return False if it has to be terminated and booted again."""
-        action, coordinator = decision.action, self._coordinator
+        action = decision.action
+        coordinator = self._coordinator
         if self._collided:
             self._stagger_boot()
         alone = action is StartAction.FORCE_BOOT and coordinator.stopped_earlier.issuperset(self._others)
         known_members = self._data.members()
         self._startup.spawn(self._broker.command(decision.peers if action in JOINS else (), alone=alone))
         try:
-            if action in (*USES_OWN_TABLES, *USES_PEER_TABLES) and not self._wait_for_tables(action):
-                return False
-            self.still_booting = action is StartAction.REJOIN and self._outlasts_transfer_wait()
+            if action in (*USES_OWN_TABLES, *USES_PEER_TABLES):
+                may_continue = self._wait_for_tables(action)
+                if not may_continue:
+                    return False
+            self.still_booting = False
+            if action is StartAction.REJOIN:
+                self.still_booting = self._outlasts_transfer_wait()
             if not self.still_booting:
                 self._startup.wait_until_ready(self._deadline)
                 # Clear Mnesia's master nodes now, because the broker can resume from a pause without another start.
@@ -552,7 +570,8 @@ class Start:
         except OcfError as error:
             if action not in USES_PEER_TABLES:
                 raise
-            if not self._record_first_collision(self._boot_log()):
+            may_retry = self._record_first_collision(self._boot_log())
+            if not may_retry:
                 if not coordinator.was_forgotten():
                     raise self._explain(error) from None
                 coordinator.mark_removed("this broker is no longer a cluster member")
@@ -596,7 +615,9 @@ class Start:
         except ControlError:
             # An unanswered question is no reason to stop a broker that serves.
             return
-        if down := down or ("Virtual host" if stores.down_vhosts(broker) else ""):
+        if not down and stores.down_vhosts(broker):
+            down = "Virtual host"
+        if down:
             raise broker.needs_rebuild(f"{down} down: {self._startup.logged_error()}", certain=False)
 
     def _explain(self, error: OcfError) -> OcfError:
@@ -612,12 +633,13 @@ class Start:
 
         Raises OcfError if the broker exits, or is blocked by a peer that Pacemaker has to stop or start first.
         """
-        coordinator, clock = self._coordinator, self._clock
+        coordinator = self._coordinator
+        clock = self._clock
         spawned_at = last_progress_at = clock.monotonic()
         resolver = boot.InDoubtResolver(self._me, coordinator.stopped_earlier, clock)
         khepri = self._data.uses_khepri()
         has_master_nodes = self._data.names_master_nodes()
-        gave_way = action is StartAction.UNPAUSE and self._begin_turn()
+        gave_way = self._begin_turn(action)
         while not self._deadline.passed() and self._startup.problem():
             log = self._boot_log()
             if boot.has_tables(log):
@@ -625,17 +647,18 @@ class Start:
                     # Lets the peers that stopped earlier boot now.
                     coordinator.publish(DATA)
                 break
-            if action in USES_PEER_TABLES and self._record_first_collision(log):
-                return False
+            if action in USES_PEER_TABLES:
+                may_retry = self._record_first_collision(log)
+                if may_retry:
+                    return False
             states = coordinator.poll()
             action = self._review_unpause(action, states, clock.monotonic() - spawned_at, gave_way=gave_way)
-            if coordinator.removed or (action is StartAction.REJOIN and not self._reconfirm_rejoin(states, log)):
+            may_continue = self._reconfirm(action, states, log)
+            if not may_continue:
                 return False
-            if action in USES_OWN_TABLES and (request := resolver.poll(log, states)) != coordinator.published:
-                self._log.warning(f"start: boot stalled; asking peers to resolve in-doubt transactions ({request})")
-                coordinator.publish(request)
-            if hung := self._hung_peers.poll(states, coordinator.failed_peers):
-                raise OcfError(ERR_GENERIC, f"Start aborted: Mnesia table sync is blocked by unresponsive peer {hung}")
+            if action in USES_OWN_TABLES:
+                self._publish_boot_request(resolver.poll(log, states))
+            self._require_no_hung_peer(states)
             self._check_cookie_if_slow(states, clock.monotonic() - spawned_at)
             missing: tuple[str, ...] = ()
             waiting = boot.is_waiting_for_peers(log, khepri=khepri)
@@ -654,8 +677,20 @@ class Start:
             clock.sleep(POLL_INTERVAL)
         return True
 
-    def _begin_turn(self) -> bool:
+    def _publish_boot_request(self, request: str) -> None:
+        if request != self._coordinator.published:
+            self._log.warning(f"start: boot stalled; asking peers to resolve in-doubt transactions ({request})")
+            self._coordinator.publish(request)
+
+    def _require_no_hung_peer(self, states: States) -> None:
+        hung = self._hung_peers.poll(states, self._coordinator.failed_peers)
+        if hung:
+            raise OcfError(ERR_GENERIC, f"Start aborted: Mnesia table sync is blocked by unresponsive peer {hung}")
+
+    def _begin_turn(self, action: StartAction) -> bool:
         """Return whether this node gave way in its previous turn to unpause a broker, and forget that."""
+        if action is not StartAction.UNPAUSE:
+            return False
         gave_way = self._state.gave_way.exists()
         self._state.gave_way.remove()
         return gave_way
@@ -695,8 +730,12 @@ class Start:
             if error.cookie_refused:
                 raise
 
-    def _reconfirm_rejoin(self, states: States, log: list[str]) -> bool:
+    def _reconfirm(self, action: StartAction, states: States, log: list[str]) -> bool:
         """Repeat the election for a broker that is waiting for tables. Return whether it may keep booting."""
+        if self._coordinator.removed:
+            return False
+        if action is not StartAction.REJOIN:
+            return True
         if PAUSED in states.values() and RUN not in states.values():
             # The last running broker has paused. Become a candidate again, as only one node may unpause it.
             self._coordinator.publish(self._coordinator.next_state(states))
@@ -731,7 +770,8 @@ class Start:
 
         Raises OcfError and moves nothing if that data could be a member's, or the only copy.
         """
-        host, port = self._broker.host, self._broker.params.number("port")
+        host = self._broker.host
+        port = self._broker.params.number("port")
         reachable = (accepts(host, (self._others[node], port), CONNECT_TIMEOUT) for node in peers)
         if had_data or not any(reachable) or not host.attributes.quorate():
             raise OcfError(ERR_GENERIC, f"Broker started but did not join {', '.join(peers)}: check the RabbitMQ log")

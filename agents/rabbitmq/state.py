@@ -234,7 +234,8 @@ class Candidate:
     def encode(self) -> str:
         if not (self.last_write or self.given_up or self.stopped_earlier):
             return DATA
-        given_up, stopped_earlier = ",".join(sorted(self.given_up)), ",".join(sorted(self.stopped_earlier))
+        given_up = ",".join(sorted(self.given_up))
+        stopped_earlier = ",".join(sorted(self.stopped_earlier))
         return f"{DATA}:{self.last_write:.3f}:{given_up}:{stopped_earlier}"
 
     @classmethod

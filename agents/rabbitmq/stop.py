@@ -77,7 +77,8 @@ def _wait(broker: Broker, timeout: float) -> None:
 
 def _reason_to_wait(broker: Broker, control: Control) -> str:
     """Describe the queues that depend on this broker. Return an empty string if waiting would not help any."""
-    params, others = broker.params, broker.other_peers()
+    params = broker.params
+    others = broker.other_peers()
     # Peers that are also stopping have already cleared their state.
     statuses = statuses_of(broker.state.published_states())
 

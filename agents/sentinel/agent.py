@@ -156,7 +156,8 @@ class Sentinel(Daemon):
     def command(self) -> Command:
         params = self.params
         argv = [params.text("binary"), "daemon", "--instance", self.context.instance]
-        peers, ports = parse_peers(params.text("peers")), parse_ports(params.text("isolated_ports"))
+        peers = parse_peers(params.text("peers"))
+        ports = parse_ports(params.text("isolated_ports"))
         for node, address in peers.items():
             argv += ["--peer", f"{node}={address}"]
         if peers:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Hashable
 from contextlib import suppress
+from dataclasses import dataclass
 from queue import Full, Queue
 
 from quorate.lib.ocf.log import Log
@@ -12,12 +13,19 @@ from quorate.lib.ocf.log import Log
 MAX_WAITING_MESSAGES = 1000
 
 
+@dataclass(frozen=True)
+class _LogEntry:
+    level: int
+    label: str
+    message: str
+
+
 class BackgroundLog(Log):
     """A log that a thread writes. While syslog or the file blocks, messages beyond MAX_WAITING_MESSAGES are dropped."""
 
     def __init__(self, name: str, environ: dict[str, str]) -> None:
         super().__init__(name, environ)
-        self._queue: Queue[tuple[int, str, str] | None] = Queue(MAX_WAITING_MESSAGES)
+        self._queue: Queue[_LogEntry | None] = Queue(MAX_WAITING_MESSAGES)
         self._thread = threading.Thread(target=self._run, name="log", daemon=True)
         self._thread.start()
 
@@ -29,11 +37,11 @@ class BackgroundLog(Log):
 
     def _write(self, level: int, label: str, message: str) -> None:
         with suppress(Full):
-            self._queue.put_nowait((level, label, message))
+            self._queue.put_nowait(_LogEntry(level, label, message))
 
     def _run(self) -> None:
-        while entry := self._queue.get():
-            super()._write(*entry)
+        for entry in iter(self._queue.get, None):
+            super()._write(entry.level, entry.label, entry.message)
 
 
 class Tasks:

@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from quorate.agents.common.clustered import Clustered
+from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.registry import SERVICE_CLASSES
 from quorate.agents.sentinel.act import aliases
 from quorate.agents.sentinel.act.address_claims import AddressClaims
@@ -418,9 +419,9 @@ class Coordinator:
 
     def _start_observations(self, network: _Network, situation: Situation) -> None:
         addresses = {node: address for node, address in network.exchange.addresses.items() if node not in self._absent}
-        proxies = [instance.agent for instance in self._instances.values() if instance.agent.steers_traffic]
+        proxies = [instance.agent for instance in self._instances.values() if isinstance(instance.agent, Haproxy)]
         self._probes.test_connections(situation, addresses, proxies)
-        # Without a majority of witnesses, an investigation could name nobody, and would only add to the load.
+        # Without a majority of witnesses, an investigation could name no node, and would only add to the load.
         has_witnesses = 2 * len(addresses) > len(situation.nodes)
         if has_witnesses and evidence.needs_investigation(situation):
             if not self.is_investigating():
@@ -522,13 +523,13 @@ class Coordinator:
         added = withdrawn - self._withdrawn
         self._withdrawn = frozenset(withdrawn)
         for instance in self._instances.values():
-            if instance.agent.steers_traffic:
+            if isinstance(instance.agent, Haproxy):
                 instance.wake.set()
             if any(service == instance.agent.name and node not in self._lost for service, node in added):
                 aliases.monitor_now(self._cluster, self.configuration.settings.aliases, instance.port)
 
     def _steer(self, instance: CheckedInstance) -> None:
-        if not instance.agent.steers_traffic or self.unmanaged_reason(instance.name):
+        if not isinstance(instance.agent, Haproxy) or self.unmanaged_reason(instance.name):
             return
         with self._lock:
             writers = [report.writer for report in self._peers_of(instance.name).values()]

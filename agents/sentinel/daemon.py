@@ -1,4 +1,4 @@
-"""The sentinel's event loop and the ``quorate-sentinel`` command.
+"""The sentinel's event loop.
 
 Health checks and failure reports run in worker threads, which post their results to the main thread. Only the main
 thread changes the state machine.
@@ -11,44 +11,39 @@ import json
 import os
 import select
 import signal
-import sys
 import threading
 import traceback
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from quorate.agents.sentinel import server, status
-from quorate.agents.sentinel.act import reporter
 from quorate.agents.sentinel.act.health_lease import HealthLeases
-from quorate.agents.sentinel.act.reporter import Outcome, Reporter
-from quorate.agents.sentinel.background import BackgroundLog
+from quorate.agents.sentinel.act.reporter import Outcome, OutcomeKind, Reporter
 from quorate.agents.sentinel.coordinator import Coordinator
-from quorate.agents.sentinel.decide.state_machine import ALIVE, Incident, Key, StateMachine
+from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey, State, StateMachine
 from quorate.agents.sentinel.observe.alias_leases import AliasChecks
 from quorate.agents.sentinel.observe.certificates import Certificates
 from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
 from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
 from quorate.agents.sentinel.observe.pid_watch import POLL_INTERVAL, PidWatcher
 from quorate.agents.sentinel.observe.pidfiles import main_process
-from quorate.agents.sentinel.options import Options, parse_options
+from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.server import Server, SocketInUseError
 from quorate.agents.sentinel.status import ReportEntry
-from quorate.lib.ocf import sentinel_client, watch_records
+from quorate.lib.ocf import watch_records
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.watch_records import InvalidRecordError, WatchRecord, is_valid_name
+from quorate.lib.system import libraries
 from quorate.lib.system.attributes import ENVIRONMENT
-from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import PidRecord, read_recorded_process
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
-
-NAME = "quorate-sentinel"
-USAGE = f"usage: {NAME} {{daemon [OPTION]... | status [--json] | clear-history}}\n"
 
 # Seconds between ticks of the event loop, normally and while the sentinels investigate.
 TICK_INTERVAL = 1.0
@@ -112,7 +107,7 @@ class Sentinel:
             host.clock,
             log,
             is_current=self._is_current,
-            needs_delay=lambda incident: self._uses_pid_file(incident.key[0]),
+            needs_delay=lambda incident: self._uses_pid_file(incident.key.instance),
             on_outcome=self._post,
         )
         self._leases = HealthLeases(host, run_dir)
@@ -135,15 +130,30 @@ class Sentinel:
         self._make_directories()
         self._open_control_socket()
         if self._metrics_port:
-            try:
-                listener = server.listen_tcp(self._metrics_address, self._metrics_port)
-            except OSError as error:
-                # Failure detection does not depend on metrics, so keep running.
-                self._log.error(f"Metrics disabled: cannot listen on port {self._metrics_port}: {error.strerror}")
-            else:
-                self._metrics = Server(
-                    self._poll, listener, server.has_http_headers, lambda r: server.http(r, self._metrics_page)
-                )
+            self._open_metrics_port()
+
+    def _open_metrics_port(self) -> None:
+        """Serve the metrics. An error is only logged, because the detection of failures does not depend on them."""
+        try:
+            # Neither a sentinel without metrics nor the build of the manual pages needs prometheus_client.
+            from quorate.agents.sentinel.metrics import Metrics  # noqa: PLC0415
+
+            listener = server.listen_tcp(self._metrics_address, self._metrics_port)
+        except ImportError as error:
+            self._log.error(f"Metrics disabled: {libraries.explain(error) or error}")
+            return
+        except OSError as error:
+            self._log.error(f"Metrics disabled: cannot listen on port {self._metrics_port}: {error.strerror}")
+            return
+
+        def page() -> str:
+            return Metrics(
+                status=self._document(),
+                report_counts=self._machine.counts,
+                expiry_times=self._certificates.expiry_times(self._watched.values()),
+            ).render()
+
+        self._metrics = Server(self._poll, listener, server.has_http_headers, partial(server.http, page=page))
 
     def request_stop(self, *_: object) -> None:
         """Make :meth:`serve` return. Safe to use as a signal handler."""
@@ -240,7 +250,8 @@ class Sentinel:
                 self._on_exit(key, now)
         self._drain_inbox()
         self._machine.tick(now)
-        if (fd := self._coordinator.connect()) is not None:
+        fd = self._coordinator.connect()
+        if fd is not None:
             self._readiness_fd = fd
             self._poll.register(fd, select.POLLIN)
         self._coordinator.tick()
@@ -266,7 +277,7 @@ class Sentinel:
                 continue
             process = main_process(self._host, path)
             if process is not None:
-                self._watch(WatchRecord(instance, "", process.pid, process.start, {}), now)
+                self._watch(WatchRecord(instance, agent="", pid=process.pid, start=process.start, parameters={}), now)
         if self._instance and self._worker_problem(now) is None and self._socket_id == _identity(self._socket):
             self._leases.renew(self._instance)
 
@@ -282,10 +293,10 @@ class Sentinel:
             return "the health check thread is dead or hung"
         return None if self._reporter.is_alive() else "the failure reporting thread has exited"
 
-    def _on_exit(self, key: Key, now: float) -> None:
+    def _on_exit(self, key: ProcessKey, now: float) -> None:
         self._machine.on_exit(key, now)
-        self._leases.revoke(key[0])
-        self._scheduler.remove(key[0])
+        self._leases.revoke(key.instance)
+        self._scheduler.remove(key.instance)
 
     # --- messages from worker threads
 
@@ -297,7 +308,7 @@ class Sentinel:
     def _post_check(self, result: CheckResult | None) -> None:
         """Queue a check result from a worker thread. Wake the event loop unless a healthy instance stayed healthy."""
         self._inbox.append(result)
-        tracked = self._machine.instances.get(result.key[0]) if result is not None else None
+        tracked = self._machine.instances.get(result.key.instance) if result is not None else None
         if (
             result is None
             or result.detail
@@ -324,8 +335,8 @@ class Sentinel:
             elif isinstance(item, Outcome):
                 self._on_outcome(item, now)
             elif item.gone:
-                known = self._watched.get(item.key[0])
-                if known is not None and known.key == item.key:
+                known = self._watched.get(item.key.instance)
+                if known is not None and ProcessKey.of(known) == item.key:
                     self._pid_watcher.drop(item.key)
                     self._on_exit(item.key, now)
             else:
@@ -335,30 +346,32 @@ class Sentinel:
                 self._update_lease(item, now)
 
     def _update_lease(self, result: CheckResult, now: float) -> None:
-        instance, tracked = result.key[0], self._machine.instances.get(result.key[0])
+        instance = result.key.instance
+        tracked = self._machine.instances.get(result.key.instance)
         if tracked is None or tracked.key != result.key:
             return
-        if result.healthy and self._machine.state(instance, now) == ALIVE:
+        if result.healthy and self._machine.state(instance, now) == State.ALIVE:
             self._leases.renew(instance)
         else:
             self._leases.revoke(instance)
 
     def _on_outcome(self, outcome: Outcome, now: float) -> None:
-        incident, instance = outcome.incident, outcome.incident.key[0]
+        incident = outcome.incident
+        instance = outcome.incident.key.instance
         entry = next((other for other in self._entries if other.incident is incident), None)
         summary = outcome.kind if not outcome.reason else f"{outcome.kind}: {outcome.reason}"
         repeated = entry is not None and entry.outcome == summary
         if entry is not None:
             entry.outcome = summary
-        if outcome.kind == reporter.REPORTED:
+        if outcome.kind == OutcomeKind.REPORTED:
             self._machine.on_reported(incident, now)
             known = self._watched.get(instance)
-            if known is not None and known.key == incident.key:
+            if known is not None and ProcessKey.of(known) == incident.key:
                 self._scheduler.remove(instance)
             self._log.warning(f"{instance}: {incident.reason}; reported to Pacemaker after {now - incident.at:.3f} s")
-        elif outcome.kind == reporter.CANCELLED:
+        elif outcome.kind == OutcomeKind.CANCELLED:
             self._machine.on_cancelled(incident)
-        elif outcome.kind == reporter.FAILED:
+        elif outcome.kind == OutcomeKind.FAILED:
             self._machine.on_report_failed(incident, now)
             if not repeated:
                 self._log.error(f"{instance}: {incident.reason}, but reporting to Pacemaker failed: {outcome.reason}")
@@ -383,17 +396,18 @@ class Sentinel:
 
         For a process exit, also confirm that the process is really gone.
         """
-        instance, pid, start = incident.key
-        if incident.exited and read_recorded_process(self._host, PidRecord(pid, start)) is not None:
+        instance = incident.key.instance
+        failed = PidRecord(incident.key.pid, incident.key.start)
+        if incident.exited and read_recorded_process(self._host, failed) is not None:
             return False
         if self._uses_pid_file(instance):
             process = main_process(self._host, self._pid_files[instance])
-            return process is None or (instance, process.pid, process.start) == incident.key
+            return process is None or ProcessKey(instance, process.pid, process.start) == incident.key
         try:
             record = watch_records.read(self._record_dir, instance)
         except InvalidRecordError:
             return False
-        return record is not None and record.key == incident.key
+        return record is not None and ProcessKey.of(record) == incident.key
 
     def _uses_pid_file(self, instance: str) -> bool:
         """Return whether *instance* is watched only through a pid file, without a Quorate agent."""
@@ -407,21 +421,28 @@ class Sentinel:
         if known is not None and known.fields == record.fields:
             return
         self._watched[record.instance] = record
-        if self._machine.watch(record.key, now):
+        key = ProcessKey.of(record)
+        is_new = self._machine.watch(key, now)
+        if is_new:
             if known is not None:
-                self._pid_watcher.drop(known.key)
+                self._pid_watcher.drop(ProcessKey.of(known))
             self._scheduler.remove(record.instance)
-            if not self._pid_watcher.add(record.key):
-                self._machine.on_exit(record.key, now)
+            is_alive = self._pid_watcher.add(key)
+            if not is_alive:
+                self._machine.on_exit(key, now)
         tracked = self._machine.instances[record.instance]
         if record.agent and not tracked.dead and not tracked.reported:
-            self._scheduler.add(HealthChecker(self._host, self._log, self._load, record, self._coordinator.is_ready))
+            self._scheduler.add(
+                HealthChecker(
+                    self._host, self._log, load=self._load, watched=record, is_ready=self._coordinator.is_ready
+                )
+            )
             self._coordinator.watch(record)
 
     def _forget(self, instance: str) -> None:
         known = self._watched.pop(instance, None)
         if known is not None:
-            self._pid_watcher.drop(known.key)
+            self._pid_watcher.drop(ProcessKey.of(known))
             self._scheduler.remove(instance)
         self._machine.forget(instance)
         self._coordinator.forget(instance)
@@ -447,18 +468,17 @@ class Sentinel:
         try:
             records, rejected = watch_records.read_all(self._record_dir)
         except InvalidRecordError as error:
-            records, rejected = {}, {self._record_dir: error.reason}
+            records = {}
+            rejected = {self._record_dir: error.reason}
         except OSError as error:
-            records, rejected = {}, {self._record_dir: f"cannot be read: {error.strerror}"}
+            records = {}
+            rejected = {self._record_dir: f"cannot be read: {error.strerror}"}
         for name, reason in rejected.items():
             self._log_rejected(name, reason)
         self._rejected = rejected
-        for instance in [
-            watched_name
-            for watched_name in self._watched
-            if watched_name not in records and not self._uses_pid_file(watched_name)
-        ]:
-            self._forget(instance)
+        for instance in list(self._watched):
+            if instance not in records and not self._uses_pid_file(instance):
+                self._forget(instance)
         for record in records.values():
             self._watch(record, now)
 
@@ -490,7 +510,8 @@ class Sentinel:
             self._log.warning(f"{self._socket} was deleted and has been recreated")
         except SocketInUseError:
             self._log.error(f"Exiting: another sentinel is listening on {self._socket}")
-            self._stopping = self._failed = True
+            self._stopping = True
+            self._failed = True
         except OSError as error:
             self._log_once(f"{self._socket} was deleted and cannot be recreated: {error.strerror}")
 
@@ -568,10 +589,6 @@ class Sentinel:
         )
         return document | {"majority": self._coordinator.majority_document()}
 
-    def _metrics_page(self) -> str:
-        certificates = self._certificates.expiry_times(self._watched.values())
-        return status.metrics(self._document(), self._machine.counts, certificates)
-
 
 def _identity(path: str) -> tuple[int, int]:
     try:
@@ -587,73 +604,3 @@ def _identity_and_time(path: str) -> tuple[int, int, int]:
     except OSError:
         return (0, 0, 0)
     return info.st_dev, info.st_ino, info.st_mtime_ns
-
-
-# --- command line
-
-
-def main(
-    argv: list[str],
-    load: Callable[[str], type[Agent]],
-    version: str,
-    *,
-    run_dir: str = RUN_DIR,
-    path: str = ENVIRONMENT["PATH"],
-) -> int:
-    """Run ``quorate-sentinel`` with the arguments *argv* and return its exit status. See :class:`Sentinel`."""
-    if argv[:1] == ["status"] and argv[1:] in ([], ["--json"]):
-        return show_status(run_dir + watch_records.SOCKET.removeprefix(RUN_DIR), as_json=argv[1:] == ["--json"])
-    if argv == ["clear-history"]:
-        if sentinel_client.ask(RealHost(), "clear-history", run_dir) == "ok":
-            return 0
-        sys.stderr.write(f"{NAME}: the local sentinel has not confirmed the request\n")
-        return 1
-    if argv[:1] != ["daemon"]:
-        sys.stderr.write(USAGE)
-        return 2
-    options = parse_options(argv[1:], run_dir=run_dir)
-    log = BackgroundLog(NAME, dict(os.environ))
-    sentinel = Sentinel(RealHost(), log, load, options=options, path=path)
-    # Install the handlers before the socket exists: a stop may follow immediately.
-    signal.signal(signal.SIGTERM, sentinel.request_stop)
-    signal.signal(signal.SIGINT, sentinel.request_stop)
-    try:
-        sentinel.open()
-    except SocketInUseError as error:
-        sys.stderr.write(f"{NAME}: another sentinel is already listening on {error}\n")
-        return 1
-    except OSError as error:
-        sys.stderr.write(f"{NAME}: cannot start: {error.filename or ''}: {error.strerror}\n")
-        return 1
-    log.info(f"Sentinel {version} started")
-    try:
-        return sentinel.serve()
-    finally:
-        sentinel.close()
-        log.info("Sentinel stopped")
-        log.close()
-
-
-def show_status(socket: str, *, as_json: bool) -> int:
-    """Print the status of the local sentinel and return the exit status."""
-    host = RealHost()
-    data = b""
-    try:
-        connection = host.connect(socket, 5.0)
-        try:
-            connection.settimeout(5.0)
-            connection.sendall(b"status\n")
-            while chunk := connection.recv(65536):
-                data += chunk
-        finally:
-            connection.close()
-        document = json.loads(data)
-    except OSError as error:
-        reason = error.strerror or str(error)
-        sys.stderr.write(f"{NAME}: cannot reach the local sentinel ({socket}: {reason.lower()})\n")
-        return 1
-    except ValueError:
-        sys.stderr.write(f"{NAME}: the local sentinel returned invalid JSON\n")
-        return 1
-    sys.stdout.write(json.dumps(document, indent=2) + "\n" if as_json else status.table(document))
-    return 0

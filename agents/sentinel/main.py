@@ -3,31 +3,123 @@
 from __future__ import annotations
 
 import argparse
+import json
+import os
+import signal
 import sys
+from collections.abc import Callable, Sequence
+from contextlib import closing
 
 from quorate import __version__
-from quorate.agents.registry import load
-from quorate.agents.sentinel import daemon
+from quorate.agents import registry
+from quorate.agents.sentinel import status
+from quorate.agents.sentinel.background import BackgroundLog
+from quorate.agents.sentinel.daemon import Sentinel
+from quorate.agents.sentinel.options import Options, parse_options
+from quorate.agents.sentinel.server import SocketInUseError
+from quorate.lib.ocf import sentinel_client, watch_records
+from quorate.lib.ocf.agent import Agent
+from quorate.lib.ocf.declare import RUN_DIR
+from quorate.lib.system.attributes import ENVIRONMENT
+from quorate.lib.system.host import RealHost
+
+NAME = "quorate-sentinel"
+STATUS_TIMEOUT = 5.0
+"""Seconds for the connection to the daemon, and for each part of its reply."""
 
 
 def argument_parser() -> argparse.ArgumentParser:
-    """Describe the command for ``--help`` and the manual."""
+    """Return the command-line parser, from which the manual page is also generated. The daemon has its own options."""
     parser = argparse.ArgumentParser(
-        prog="quorate-sentinel",
-        usage=daemon.USAGE.removeprefix("usage: "),
+        prog=NAME,
+        usage="%(prog)s {daemon [OPTION]... | status [--json] | clear-history}",
+        allow_abbrev=False,
         description="The sentinel reports failed services to Pacemaker between monitors. Run it as root.",
         epilog="Exit code: 0 success, 1 the daemon cannot be reached or started, 2 wrong usage.",
     )
-    parser.add_argument("status", help="show the resources that the local sentinel watches, and its recent reports")
-    parser.add_argument("clear-history", help="forget the evictions of nodes that are back; run it on every node")
-    parser.add_argument("daemon", help="run in the foreground; the ocf:quorate:sentinel agent sets the options")
+    parser.add_argument(
+        "command",
+        choices=("status", "clear-history", "daemon"),
+        metavar="COMMAND",
+        help="'status' shows the resources that the local sentinel watches, and its recent reports. "
+        "'clear-history' forgets the evictions of nodes that are back; run it on every node. "
+        "'daemon' runs in the foreground; the ocf:quorate:sentinel agent sets its options",
+    )
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     return parser
 
 
 def main() -> int:
     """Run the command on this machine and return its exit code."""
-    if sys.argv[-1] in ("-h", "--help"):
-        argument_parser().print_help()
-        return 0
-    return daemon.main(sys.argv[1:], load, __version__)
+    return run(sys.argv[1:], registry.load)
+
+
+def run(
+    argv: Sequence[str], load: Callable[[str], type[Agent]], *, run_dir: str = RUN_DIR, path: str = ENVIRONMENT["PATH"]
+) -> int:
+    """Run the command with the arguments *argv*, and return its exit code. Raises SystemExit(2) for wrong usage.
+
+    For *load* and *path*, see :class:`Sentinel`.
+    """
+    parser = argument_parser()
+    given, remaining = parser.parse_known_args(argv)
+    if given.json and given.command != "status":
+        parser.error("--json applies only to status")
+    if given.command == "daemon":
+        return _run_daemon(parse_options(remaining, run_dir=run_dir), load, path)
+    if remaining:
+        parser.error(f"unrecognized arguments: {' '.join(remaining)}")
+    if given.command == "status":
+        return _show_status(run_dir + watch_records.SOCKET.removeprefix(RUN_DIR), as_json=given.json)
+    return _clear_history(run_dir)
+
+
+def _clear_history(run_dir: str) -> int:
+    reply = sentinel_client.ask(RealHost(), "clear-history", run_dir)
+    if reply != "ok":
+        sys.stderr.write(f"{NAME}: the local sentinel has not confirmed the request\n")
+        return 1
+    return 0
+
+
+def _run_daemon(options: Options, load: Callable[[str], type[Agent]], path: str) -> int:
+    log = BackgroundLog(NAME, dict(os.environ))
+    sentinel = Sentinel(RealHost(), log, load, options=options, path=path)
+    # Install the handlers before the socket exists: a stop may follow immediately.
+    signal.signal(signal.SIGTERM, sentinel.request_stop)
+    signal.signal(signal.SIGINT, sentinel.request_stop)
+    try:
+        sentinel.open()
+    except SocketInUseError as error:
+        sys.stderr.write(f"{NAME}: another sentinel is already listening on {error}\n")
+        return 1
+    except OSError as error:
+        sys.stderr.write(f"{NAME}: cannot start: {error.filename or ''}: {error.strerror}\n")
+        return 1
+    log.info(f"Sentinel {__version__} started")
+    try:
+        return sentinel.serve()
+    finally:
+        sentinel.close()
+        log.info("Sentinel stopped")
+        log.close()
+
+
+def _show_status(socket: str, *, as_json: bool) -> int:
+    """Print the status of the local sentinel and return the exit status."""
+    host = RealHost()
+    try:
+        with closing(host.connect(socket, STATUS_TIMEOUT)) as connection:
+            connection.settimeout(STATUS_TIMEOUT)
+            connection.sendall(b"status\n")
+            data = b"".join(iter(lambda: connection.recv(65536), b""))
+        document = json.loads(data)
+    except OSError as error:
+        reason = error.strerror or str(error)
+        sys.stderr.write(f"{NAME}: cannot reach the local sentinel ({socket}: {reason.lower()})\n")
+        return 1
+    except ValueError:
+        sys.stderr.write(f"{NAME}: the local sentinel returned invalid JSON\n")
+        return 1
+    sys.stdout.write(json.dumps(document, indent=2) + "\n" if as_json else status.table(document))
+    return 0

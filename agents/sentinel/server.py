@@ -1,4 +1,7 @@
-"""A non-blocking server for the control socket and the metrics endpoint, with one request per connection."""
+"""A non-blocking server for the control socket and the metrics endpoint, with one request per connection.
+
+The HTTP server of prometheus_client is not used, because it starts a thread for every client and has no timeout.
+"""
 
 from __future__ import annotations
 
@@ -204,11 +207,14 @@ def http(request: bytes, page: Callable[[], str]) -> bytes:
     """Return the HTTP response to *request*. The only path served is /metrics, whose body comes from *page*."""
     fields = request.split(b"\n", 1)[0].split()
     if len(fields) < 2 or fields[0] not in (b"GET", b"HEAD"):
-        status, body = "405 Method Not Allowed", b"only GET\n"
+        status = "405 Method Not Allowed"
+        body = b"only GET\n"
     elif fields[1].partition(b"?")[0] != b"/metrics":
-        status, body = "404 Not Found", b"only /metrics\n"
+        status = "404 Not Found"
+        body = b"only /metrics\n"
     else:
-        status, body = "200 OK", page().encode()
+        status = "200 OK"
+        body = page().encode()
     head = (
         f"HTTP/1.0 {status}\r\nContent-Type: text/plain; version=0.0.4; charset=utf-8\r\n"
         f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"

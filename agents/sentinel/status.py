@@ -1,4 +1,4 @@
-"""Render the sentinel's status as JSON data, a text table or Prometheus metrics."""
+"""Render the sentinel's status as JSON data or as a text table."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def document(
             {
                 "instance": instance,
                 "agent": agents.get(instance, ""),
-                "pid": tracked.key[1],
+                "pid": tracked.key.pid,
                 "state": machine.state(instance, now),
                 "failed_checks": tracked.failed_checks,
                 "detail": tracked.detail,
@@ -65,7 +65,7 @@ def document(
         "reports": [
             {
                 "at": round(entry.at, 3),
-                "instance": entry.incident.key[0],
+                "instance": entry.incident.key.instance,
                 "reason": entry.incident.reason,
                 "outcome": entry.outcome,
             }
@@ -89,7 +89,8 @@ def table(status: dict[str, Any]) -> str:
     rows = [("INSTANCE", "AGENT", "PID", "STATE", "FAILED CHECKS", "LAST CHECK", "REPORTS", "DETAIL")]
     for watched in status["watched"]:
         ago = "-" if watched["last_check"] is None else f"{watched['last_check']:.1f} s ago"
-        agent, failed_checks = watched["agent"] or "-", str(watched["failed_checks"])
+        agent = watched["agent"] or "-"
+        failed_checks = str(watched["failed_checks"])
         row = (
             watched["instance"],
             agent,
@@ -102,10 +103,9 @@ def table(status: dict[str, Any]) -> str:
         )
         rows.append(row)
     lines += _aligned(rows) if len(rows) > 1 else ["no resources are being watched"]
-    # A sentinel that has not been restarted since an upgrade sends no readiness.
     verdicts = sorted(
         (name, node, report["state"], "withdrawn" if report["withdrawn"] else "in service", report["reason"])
-        for node, reports in status.get("readiness", {}).items()
+        for node, reports in status["readiness"].items()
         for name, report in reports.items()
     )
     if verdicts:
@@ -135,41 +135,3 @@ def _describe_step(finding: dict[str, Any]) -> str:
 def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:
     widths = [max(map(len, column)) for column in zip(*rows, strict=False)]
     return ["  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=False)).rstrip() for row in rows]
-
-
-def metrics(status: dict[str, Any], counts: dict[str, int], certificates: dict[str, float]) -> str:
-    """Render *status* in Prometheus text format. The peers' readiness is left out, because they export it themselves.
-
-    *counts* has the reports per instance, including unwatched ones, and *certificates* the Unix time at which each file
-    expires.
-    """
-    lines = ["# TYPE quorate_sentinel_watched gauge"]
-    for watched in status["watched"]:
-        watched_labels = f"{_label('instance', watched['instance'])},{_label('state', watched['state'])}"
-        lines.append(f"quorate_sentinel_watched{{{watched_labels}}} 1")
-    lines.append("# TYPE quorate_sentinel_reports_total counter")
-    for instance in sorted({*counts, *(watched["instance"] for watched in status["watched"])}):
-        lines.append(f"quorate_sentinel_reports_total{{{_label('instance', instance)}}} {counts.get(instance, 0)}")
-    lines += ["# TYPE quorate_sentinel_stalls_total counter", f"quorate_sentinel_stalls_total {status['stalls']}"]
-    lines.append("# TYPE quorate_sentinel_last_check_seconds gauge")
-    for watched in status["watched"]:
-        if watched["last_check"] is not None:
-            label = _label("instance", watched["instance"])
-            lines.append(f"quorate_sentinel_last_check_seconds{{{label}}} {watched['last_check']}")
-    gauges: dict[str, list[str]] = {"sentinel_readiness": [], "sentinel_withdrawn": []}
-    for instance, report in sorted(status["readiness"].get(status["node"], {}).items()):
-        label = _label("instance", instance)
-        gauges["sentinel_readiness"].append(f"{{{label},{_label('state', report['state'])}}} 1")
-        for name, value in {"sentinel_withdrawn": int(report["withdrawn"]), **report["gauges"]}.items():
-            gauges.setdefault(name, []).append(f"{{{label}}} {value}")
-    gauges["certificate_expiry_timestamp_seconds"] = [
-        f"{{{_label('path', path)}}} {expiry:.0f}" for path, expiry in sorted(certificates.items())
-    ]
-    for name, samples in gauges.items():
-        lines += [f"# TYPE quorate_{name} gauge", *(f"quorate_{name}{sample}" for sample in samples)]
-    return "\n".join(lines) + "\n"
-
-
-def _label(name: str, value: str) -> str:
-    escaped = value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
-    return f'{name}="{escaped}"'

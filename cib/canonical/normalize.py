@@ -11,17 +11,15 @@ Templates and ``id-ref`` are resolved. The form ignores:
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lxml import etree
 
 from quorate.cib.canonical import text, values
+from quorate.cib.canonical.key import Key, Part, Section
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.nvpairs import Resolver
 from quorate.lib.errors import Problem
-
-Key = tuple[str, ...]
-"""The path of a setting: ``("resource", "galera", "parameter", "peers")``. If conditional, it ends with the rule."""
 
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle")
 
@@ -97,17 +95,17 @@ class _Reader:
             value = values.canonical_value(name, value)
             managed = name in values.PACEMAKER_MANAGED_PROPERTIES
             if not managed and (condition or values.PROPERTY_DEFAULTS.get(name) != value):
-                self.put(("property", name), value, condition)
+                self.put(Key(Section.PROPERTY, name), value, condition)
 
     def _nodes(self, section: etree._Element) -> None:
         for node in section.iterfind("node"):
-            key: Key = ("node", node.get("uname", node.get("id", "")))
+            key = Key(Section.NODE, node.get("uname", node.get("id", "")))
             kind = node.get("type", "member")
             self.settings[key] = "member" if kind == "normal" else kind
             for condition, name, value in self.pairs(node, "instance_attributes"):
-                self.put((*key, "attribute", name), value, condition)
+                self.put(key.child(Part.ATTRIBUTE, name), value, condition)
             for condition, name, value in self.pairs(node, "utilization"):
-                self.put((*key, "utilization", name), value, condition)
+                self.put(key.child(Part.UTILIZATION, name), value, condition)
 
     def _resources(self, section: etree._Element) -> None:
         known = [child for child in text.children(section) if child.tag in _RESOURCES]
@@ -117,48 +115,49 @@ class _Reader:
 
     def _constraints(self, section: etree._Element) -> None:
         for child in text.children(section):
-            key = self._unique_key(("constraint", text.constraint(child, self.resolver.follow)))
+            key = self._unique_key(Key(Section.CONSTRAINT, text.constraint(child, self.resolver.follow)))
             self.settings[key] = ""
             self.constraint_ids[key] = child.get("id", "")
 
     def _resource_defaults(self, section: etree._Element) -> None:
         for condition, name, value in self.pairs(section, "meta_attributes"):
             name = values.LEGACY_META_NAMES.get(name, name)
-            self.put(("resource default", name), values.canonical_value(name, value), condition)
+            self.put(Key(Section.RESOURCE_DEFAULT, name), values.canonical_value(name, value), condition)
 
     def _operation_defaults(self, section: etree._Element) -> None:
         for condition, name, value in self.pairs(section, "meta_attributes"):
-            self.put(("operation default", name), values.canonical_value(name, value), condition)
+            self.put(Key(Section.OPERATION_DEFAULT, name), values.canonical_value(name, value), condition)
 
     def _levels(self, section: etree._Element) -> None:
         for level in section.iterfind("fencing-level"):
-            attribute, value = level.get("target-attribute"), level.get("target-value")
+            attribute = level.get("target-attribute")
+            value = level.get("target-value")
             pattern = level.get("target-pattern")
             target = level.get("target") or (f"/{pattern}/" if pattern else f"{attribute}={value}")
             devices = ",".join(device.strip() for device in level.get("devices", "").split(","))
-            self.settings[self._unique_key(("fencing level", target, level.get("index", "")))] = devices
+            self.settings[self._unique_key(Key(Section.FENCING_LEVEL, target, name=level.get("index", "")))] = devices
 
     def _tags(self, section: etree._Element) -> None:
         for tag in section.iterfind("tag"):
             members = sorted(reference.get("id", "") for reference in tag.iterfind("obj_ref"))
-            self.settings[("tag", tag.get("id", ""))] = " ".join(members)
+            self.settings[Key(Section.TAG, tag.get("id", ""))] = " ".join(members)
 
     def _alerts(self, section: etree._Element) -> None:
         for alert in section.iterfind("alert"):
-            key: Key = ("alert", alert.get("id", ""))
+            key = Key(Section.ALERT, alert.get("id", ""))
             self.settings[key] = alert.get("path", "")
             self._alert_details(alert, key)
             for recipient in alert.iterfind("recipient"):
-                recipient_key = self._unique_key((*key, "recipient", recipient.get("value", "")))
+                recipient_key = self._unique_key(key.child(Part.RECIPIENT, recipient.get("value", "")))
                 self.settings[recipient_key] = ""
                 self._alert_details(recipient, recipient_key)
 
     def _alert_details(self, element: etree._Element, key: Key) -> None:
-        for kind, tag in (("parameter", "instance_attributes"), ("meta", "meta_attributes")):
+        for part, tag in ((Part.PARAMETER, "instance_attributes"), (Part.META, "meta_attributes")):
             for condition, name, value in self.pairs(element, tag):
-                self.put((*key, kind, name), value, condition)
+                self.put(key.child(part, name), value, condition)
         for select in element.iterfind("select"):
-            self.settings[(*key, "select")] = text.generic(select, self.resolver.follow)
+            self.settings[key.child(Part.SELECT)] = text.generic(select, self.resolver.follow)
 
     def _acls(self, section: etree._Element) -> None:
         for child in text.children(section):
@@ -167,31 +166,32 @@ class _Reader:
                 text.generic(entry, self.resolver.follow, include_ids=entry.tag == "role")
                 for entry in text.children(child)
             ]
-            key = self._unique_key(("acl", str(child.tag).removeprefix("acl_"), child.get("name", child.get("id", ""))))
+            key = self._unique_key(
+                Key(Section.ACL, str(child.tag).removeprefix("acl_"), name=child.get("name", child.get("id", "")))
+            )
             self.settings[key] = "; ".join(inner)
 
     def _other(self, section: str, elements: Iterable[etree._Element]) -> None:
         for element in elements:
             if len(element) or element.attrib:
-                self.settings[
-                    self._unique_key(("other", section, text.generic(element, self.resolver.follow, include_ids=True)))
-                ] = ""
+                content = text.generic(element, self.resolver.follow, include_ids=True)
+                self.settings[self._unique_key(Key(Section.OTHER, section, name=content))] = ""
 
     # -- resources ---------------------------------------------------------------------------------------------
 
     def _resource(self, element: etree._Element, inherited: frozenset[str], promotable: bool) -> None:
-        key: Key = ("resource", element.get("id", ""))
+        key = Key(Section.RESOURCE, element.get("id", ""))
         self.settings[key] = _kind(element, self)
         members = [child for child in text.children(element) if child.tag in _RESOURCES]
         if element.tag == "group":
-            self.settings[(*key, "members")] = " ".join(child.get("id", "") for child in members)
+            self.settings[key.child(Part.MEMBERS)] = " ".join(child.get("id", "") for child in members)
         elif members:
-            self.settings[(*key, "of")] = " ".join(child.get("id", "") for child in members)
+            self.settings[key.child(Part.OF)] = " ".join(child.get("id", "") for child in members)
         if element.get("description"):
-            self.settings[(*key, "description")] = element.get("description", "")
+            self.settings[key.child(Part.DESCRIPTION)] = element.get("description", "")
         owners = self.resolver.with_template(element)
         if element.tag == "master":
-            self.settings[(*key, "meta", "promotable")] = "true"
+            self.settings[key.child(Part.META, "promotable")] = "true"
         meta_names = {"promotable"} if element.tag == "master" else set()
         promotable = promotable or element.tag == "master" or _is_promotable_bundle(element)
         for condition, name, value in self.pairs_of(owners, "meta_attributes"):
@@ -200,15 +200,15 @@ class _Reader:
             meta_names.add(name)
             promotable = promotable or (name, value) == ("promotable", "true")
             if condition or name in inherited or values.META_DEFAULTS.get(name) != value:
-                self.put((*key, "meta", name), value, condition)
-        for kind, tag in (("parameter", "instance_attributes"), ("utilization", "utilization")):
+                self.put(key.child(Part.META, name), value, condition)
+        for part, tag in ((Part.PARAMETER, "instance_attributes"), (Part.UTILIZATION, "utilization")):
             for condition, name, value in self.pairs_of(owners, tag):
-                self.put((*key, kind, name), value, condition)
+                self.put(key.child(part, name), value, condition)
         self._operations(key, owners, promotable)
         if element.tag == "bundle":
             details = [child for child in text.children(element) if child.tag not in (*_RESOURCES, "meta_attributes")]
             for child in details:
-                self.settings[self._unique_key((*key, "bundle", text.generic(child, self.resolver.follow)))] = ""
+                self.settings[self._unique_key(key.child(Part.BUNDLE, text.generic(child, self.resolver.follow)))] = ""
         for child in members:
             self._resource(child, inherited | meta_names, promotable)
 
@@ -221,25 +221,25 @@ class _Reader:
                     identity = _operation_key(operation, promotable)
                     if identity not in seen:  # The primitive's operation overrides the template's.
                         identities.append(identity)
-                        self._operation((*key, "operation", identity), operation)
+                        self._operation(key, identity, operation)
             seen.update(identities)
 
-    def _operation(self, key: Key, operation: etree._Element) -> None:
+    def _operation(self, resource: Key, identity: str, operation: etree._Element) -> None:
         # The op element's XML attributes take precedence over its meta attributes.
         meta = {name: value for condition, name, value in self.pairs(operation, "meta_attributes") if not condition}
         options = {**meta, **{str(name): str(value) for name, value in operation.items()}}
         settings: dict[Key, str] = {}
+        key = self._unique_key(resource.child(Part.OPERATION, identity))
         for name, value in options.items():
             value = values.canonical_value(name, value)
             default = values.OPERATION_DEFAULTS.get(name) == value and name not in self.operation_defaults
             if name not in ("id", "name", "interval", "role", "description") and not default:
-                settings[(*key, name)] = value
+                settings[replace(key, option=(name,))] = value
         for condition, name, value in self.pairs(operation, "instance_attributes"):
-            settings[_conditional_key((*key, "parameter", name), condition)] = value
-        if settings or " " in key[-1]:  # Omit a non-recurring operation without a role or settings.
-            key = self._unique_key(key)
+            settings[replace(key.child(Part.PARAMETER, name), condition=condition)] = value
+        if settings or " " in identity:  # Omit a non-recurring operation without a role or settings.
             self.settings[key] = ""
-            self.settings.update({(*key, *path[len(key) :]): value for path, value in settings.items()})
+            self.settings.update(settings)
 
     # -- attribute sets ----------------------------------------------------------------------------------------
 
@@ -261,19 +261,19 @@ class _Reader:
 
     def put(self, key: Key, value: str, condition: str) -> None:
         """Record a setting that applies under *condition*, or always if that is empty."""
-        self.settings[_conditional_key(key, condition)] = value
+        self.settings[replace(key, condition=condition) if condition else key] = value
 
     def _unique_key(self, key: Key) -> Key:
         """Return *key*, with a numeric suffix if it is already in use, so that duplicates are preserved."""
-        number, candidate = 1, key
+        number = 1
+        candidate = key
         while candidate in self.settings:
             number += 1
-            candidate = (*key[:-1], f"{key[-1]} #{number}")
+            if key.name is None:
+                candidate = replace(key, subject=f"{key.subject} #{number}")
+            else:
+                candidate = replace(key, name=f"{key.name} #{number}")
         return candidate
-
-
-def _conditional_key(key: Key, condition: str) -> Key:
-    return (*key, f"when {condition}") if condition else key
 
 
 def _condition(element: etree._Element, has_rules: bool, reader: _Reader) -> str:

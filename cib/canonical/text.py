@@ -27,7 +27,8 @@ def attributes(element: etree._Element, exclude: tuple[str, ...] = ()) -> dict[s
     defaults = CONSTRAINT_DEFAULTS.get(str(element.tag), {})
     values = {}
     for key, value in element.items():
-        name, text = str(key), canonical_value(str(key), str(value))
+        name = str(key)
+        text = canonical_value(str(key), str(value))
         if name not in ("id", "description", *exclude) and defaults.get(name) != text:
             values[name] = text
     return values
@@ -104,7 +105,8 @@ def _location(element: etree._Element, resolve: Resolve) -> str:
     subject = element.get("rsc") or (f"/{element.get('rsc-pattern')}/" if element.get("rsc-pattern") else "")
     subject = subject or _sets(element, resolve, ordered=False)
     options = attributes(element, ("rsc", "rsc-pattern", "node", "score"))
-    node, score = element.get("node"), element.get("score")
+    node = element.get("node")
+    score = element.get("score")
     if node is None and len(rules) == 1 and not other and (simple := _single_node_preference(rules[0])):
         # `rule 100: #uname eq n1` is equivalent to `100: n1`.
         node, score = simple
@@ -124,7 +126,7 @@ def _single_node_preference(element: etree._Element) -> tuple[str, str] | None:
         return None
     expression = expressions[0]
     fields = {str(name): str(value) for name, value in expression.items() if name != "id"}
-    if expression.tag != "expression" or fields.pop("type", "string") != "string" or "value-source" in fields:
+    if expression.tag != "expression" or fields.get("type", "string") != "string" or "value-source" in fields:
         return None
     if fields.get("attribute") != "#uname" or fields.get("operation") != "eq" or not fields.get("value"):
         return None

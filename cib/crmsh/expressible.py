@@ -69,7 +69,8 @@ def _pairs_are_unambiguous(nvset: etree._Element) -> bool:
         return False
     has_date = nvset.find("rule/date_expression") is not None
     for pair in nvset.iterchildren("nvpair"):
-        name, value = pair.get("name", ""), pair.get("value", "")
+        name = pair.get("name", "")
+        value = pair.get("value", "")
         # crmsh takes a word that ends with a colon for a score.
         if value.endswith(":"):
             return False

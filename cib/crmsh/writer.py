@@ -59,7 +59,8 @@ def _primitive(primitive: etree._Element) -> Iterator[str]:
 
 
 def _operation(operation: etree._Element, owner: str) -> Iterator[str]:
-    name, interval = operation.get("name", ""), operation.get("interval", "")
+    name = operation.get("name", "")
+    interval = operation.get("interval", "")
     yield f"op {name}"
     identifier = operation.get("id", "")
     if identifier != f"{owner}-{name}-{interval}":
@@ -90,9 +91,15 @@ def _group_or_clone(resource: etree._Element) -> Iterator[str]:
 
 
 def _location(location: etree._Element) -> Iterator[str]:
-    pattern, identifier = location.get("rsc-pattern"), location.get("id", "")
+    pattern = location.get("rsc-pattern")
+    identifier = location.get("id", "")
     sets = _resource_sets(location, "role")
-    subject = f"/{pattern}/" if pattern else f"{{ {' '.join(sets)} }}" if sets else location.get("rsc")
+    if pattern:
+        subject = f"/{pattern}/"
+    elif sets:
+        subject = f"{{ {' '.join(sets)} }}"
+    else:
+        subject = location.get("rsc", "")
     options = [_pair(name, location.get(name, "")) for name in ("role", "resource-discovery") if location.get(name)]
     tokens = [f"location {identifier} {subject}", *options]
     if location.get("node"):
@@ -110,7 +117,8 @@ def _colocation(colocation: etree._Element) -> Iterator[str]:
 
 
 def _order(order: etree._Element) -> Iterator[str]:
-    kind, symmetrical = order.get("kind"), order.get("symmetrical")
+    kind = order.get("kind")
+    symmetrical = order.get("symmetrical")
     tokens = [
         f"order {order.get('id')}",
         *([f"{kind}:"] if kind else []),
@@ -134,14 +142,12 @@ def _resource_sets(constraint: etree._Element, kind: str) -> list[str]:
         members = [
             _qualified(member.get("id"), resource_set.get(kind)) for member in resource_set.iterchildren("resource_ref")
         ]
-        brackets = (
-            "[]"
-            if resource_set.get("require-all") == "false"
-            else "()"
-            if resource_set.get("sequential") == "false"
-            else ""
-        )
-        tokens += [brackets[0], *members, brackets[1]] if brackets else members
+        if resource_set.get("require-all") == "false":
+            tokens += ["[", *members, "]"]
+        elif resource_set.get("sequential") == "false":
+            tokens += ["(", *members, ")"]
+        else:
+            tokens += members
     return tokens
 
 
@@ -197,7 +203,8 @@ def _sets(owner: etree._Element, keywords: Mapping[str, str], identifier: str) -
 
 
 def _set(keyword: str, attributes: etree._Element, owner: str) -> str:
-    identifier, score = attributes.get("id"), attributes.get("score")
+    identifier = attributes.get("id")
+    score = attributes.get("score")
     tokens = [keyword]
     if identifier != f"{owner}-{attributes.tag!s}":
         tokens.append(f"$id={identifier}")
@@ -208,7 +215,8 @@ def _set(keyword: str, attributes: etree._Element, owner: str) -> str:
 
 def _pairs(attributes: etree._Element) -> Iterator[str]:
     for pair in attributes.iterchildren("nvpair"):
-        name, value = pair.get("name", ""), pair.get("value", "")
+        name = pair.get("name", "")
+        value = pair.get("value", "")
         if pair.get("id") == f"{attributes.get('id')}-{name}":
             yield _pair(name, value)
         else:
@@ -232,7 +240,8 @@ def _rules(owner: etree._Element, identifier: str) -> Iterator[str]:
 def _condition(condition: etree._Element) -> str:
     if condition.tag == "date_expression":
         return _date(condition)
-    attribute, operation = condition.get("attribute"), condition.get("operation", "")
+    attribute = condition.get("attribute")
+    operation = condition.get("operation", "")
     if operation in ("defined", "not_defined"):
         return f"{operation} {attribute}"
     kind = condition.get("type")

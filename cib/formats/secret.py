@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import fields, is_dataclass, replace
-from typing import Any, TypeVar, cast
+from typing import Any, NamedTuple, TypeVar, cast
 
 from lxml import etree
 
@@ -19,7 +19,7 @@ _MIN_DISTINCTIVE_LENGTH = 6
 _IDENTIFIERS = ("id", "uname", "name", "type", "provider")
 
 
-def objection(key: str, value: str) -> str | None:
+def refusal_reason(key: str, value: str) -> str | None:
     """Return why *key* with *value* must not be stored in the CIB, or None if it may."""
     if is_secret(key, value):
         return _refusal_message(f"{key!r} is a secret")
@@ -43,23 +43,30 @@ def named_values(element: etree._Element) -> Iterator[tuple[str, str]]:
             yield name, value
 
 
+class _Replacement(NamedTuple):
+    """Replace *old* with *new* where it follows the regular expression *prefix*, which is one group."""
+
+    old: str
+    prefix: str
+    new: str
+
+
 class Redactor:
     """Removes the secrets found in some CIBs from reports about them."""
 
     def __init__(self, cibs: Iterable[etree._Element]) -> None:
         elements = [element for cib in cibs for element in cib.iter("*")]
         pairs = {pair for element in elements for pair in named_values(element)}
-        # (text to replace, regular expression that must precede it, replacement)
-        self._replacements: list[tuple[str, str, str]] = []
+        self._replacements: list[_Replacement] = []
         secrets = set()
         for name, value in sorted(pairs, key=lambda pair: (-len(pair[1]), pair)):
             if is_secret(name, value):
                 secrets.add(value)
                 beside_name = rf"""({re.escape(name)}(?:=|, value=| (?:eq|ne|[lg]te?|is) )['"]?)"""
-                self._replacements.append((value, beside_name, REDACTED))
+                self._replacements.append(_Replacement(old=value, prefix=beside_name, new=REDACTED))
             elif embedded := find_secrets(value):
                 secrets.update(secret for _, secret in embedded)
-                self._replacements.append((value, "()", redact(value)))
+                self._replacements.append(_Replacement(old=value, prefix="()", new=redact(value)))
         # Redacting a password that is also a resource's name would both garble the report and reveal the password.
         identifiers = {element.get(name) for element in elements for name in _IDENTIFIERS} if secrets else set()
         self._secrets = {secret for secret in secrets - identifiers if len(secret) >= _MIN_DISTINCTIVE_LENGTH}

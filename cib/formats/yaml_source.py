@@ -178,7 +178,9 @@ class _LibyamlComposer(yaml.composer.Composer, yaml.resolver.Resolver):
         yaml.composer.Composer.__init__(self)
         yaml.resolver.Resolver.__init__(self)
         parser = yaml.CSafeLoader(text)
-        self.check_event, self.peek_event, self.get_event = parser.check_event, parser.peek_event, parser.get_event
+        self.check_event = parser.check_event
+        self.peek_event = parser.peek_event
+        self.get_event = parser.get_event
 
 
 class _Converter:

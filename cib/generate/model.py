@@ -6,6 +6,7 @@ Generated ids follow crmsh's conventions, so that loading any of the formats res
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 
 Pairs = tuple[tuple[str, str], ...]
 """(name, value) pairs in output order."""
@@ -19,7 +20,6 @@ class ClusterNode:
     name: str
     remote: bool = False
     attributes: Pairs = ()
-    utilization: Pairs = ()
 
 
 @dataclass(frozen=True)
@@ -44,7 +44,6 @@ class Primitive:
     parameters: Pairs = ()
     meta: Pairs = ()
     operations: tuple[Operation, ...] = ()
-    utilization: Pairs = ()
 
     @property
     def agent(self) -> str:
@@ -83,55 +82,27 @@ class Expression:
 
 
 @dataclass(frozen=True)
-class ForResource:
-    """An ``<rsc_expression>``. An empty field matches any resource."""
-
-    standard: str
-    provider: str = ""
-    type: str = ""
-
-
-@dataclass(frozen=True)
-class ForOperation:
-    """An ``<op_expression>``. An empty *interval* matches any interval."""
-
-    name: str
-    interval: str = ""
-
-
-@dataclass(frozen=True)
-class Calendar:
-    """A ``<date_spec>`` condition. *spec* holds its attributes, such as ``("hours", "9-16")``."""
-
-    spec: Pairs
-
-
-@dataclass(frozen=True)
-class Period:
-    """A ``<date_expression>`` for the time from *start* to *end* (ISO 8601). Either may be empty."""
-
-    start: str
-    end: str
-
-
-Condition = Expression | ForResource | ForOperation | Calendar | Period
-
-
-@dataclass(frozen=True)
 class Rule:
-    """A ``<rule>``. *conditions* are joined by "or" if *any*, else by "and". Only location rules have a *score*."""
+    """The ``<rule>`` of a location constraint. *conditions* are joined by "or" if *any*, else by "and"."""
 
-    conditions: tuple[Condition, ...]
-    score: str = ""
+    conditions: tuple[Expression, ...]
+    score: str
     any: bool = False
+
+
+class OrderKind(StrEnum):
+    """The ``kind`` of an order constraint."""
+
+    OPTIONAL = "Optional"
+    MANDATORY = "Mandatory"
 
 
 @dataclass(frozen=True)
 class Order:
-    """An order constraint. *kind* is ``Optional`` or ``Mandatory``; an empty action means start."""
+    """An order constraint. An empty action means start."""
 
     id: str
-    kind: str
+    kind: OrderKind
     first: str
     then: str
     first_action: str = ""
@@ -165,62 +136,26 @@ class Location:
 Constraint = Order | Colocation | Location
 
 
-@dataclass(frozen=True)
-class Defaults:
-    """A set in ``rsc_defaults`` or ``op_defaults``, optionally limited by *rule*. The highest *score* wins."""
+class TargetKind(StrEnum):
+    """How a fencing level selects its nodes."""
 
-    id: str
-    pairs: Pairs
-    score: str = ""
-    rule: Rule | None = None
+    NODE = "node"
+    PATTERN = "pattern"
+    ATTRIBUTE = "attribute"
 
 
 @dataclass(frozen=True)
 class Level:
     """A fencing level. All its *devices* are used if the levels with a lower *index* have failed.
 
-    Depending on *kind*, *target* is a node name (``node``), a regular expression (``pattern``) or the value of the node
-    attribute named *attribute* (``attribute``).
+    Depending on *kind*, *target* is a node name, a regular expression or the value of the node attribute *attribute*.
     """
 
-    kind: str
+    kind: TargetKind
     target: str
     index: int
     devices: tuple[str, ...]
     attribute: str = ""
-
-
-@dataclass(frozen=True)
-class Tag:
-    """A ``<tag>``: a named list of resource ids."""
-
-    id: str
-    resources: tuple[str, ...]
-
-
-@dataclass(frozen=True)
-class Recipient:
-    """An alert recipient. The alert agent interprets *value*, for example as a file name or an email address."""
-
-    value: str
-    attributes: Pairs = ()
-
-
-@dataclass(frozen=True)
-class Alert:
-    """An alert agent.
-
-    *select* lists event types: ``nodes``, ``fencing``, ``resources`` or ``attributes``. If empty, all but the last are
-    reported. *attributes* limits attribute events to these names.
-    """
-
-    id: str
-    path: str
-    parameters: Pairs = ()
-    meta: Pairs = ()
-    select: tuple[str, ...] = ()
-    attributes: tuple[str, ...] = ()
-    recipients: tuple[Recipient, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -229,12 +164,10 @@ class Cib:
 
     nodes: tuple[ClusterNode, ...]
     properties: Pairs
-    resource_defaults: tuple[Defaults, ...]
-    operation_defaults: tuple[Defaults, ...]
+    resource_defaults: Pairs
+    operation_defaults: Pairs
     resources: tuple[Resource, ...]
     constraints: tuple[Constraint, ...]
     levels: tuple[Level, ...] = ()
-    tags: tuple[Tag, ...] = ()
-    alerts: tuple[Alert, ...] = ()
     extra_resources: tuple[str, ...] = ()
     extra_constraints: tuple[str, ...] = ()

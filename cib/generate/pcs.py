@@ -18,28 +18,20 @@ from lxml import etree
 
 from quorate.cib.generate import walk
 from quorate.cib.generate.model import (
-    Alert,
-    Calendar,
     Cib,
     Clone,
     ClusterNode,
     Colocation,
-    Condition,
-    Defaults,
-    Expression,
-    ForOperation,
-    ForResource,
     Group,
     Level,
     Location,
     Operation,
     Order,
     Pairs,
-    Period,
     Primitive,
-    Tag,
+    Rule,
+    TargetKind,
 )
-from quorate.cib.generate.xml import raw_alert
 
 _HEAD = """\
 #!/bin/sh
@@ -63,10 +55,8 @@ _ORDER = (
     walk.OPERATION_DEFAULTS,
     walk.RESOURCES,
     walk.NODES,
-    walk.TAGS,
     walk.LEVELS,
     walk.CONSTRAINTS,
-    walk.ALERTS,
 )
 _DEFAULTS = {walk.RESOURCE_DEFAULTS: "resource defaults", walk.OPERATION_DEFAULTS: "resource op defaults"}
 _PCS_READ_ONLY = ("cluster-name",)
@@ -85,12 +75,7 @@ class _PcsRenderer:
     """Renders each CIB object as a list of shell commands."""
 
     def node(self, node: ClusterNode) -> list[str]:
-        lines = []
-        if node.attributes:
-            lines.append(_pcs("node attribute", node.name, *_pairs(node.attributes)))
-        if node.utilization:
-            lines.append(_pcs("node utilization", node.name, *_pairs(node.utilization)))
-        return lines
+        return [_pcs("node attribute", node.name, *_pairs(node.attributes))] if node.attributes else []
 
     def primitive(self, primitive: Primitive) -> list[str]:
         return self._primitive(primitive)
@@ -108,11 +93,10 @@ class _PcsRenderer:
             lines = [_pcs(create, *args, *options)]
         else:
             # Without --future, the words after `meta` would be the primitive's.
-            old, new = [*_pairs(clone.meta), *options], [*_meta(clone.meta), *options, "--future"]
+            old = [*_pairs(clone.meta), *options]
+            new = [*_meta(clone.meta), *options, "--future"]
             lines = _by_version(create, [*args, "clone", clone.id], old, new)
         lines += _operation_parameters(primitive)
-        if primitive.utilization:
-            lines.append(_pcs("resource utilization", primitive.id, *_pairs(primitive.utilization)))
         return lines
 
     def group(self, group: Group) -> list[str]:
@@ -145,18 +129,16 @@ class _PcsRenderer:
         discovery = [f"resource-discovery={location.discovery}"] if location.discovery else []
         if location.rule is None:
             args = [location.id, location.resource, location.node]
-            old, new = ["--", location.score, *discovery], [f"score={location.score}", *discovery]
+            old = ["--", location.score, *discovery]
+            new = [f"score={location.score}", *discovery]
             return _by_version("constraint location add", args, old, new)
         rule = location.rule
         identifiers = [f"id={location.id}-rule", f"constraint-id={location.id}", *discovery]
-        score = f"score={rule.score or 'INFINITY'}"
-        words = _conditions(rule.conditions, rule.any)
+        score = f"score={rule.score}"
+        tokens = _rule_tokens(rule)
         return _by_version(
-            "constraint location", [location.resource, "rule", *identifiers, score], words, [_rule(words)]
+            "constraint location", [location.resource, "rule", *identifiers, score], tokens, [_join_rule(tokens)]
         )
-
-    def tag(self, tag: Tag) -> list[str]:
-        return [_pcs("tag create", tag.id, *tag.resources)]
 
     def levels(self, levels: tuple[Level, ...]) -> list[str]:
         # pcs does not know the device "watchdog", which has no resource.
@@ -164,42 +146,20 @@ class _PcsRenderer:
             _pcs("stonith level add", str(level.index), _target(level), *level.devices, "--force") for level in levels
         ]
 
-    def alert(self, alert: Alert) -> list[str]:
-        if alert.select:
-            # pcs has no syntax for alert filters.
-            return self.raw(walk.ALERTS, raw_alert(alert))
-        args = [f"path={alert.path}", f"id={alert.id}"]
-        if alert.parameters:
-            args += ["options", *_pairs(alert.parameters)]
-        lines = [_pcs("alert create", *args, *_meta(alert.meta))]
-        for number, recipient in enumerate(alert.recipients, start=1):
-            options = ["options", *_pairs(recipient.attributes)] if recipient.attributes else []
-            identifier = f"id={alert.id}-recipient-{number}"
-            lines.append(_pcs("alert recipient add", alert.id, f"value={recipient.value}", identifier, *options))
-        return lines
-
     def properties(self, pairs: Pairs) -> list[str]:
-        lines = [_pcs("property set", *_pairs(pair for pair in pairs if pair[0] not in _PCS_READ_ONLY), "--force")]
+        writable = [(name, value) for name, value in pairs if name not in _PCS_READ_ONLY]
+        lines = [_pcs("property set", *_pairs(writable), "--force")]
         for name, value in pairs:
             if name in _PCS_READ_ONLY:
                 lines.append(f"crm_attribute --type crm_config --name {name} --update {shlex.quote(value)}")
         return lines
 
-    def defaults(self, section: str, defaults: Defaults) -> list[str]:
-        args = [f"id={defaults.id}", *([f"score={defaults.score}"] if defaults.score else []), *_meta(defaults.pairs)]
-        command = f"{_DEFAULTS[section]} set create"
-        if defaults.rule is None:
-            return [_pcs(command, *args, "--force")]
-        words = _conditions(defaults.rule.conditions, defaults.rule.any)
-        return _by_version(command, [*args, "rule"], [*words, "--force"], [_rule(words), "--force"])
+    def defaults(self, section: str, identifier: str, pairs: Pairs) -> list[str]:
+        return [_pcs(f"{_DEFAULTS[section]} set create", f"id={identifier}", *_meta(pairs), "--force")]
 
     def raw(self, section: str, element: etree._Element) -> list[str]:
-        # --create fails if the CIB has no such section yet.
-        empty, xml = f"<configuration><{section}/></configuration>", etree.tostring(element, encoding="unicode")
-        return [
-            f"cibadmin --modify --allow-create --scope configuration --xml-text {shlex.quote(empty)}",
-            f"cibadmin --create --scope {section} --xml-text {shlex.quote(xml)}",
-        ]
+        xml = etree.tostring(element, encoding="unicode")
+        return [f"cibadmin --create --scope {section} --xml-text {shlex.quote(xml)}"]
 
 
 def _pcs(command: str, *args: str) -> str:
@@ -211,10 +171,10 @@ def _by_version(command: str, args: Sequence[str], old: Sequence[str], new: Sequ
     return ["if $old_pcs; then", f"  {_pcs(command, *args, *old)}", "else", f"  {_pcs(command, *args, *new)}", "fi"]
 
 
-def _rule(words: Iterable[str]) -> str:
-    """Join the *words* of a rule, and quote those that its parser would split."""
+def _join_rule(tokens: Iterable[str]) -> str:
+    """Join the *tokens* of a rule, and quote those that its parser would split."""
     return " ".join(
-        word if re.fullmatch(r"""[^\s()"']+""", word) else json.dumps(word, ensure_ascii=False) for word in words
+        token if re.fullmatch(r"""[^\s()"']+""", token) else json.dumps(token, ensure_ascii=False) for token in tokens
     )
 
 
@@ -254,34 +214,20 @@ def _operation_parameters(primitive: Primitive) -> Iterator[str]:
 
 def _target(level: Level) -> str:
     match level.kind:
-        case "attribute":
+        case TargetKind.ATTRIBUTE:
             return f"attrib%{level.attribute}={level.target}"
-        case "pattern":
+        case TargetKind.PATTERN:
             return f"regexp%{level.target}"
     return f"node%{level.target}"
 
 
-def _conditions(conditions: tuple[Condition, ...], any_: bool) -> list[str]:
-    args: list[str] = []
-    for condition in conditions:
-        args += [*(["or" if any_ else "and"] if args else []), *_condition(condition)]
-    return args
-
-
-def _condition(condition: Condition) -> list[str]:
-    match condition:
-        case Expression(attribute, operation, value):
-            return [attribute, operation, value] if value else [operation, attribute]
-        case ForResource(standard, provider, type_):
-            return [
-                "resource",
-                ":".join((standard, provider, type_) if provider or standard == "ocf" else (standard, type_)),
-            ]
-        case ForOperation(name, interval):
-            return ["op", name, *([f"interval={interval}"] if interval else [])]
-        case Calendar(spec):
-            return ["date-spec", *_pairs(spec)]
-        case Period(start, end):
-            if start and end:
-                return ["date", "in_range", start, "to", end]
-            return ["date", "gt", start] if start else ["date", "lt", end]
+def _rule_tokens(rule: Rule) -> list[str]:
+    tokens: list[str] = []
+    for condition in rule.conditions:
+        if tokens:
+            tokens.append("or" if rule.any else "and")
+        if condition.value:
+            tokens += [condition.attribute, condition.operation, condition.value]
+        else:
+            tokens += [condition.operation, condition.attribute]
+    return tokens

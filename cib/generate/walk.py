@@ -9,13 +9,11 @@ from lxml import etree
 
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.generate.model import (
-    Alert,
     Cib,
     Clone,
     ClusterNode,
     Colocation,
     Constraint,
-    Defaults,
     Group,
     Level,
     Location,
@@ -23,7 +21,6 @@ from quorate.cib.generate.model import (
     Pairs,
     Primitive,
     Resource,
-    Tag,
 )
 
 T = TypeVar("T")
@@ -32,9 +29,7 @@ T_co = TypeVar("T_co", covariant=True)
 NODES = "nodes"
 RESOURCES = "resources"
 CONSTRAINTS = "constraints"
-TAGS = "tags"
 LEVELS = "fencing-topology"
-ALERTS = "alerts"
 PROPERTIES = "crm_config"
 RESOURCE_DEFAULTS = "rsc_defaults"
 OPERATION_DEFAULTS = "op_defaults"
@@ -50,11 +45,9 @@ class Renderer(Protocol[T_co]):
     def order(self, order: Order) -> T_co: ...
     def colocation(self, colocation: Colocation) -> T_co: ...
     def location(self, location: Location) -> T_co: ...
-    def tag(self, tag: Tag) -> T_co: ...
     def levels(self, levels: tuple[Level, ...]) -> T_co: ...
-    def alert(self, alert: Alert) -> T_co: ...
     def properties(self, pairs: Pairs) -> T_co: ...
-    def defaults(self, section: str, defaults: Defaults) -> T_co: ...
+    def defaults(self, section: str, identifier: str, pairs: Pairs) -> T_co: ...
     def raw(self, section: str, element: etree._Element) -> T_co: ...
 
 
@@ -70,17 +63,14 @@ def walk(cib: Cib, renderer: Renderer[T]) -> Iterator[tuple[str, T]]:
         yield CONSTRAINTS, _constraint(constraint, renderer)
     for xml in cib.extra_constraints:
         yield CONSTRAINTS, renderer.raw(CONSTRAINTS, parse_xml(xml, remove_blank_text=True))
-    for tag in cib.tags:
-        yield TAGS, renderer.tag(tag)
     if cib.levels:
         yield LEVELS, renderer.levels(cib.levels)
-    for alert in cib.alerts:
-        yield ALERTS, renderer.alert(alert)
     if cib.properties:
         yield PROPERTIES, renderer.properties(cib.properties)
-    for section, sets in ((RESOURCE_DEFAULTS, cib.resource_defaults), (OPERATION_DEFAULTS, cib.operation_defaults)):
-        for defaults in sets:
-            yield section, renderer.defaults(section, defaults)
+    if cib.resource_defaults:
+        yield RESOURCE_DEFAULTS, renderer.defaults(RESOURCE_DEFAULTS, "rsc-options", cib.resource_defaults)
+    if cib.operation_defaults:
+        yield OPERATION_DEFAULTS, renderer.defaults(OPERATION_DEFAULTS, "op-options", cib.operation_defaults)
 
 
 def _resource(resource: Resource, renderer: Renderer[T]) -> T:

@@ -6,27 +6,20 @@ from lxml import etree
 
 from quorate.cib.generate import walk
 from quorate.cib.generate.model import (
-    Alert,
-    Calendar,
     Cib,
     Clone,
     ClusterNode,
     Colocation,
-    Condition,
-    Defaults,
     Expression,
-    ForOperation,
-    ForResource,
     Group,
     Level,
     Location,
     Operation,
     Order,
     Pairs,
-    Period,
     Primitive,
     Rule,
-    Tag,
+    TargetKind,
 )
 
 SCHEMA = "pacemaker-3.7"
@@ -36,14 +29,7 @@ BOOTSTRAP_OPTIONS = "cib-bootstrap-options"
 """The property set that Pacemaker itself writes to. Generated properties use it too, to avoid competing sets."""
 
 _REQUIRED_SECTIONS = (walk.PROPERTIES, walk.NODES, walk.RESOURCES, walk.CONSTRAINTS)
-_SECTIONS = (
-    *_REQUIRED_SECTIONS,
-    walk.TAGS,
-    walk.LEVELS,
-    walk.RESOURCE_DEFAULTS,
-    walk.OPERATION_DEFAULTS,
-    walk.ALERTS,
-)
+_SECTIONS = (*_REQUIRED_SECTIONS, walk.LEVELS, walk.RESOURCE_DEFAULTS, walk.OPERATION_DEFAULTS)
 
 
 def render_cib(cib: Cib) -> str:
@@ -68,11 +54,6 @@ def render_section(cib: Cib, section: str) -> str:
     """Return one section, such as ``resources``, for ``cibadmin --scope``."""
     element = configuration(cib).find(section)
     return _serialize(etree.Element(section) if element is None else element)
-
-
-def raw_alert(alert: Alert) -> etree._Element:
-    """Return the ``<alert>`` element, for output formats that have no syntax for alert filters."""
-    return _XmlRenderer().alert(alert)
 
 
 def _serialize(element: etree._Element) -> str:
@@ -100,9 +81,8 @@ class _XmlRenderer:
         element = etree.Element("node", {"id": node.id, "uname": node.name})
         if node.remote:
             element.set("type", "remote")
-        # Use the same set ids as crm_attribute, so that attributes set later are added to these sets.
+        # Use the same set id as crm_attribute, so that attributes set later are added to this set.
         _append_nvset(element, "instance_attributes", f"nodes-{node.id}", node.attributes)
-        _append_nvset(element, "utilization", f"nodes-{node.id}-utilization", node.utilization)
         return element
 
     def primitive(self, primitive: Primitive) -> etree._Element:
@@ -113,7 +93,6 @@ class _XmlRenderer:
         element = etree.Element("primitive", attributes)
         _append_nvset(element, "instance_attributes", f"{primitive.id}-instance_attributes", primitive.parameters)
         _append_nvset(element, "meta_attributes", f"{primitive.id}-meta_attributes", primitive.meta)
-        _append_nvset(element, "utilization", f"{primitive.id}-utilization", primitive.utilization)
         operations = etree.SubElement(element, "operations")
         for operation in primitive.operations:
             _append_operation(operations, primitive.id, operation)
@@ -165,51 +144,24 @@ class _XmlRenderer:
             element.append(_rule(f"{location.id}-rule", location.rule))
         return element
 
-    def tag(self, tag: Tag) -> etree._Element:
-        element = etree.Element("tag", {"id": tag.id})
-        for resource in tag.resources:
-            etree.SubElement(element, "obj_ref", {"id": resource})
-        return element
-
     def levels(self, levels: tuple[Level, ...]) -> etree._Element:
         element = etree.Element(walk.LEVELS)
         for number, level in enumerate(levels):
             # Use the ids that crmsh would generate.
             attributes = {"id": f"fencing-{number - 1}" if number else "fencing"}
-            if level.kind == "attribute":
+            if level.kind == TargetKind.ATTRIBUTE:
                 attributes |= {"target-attribute": level.attribute, "target-value": level.target}
             else:
-                attributes["target" if level.kind == "node" else "target-pattern"] = level.target
+                attributes["target" if level.kind == TargetKind.NODE else "target-pattern"] = level.target
             attributes |= {"index": str(level.index), "devices": ",".join(level.devices)}
             etree.SubElement(element, "fencing-level", attributes)
-        return element
-
-    def alert(self, alert: Alert) -> etree._Element:
-        element = etree.Element("alert", {"id": alert.id, "path": alert.path})
-        _append_nvset(element, "instance_attributes", f"{alert.id}-instance_attributes", alert.parameters)
-        _append_nvset(element, "meta_attributes", f"{alert.id}-meta_attributes", alert.meta)
-        if alert.select:
-            select = etree.SubElement(element, "select")
-            for kind in alert.select:
-                selector = etree.SubElement(select, f"select_{kind}")
-                for number, name in enumerate(alert.attributes if kind == "attributes" else ()):
-                    etree.SubElement(selector, "attribute", {"id": f"{alert.id}-{number}", "name": name})
-        for number, recipient in enumerate(alert.recipients, start=1):
-            identifier = f"{alert.id}-recipient-{number}"
-            child = etree.SubElement(element, "recipient", {"id": identifier, "value": recipient.value})
-            _append_nvset(child, "instance_attributes", f"{identifier}-instance_attributes", recipient.attributes)
         return element
 
     def properties(self, pairs: Pairs) -> etree._Element:
         return _nvset("cluster_property_set", BOOTSTRAP_OPTIONS, pairs)
 
-    def defaults(self, section: str, defaults: Defaults) -> etree._Element:
-        element = _nvset("meta_attributes", defaults.id, defaults.pairs)
-        if defaults.score:
-            element.set("score", defaults.score)
-        if defaults.rule is not None:
-            element.insert(0, _rule(f"{defaults.id}-rule", defaults.rule))
-        return element
+    def defaults(self, section: str, identifier: str, pairs: Pairs) -> etree._Element:
+        return _nvset("meta_attributes", identifier, pairs)
 
     def raw(self, section: str, element: etree._Element) -> etree._Element:
         return element
@@ -249,29 +201,15 @@ def _rule(identifier: str, rule: Rule) -> etree._Element:
     element = etree.Element("rule", {"id": identifier})
     if rule.any:
         element.set("boolean-op", "or")
-    element.set("score", rule.score or "INFINITY")
+    element.set("score", rule.score)
     for number, condition in enumerate(rule.conditions):
         suffix = f"-{number - 1}" if number else ""
-        element.append(_condition(f"{identifier}-expression{suffix}", condition))
+        element.append(_expression(f"{identifier}-expression{suffix}", condition))
     return element
 
 
-def _condition(identifier: str, condition: Condition) -> etree._Element:
-    match condition:
-        case Expression(attribute, operation, value):
-            pairs = {"id": identifier, "attribute": attribute, "operation": operation}
-            return etree.Element("expression", pairs | ({"value": value} if value else {}))
-        case ForResource(standard, provider, type_):
-            attributes = {"class": standard, "provider": provider, "type": type_}
-            return etree.Element("rsc_expression", {"id": identifier} | {k: v for k, v in attributes.items() if v})
-        case ForOperation(name, interval):
-            attributes = {"id": identifier, "name": name} | ({"interval": interval} if interval else {})
-            return etree.Element("op_expression", attributes)
-        case Calendar(spec):
-            element = etree.Element("date_expression", {"id": identifier, "operation": "date_spec"})
-            etree.SubElement(element, "date_spec", {"id": f"{identifier}-spec", **dict(spec)})
-            return element
-        case Period(start, end):
-            operation = "in_range" if start and end else "gt" if start else "lt"
-            attributes = {"id": identifier, "operation": operation, "start": start, "end": end}
-            return etree.Element("date_expression", {k: v for k, v in attributes.items() if v})
+def _expression(identifier: str, expression: Expression) -> etree._Element:
+    attributes = {"id": identifier, "attribute": expression.attribute, "operation": expression.operation}
+    if expression.value:
+        attributes["value"] = expression.value
+    return etree.Element("expression", attributes)

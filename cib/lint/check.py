@@ -57,7 +57,8 @@ def check_change(
     """
     if current is not None and normalize(current) == normalize(target):
         return []
-    before, after = None if current is None else read_cib(current), read_cib(target)
+    before = None if current is None else read_cib(current)
+    after = read_cib(target)
     findings, skipped = _lint_change(before, after, set(allowed) - {COLD_START}, agents or InstalledCatalogue())
     if errors := [finding for finding in findings if finding.rule.severity is Severity.ERROR]:
         faults = [f"{finding.message} ({finding.rule.id}: {finding.rule.fix})" for finding in errors]

@@ -55,7 +55,8 @@ def cycles(edges: Mapping[T, Iterable[T]]) -> list[list[T]]:
 
 def reachable(edges: Mapping[T, Iterable[T]], start: T) -> set[T]:
     """Return *start* and every node to which a path leads from it."""
-    reached, work = {start}, [start]
+    reached = {start}
+    work = [start]
     while work:
         new = set(edges.get(work.pop(), ())) - reached
         reached |= new

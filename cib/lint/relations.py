@@ -51,7 +51,8 @@ class Relations:
 
     def early_members(self, first: Action, colocation: Edge) -> list[str]:
         """Return the group members that *colocation* places, and that precede every member ordered after *first*."""
-        cib, group = self._cib, colocation.first
+        cib = self._cib
+        group = colocation.first
         members = cib.primitive_ids(group)
         if len(members) < 2:
             return []
@@ -77,6 +78,7 @@ class Relations:
 
 def _top_level(cib: CibView, edges: Iterable[Edge]) -> Iterator[Edge]:
     for edge in edges:
-        first, then = cib.top_level_id(edge.first), cib.top_level_id(edge.then)
+        first = cib.top_level_id(edge.first)
+        then = cib.top_level_id(edge.then)
         if first != then:
             yield replace(edge, first=first, then=then)

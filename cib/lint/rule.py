@@ -12,7 +12,7 @@ from lxml import etree
 from quorate.cib.lint.relations import Relations
 from quorate.cib.pacemaker.agent_metadata import Catalogue
 from quorate.cib.query.cluster import CibView
-from quorate.cib.scheduler.verify import Objections, run_crm_verify
+from quorate.cib.scheduler.verify import VerifyMessages, run_crm_verify
 from quorate.cib.topology.model import Topology
 
 
@@ -43,7 +43,7 @@ class Context:
         return Relations(self.cib)
 
     @cached_property
-    def objections(self) -> Objections:
+    def verify_messages(self) -> VerifyMessages:
         """What ``crm_verify`` reports. Raises Unavailable if it cannot be run."""
         return run_crm_verify(self.cib.root)
 
@@ -82,9 +82,11 @@ def rule(id: str, severity: Severity, title: str, *, why: str, fix: str) -> Call
     """Return a decorator that turns a check function into a :class:`Rule`."""
 
     def declare(check: Check) -> Rule:
-        return Rule(id, severity, title, why, fix, check)
+        return Rule(id=id, severity=severity, title=title, why=why, fix=fix, check=check)
 
     return declare
 
 
-ERROR, WARNING, NOTE = Severity.ERROR, Severity.WARNING, Severity.NOTE
+ERROR = Severity.ERROR
+WARNING = Severity.WARNING
+NOTE = Severity.NOTE

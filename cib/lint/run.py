@@ -65,10 +65,14 @@ def lint(
     findings = []
     for rule in rules:
         for violation in rule.check(context):
-            applied, element = replace(rule, severity=Severity.NOTE) if violation.advisory else rule, violation.element
+            applied = replace(rule, severity=Severity.NOTE) if violation.advisory else rule
+            element = violation.element
             if applied.severity.rank >= minimum.rank:
-                message, line = redactor.redact(violation.message), document.line(element)
-                findings.append(Finding(applied, message, element, _nearest_id(element), line))
+                message = redactor.redact(violation.message)
+                line = document.line(element)
+                findings.append(
+                    Finding(rule=applied, message=message, element=element, id=_nearest_id(element), line=line)
+                )
     return sorted(findings, key=lambda finding: finding.line or 0)
 
 

@@ -25,7 +25,7 @@ from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.fencing import Device
 from quorate.cib.query.nvpairs import Pairs, value
 from quorate.cib.query.placement import all_colocations, is_paired, permitted_nodes, start_orders
-from quorate.cib.query.resources import Primitive
+from quorate.cib.query.resources import Primitive, ResourceKind
 from quorate.cib.query.values import INFINITY, number
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import cold_start
@@ -46,7 +46,7 @@ _STORAGE_AGENTS = re.compile(r"Filesystem|LVM.*|drbd.*|iscsi|Raid1|mdraid|rbd|ZF
 class Imported:
     """A topology as YAML *text*, which begins with the *notes* as comments. Neither contains a secret.
 
-    The topology is valid unless some nodes are *without_address*.
+    *without_address* names the nodes whose address is unknown. The topology is valid only if there are none.
     """
 
     text: str
@@ -112,11 +112,11 @@ class _Importer:
 
     def run(self) -> None:
         parse_topology(_dump(self.topology), "imported topology")
-        self._cluster()
-        imported = self._services() | self._fencing()
-        self.notes += (f"not imported, stays in the cluster: {other}" for other in self._others(imported))
+        self._import_cluster()
+        imported = self._import_services() | self._import_fencing()
+        self.notes += (f"not imported, stays in the cluster: {other}" for other in self._not_imported(imported))
 
-    def _set(self, parent: dict[str, Any], key: str, item: object) -> str:
+    def _set_if_valid(self, parent: dict[str, Any], key: str, item: object) -> str:
         """Set *key* in a part of the topology. If that is invalid, undo it and return the reason."""
         before = dict(parent)
         parent[key] = item
@@ -130,15 +130,18 @@ class _Importer:
 
     def _set_values(self, parent: dict[str, Any], key: str, values: Mapping[str, str], label: str) -> None:
         for name, text in values.items():
-            if secret.objection(name, text):
+            if secret.refusal_reason(name, text):
                 self.notes.append(f"{label} {name} contains a secret, and is not imported")
-            elif self._set(parent, key, {**parent.get(key, {}), name: text}):
+                continue
+            error = self._set_if_valid(parent, key, {**parent.get(key, {}), name: text})
+            if error:
                 self.notes.append(f"{label} {name} is not valid in a topology, and is not imported")
 
-    def _cluster(self) -> None:
-        cib, cluster = self.cib, self.topology["cluster"]
+    def _import_cluster(self) -> None:
+        cib = self.cib
+        cluster = self.topology["cluster"]
         if name := value(cib.properties, "cluster-name"):
-            self._set(cluster, "name", name)
+            self._set_if_valid(cluster, "name", name)
         skipped = (*PACEMAKER_MANAGED_PROPERTIES, *options.RESERVED_PROPERTIES, "stonith-watchdog-timeout")
         for key, label, pairs in (
             ("options", "property", cib.properties),
@@ -147,20 +150,23 @@ class _Importer:
         ):
             self._set_values(cluster, key, _settings(pairs, *skipped, *_RETRY_LIMITS), label)
 
-    def _services(self) -> set[str]:
+    def _import_services(self) -> set[str]:
         """Import at most one resource per service, and return their ids."""
         translated = [(service, result) for service in self.cib.services if (result := translate(service))]
         imported: dict[str, str] = {}
         for resource, result in sorted(translated, key=lambda pair: pair[1].assumed):
             other = imported.get(result.service)
-            reason = f"{other} is already imported as that service" if other else self._service(resource, result)
+            if other:
+                reason = f"{other} is already imported as that service"
+            else:
+                reason = self._import_service(resource, result)
             if reason:
                 self.notes.append(f"{resource.id}: cannot become {result.service}: {reason}")
             else:
                 imported[result.service] = resource.id
         return set(imported.values())
 
-    def _service(self, resource: Primitive, result: Translation) -> str:
+    def _import_service(self, resource: Primitive, result: Translation) -> str:
         """Add the service for *resource*, or return why that is not possible."""
         clone = self.cib.clone_of(resource.id)
         nodes = permitted_nodes(self.cib, resource.id)
@@ -176,14 +182,15 @@ class _Importer:
             service["clone_id"] = clone.id
         if limit is not None or "clone-max" in dict(registry.load(result.service).meta):
             service["meta"] = {"clone-max": str(instances)}
-        if reason := self._set(self.topology["services"], result.service, service):
-            return reason
+        error = self._set_if_valid(self.topology["services"], result.service, service)
+        if error:
+            return error
         if len(nodes) < len(self.nodes):
             service["on"] = [result.service]
             for name in nodes:
                 self.nodes[name].setdefault("roles", []).append(result.service)
         self.hosts = result.hosts | self.hosts
-        self._service_settings(service, resource, result, clone.own_meta if clone else {})
+        self._import_service_settings(service, resource, result, clone.own_meta if clone else {})
         if not clone:
             result.notes.append(f"must be in the clone {resource.id}-clone, with clone-max=1, before you switch")
         if result.assumed:
@@ -194,10 +201,11 @@ class _Importer:
 
     def _obstacles(self, resource: Primitive, result: Translation, nodes: list[str], instances: int) -> Iterator[str]:
         """Yield why the service would not have the same *nodes*, number of *instances* and storage as *resource*."""
-        cib, clone = self.cib, self.cib.clone_of(resource.id)
+        cib = self.cib
+        clone = self.cib.clone_of(resource.id)
         if result.obstacle:
             yield result.obstacle
-        if clone and (clone.kind == "bundle" or clone.unique):
+        if clone and (clone.kind == ResourceKind.BUNDLE or clone.unique):
             yield "bundles and globally unique clones are not supported"
         if resource.element.xpath("instance_attributes/rule | ../instance_attributes/nvpair"):
             yield "its parameters depend on rules or on its parent"
@@ -209,7 +217,7 @@ class _Importer:
             yield "its permanent location constraints and clone-max allow no instance on a cluster node"
         names = cib.constraint_names(resource.id)
         orders = [order for order in start_orders(cib) if order.then in names and order.score]
-        for other in self._companions(resource):
+        for other in self._colocated_with(resource):
             if _STORAGE_AGENTS.fullmatch(other.type) and (not cib.clone_of(other.id) or cib.is_promotable(other.id)):
                 yield f"its storage {other.id} moves between nodes"
         if resource.has_data:
@@ -220,7 +228,7 @@ class _Importer:
             if any(set(nodes) - set(self._cold_start.where(part)) for part in parts):
                 yield f"as an interleaved clone it would run only beside {order.first}; make {order.id} optional"
 
-    def _companions(self, resource: Primitive) -> list[Primitive]:
+    def _colocated_with(self, resource: Primitive) -> list[Primitive]:
         """Return what must run on the node of *resource*, through any chain of groups and mandatory colocations."""
         cib = self.cib
         beside: dict[str, set[str]] = defaultdict(set)
@@ -239,7 +247,8 @@ class _Importer:
         self, resource: Primitive, result: Translation, nodes: list[str], instances: int
     ) -> Iterator[str]:
         """A database or broker gets a member with its own data on each of *nodes*, so it must have one there now."""
-        clone, listed = self.cib.clone_of(resource.id), ", ".join(nodes)
+        clone = self.cib.clone_of(resource.id)
+        listed = ", ".join(nodes)
         if clone is None:
             yield "it is not cloned, so it is a single server and not a cluster"
         elif (active := min(instances, clone.promoted_max if clone.promotable else instances)) < len(nodes):
@@ -254,7 +263,7 @@ class _Importer:
     def _cold_start(self) -> Simulation:
         return cold_start(self.cib.root)
 
-    def _service_settings(
+    def _import_service_settings(
         self, service: dict[str, Any], resource: Primitive, result: Translation, clone: Pairs
     ) -> None:
         declared = dict(registry.load(result.service).meta)
@@ -262,21 +271,18 @@ class _Importer:
         for key, label, values in (
             ("parameters", "parameter", result.parameters),
             ("meta", "meta attribute", _settings({**clone, **resource.own_meta}, *replaced)),
-            ("utilization", "utilization", _settings(resource.utilization)),
         ):
             self._set_values(service, key, values, f"{resource.id}: {label}")
         for action, old_actions in (("start", ("start", "promote")), ("stop", ("stop", "demote"))):
             # The old timeouts may have been raised for a long SST. The heartbeat agent starts the server in promote.
-            longest = (
-                max(
-                    (operation.timeout for operation in resource.operations if operation.name in old_actions), default=0
-                )
-                // 1000
-            )
+            timeouts = [operation.timeout for operation in resource.operations if operation.name in old_actions]
+            longest = max(timeouts, default=0) // 1000
             if longest > registry.load(result.service).action_timeout(action, 0):
-                self._set(service, "operations", {**service.get("operations", {}), action: {"timeout": f"{longest}s"}})
+                self._set_if_valid(
+                    service, "operations", {**service.get("operations", {}), action: {"timeout": f"{longest}s"}}
+                )
 
-    def _fencing(self) -> set[str]:
+    def _import_fencing(self) -> set[str]:
         """Import all fencing devices or none, so that a load cannot change which nodes they fence. Return their ids."""
         cib = self.cib
         if not cib.fencing_enabled:
@@ -285,16 +291,18 @@ class _Importer:
         if cib.watchdog:
             timeout = value(cib.properties, "stonith-watchdog-timeout")
             devices.append({"name": "watchdog", "template": "watchdog", "timeout": timeout})
-        if not all(map(_is_simple, cib.devices)) or self._set(self.topology, "fencing", devices):
+        if all(map(_is_simple, cib.devices)):
+            self._set_if_valid(self.topology, "fencing", devices)
+        if self.topology["fencing"] == "existing":
             self.notes.append("fencing is set to 'existing', because a topology cannot describe these devices exactly")
             return set()
         for device in cib.devices:
             for name, pair in device.primitive.parameters.items():
-                if secret.objection(name, pair.value):
+                if secret.refusal_reason(name, pair.value):
                     self.notes.append(f"{device.id}: parameter {name} is a secret, and stays only in the cluster")
         return {device.id for device in cib.devices}
 
-    def _others(self, imported: set[str]) -> Iterator[str]:
+    def _not_imported(self, imported: set[str]) -> Iterator[str]:
         cib = self.cib
         yield from (
             f"resource {primitive.id} ({primitive.agent})"
@@ -305,7 +313,8 @@ class _Importer:
             ("bundles", "resources/bundle/@id"),
             ("constraints", "constraints/*/@id"),
             ("fencing levels", "fencing-topology/*/@id"),
-            ("node attributes", "nodes//nvpair/@name"),
+            ("node attributes", "nodes/node/instance_attributes/nvpair/@name"),
+            ("utilization of", "nodes/node[utilization]/@uname | resources//*[utilization]/@id"),
             ("rule-based settings", "(crm_config | rsc_defaults | op_defaults)/*[rule]/@id"),
             *((name, f"{name}/*/@id") for name in ("tags", "alerts", "acls")),
         ):
@@ -342,7 +351,7 @@ def _device(device: Device) -> dict[str, Any]:
         "name": device.id,
         "agent": resource.type,
         "nodes": sorted(device.hosts or ()),
-        "parameters": {name: text for name, text in parameters.items() if not secret.objection(name, text)},
+        "parameters": {name: text for name, text in parameters.items() if not secret.refusal_reason(name, text)},
         "operations": operations,
     }
     return {key: item for key, item in entry.items() if item}

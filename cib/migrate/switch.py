@@ -34,7 +34,7 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
 from quorate.cib.query.status import failed_operations
 from quorate.cib.query.values import boolean
-from quorate.cib.scheduler.result import Step
+from quorate.cib.scheduler.result import Step, StepKind
 from quorate.cib.scheduler.runner import parse, simulate
 from quorate.cib.sources.live import query
 from quorate.cib.topology.model import SENTINEL
@@ -67,7 +67,8 @@ def migrate(
     """
     require_tools()
     text = query(cluster)
-    before, wanted = read_cib(parse(text)), read_cib(source)
+    before = read_cib(parse(text))
+    wanted = read_cib(source)
     switches = find_switches(before, wanted)
     if not switches:
         report("nothing to switch: no resource has the same id and another agent")
@@ -114,7 +115,7 @@ def _has_runnable_actions(cib: CibView) -> bool:
     if cib.root.find(f"status//lrm_rsc_op[@interval='0'][@rc-code='{PENDING_CODE}']") is not None:
         return True
     steps = simulate(cib.root, now=current_time()).steps
-    return any(not _never_completes(cib, step) for step in steps if step.kind == "resource")
+    return any(not _never_completes(cib, step) for step in steps if step.kind == StepKind.RESOURCE)
 
 
 def _never_completes(cib: CibView, step: Step) -> bool:
@@ -134,12 +135,15 @@ def _running_instances(cib: CibView, switches: Sequence[Switch]) -> set[tuple[st
     instances = [instance for instance in state.active if instance.resource in ids]
     obstacles = [f"node {name} is offline" for name in cib.members if name not in state.online]
     obstacles += [f"{name} is not running" for name in sorted(ids - {instance.resource for instance in instances})]
-    obstacles += sorted(
-        f"{instance.resource} on {instance.node} is "
-        f"{'failed' if instance.failed else instance.role if instance.managed else 'unmanaged'}"
-        for instance in instances
-        if instance.failed or not instance.managed or instance.role not in ("Started", "Promoted")
-    )
+    unready = []
+    for instance in instances:
+        if instance.failed:
+            unready.append(f"{instance.resource} on {instance.node} is failed")
+        elif not instance.managed:
+            unready.append(f"{instance.resource} on {instance.node} is unmanaged")
+        elif instance.role not in ("Started", "Promoted"):
+            unready.append(f"{instance.resource} on {instance.node} is {instance.role}")
+    obstacles += sorted(unready)
     obstacles += [f"Pacemaker is about to {action}" for action in state.actions if not action.blocked]
     if any(cib.by_id[name].provider == QUORATE_PROVIDER for name in ids):
         # It would keep checking the services with our agents, and report the other agents' planned stops as failures.
@@ -230,15 +234,15 @@ class _Migration:
                 operation.exit_reason or f"exit code {operation.rc}"
                 for operation in failed_operations(cib, resource, node)
             ]
-            problems.append(
-                f"{cib.by_id[resource].agent} reports for {resource} on {node}: {['not running', *reasons][-1]}"
-            )
+            reason = reasons[-1] if reasons else "not running"
+            problems.append(f"{cib.by_id[resource].agent} reports for {resource} on {node}: {reason}")
         problems = problems or [f"Pacemaker would {action}" for action in state.actions if not action.blocked]
         return Redactor([cib.root]).redact("; ".join(problems))
 
     def settle(self) -> None:
         """Wait until no actions are pending. Raises Failed."""
-        if error := wait_until_settled(self.cluster, self.timeout, self.timeout.now() + self.timeout.seconds):
+        error = wait_until_settled(self.cluster, self.timeout, self.timeout.now() + self.timeout.seconds)
+        if error:
             raise Failed(error)
 
     def run(self, *argv: str) -> None:

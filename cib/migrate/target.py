@@ -12,7 +12,7 @@ from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.plan.nvsets import put
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.constraints import referenced_resources
-from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.query.resources import PROMOTED_ROLES, ResourceKind
 from quorate.lib.errors import Problem
 
 _PLAIN_CLONE = {"promote": "start", "demote": "stop", **dict.fromkeys(PROMOTED_ROLES, "Started")}
@@ -49,7 +49,7 @@ def find_switches(current: CibView, source: CibView) -> tuple[Switch, ...]:
             continue
         for cib, resource in ((current, old), (source, new)):
             clone = cib.clone_of(resource.id)
-            if clone is None or clone.kind != "clone" or clone.unique or resource.group:
+            if clone is None or clone.kind != ResourceKind.CLONE or clone.unique or resource.group:
                 raise Problem(f"{new.id} must be the only member of an anonymous clone, before and after the switch")
         if old.top_level_id != new.top_level_id:
             raise Problem(f"{new.id}: the cluster's clone is {old.top_level_id}, not {new.top_level_id}; set clone_id")
@@ -61,14 +61,16 @@ def switched(current: etree._Element, source: CibView, switches: Sequence[Switch
     """Return a copy of the CIB *current* in which the clones of *switches* are defined as in *source*.
 
     So are their constraints that exist in both. In the others, a clone that is no longer promotable is started instead
-    of promoted, because Pacemaker would stop whatever depends on a role that no instance has.
+    of promoted, because Pacemaker would stop whatever depends on a role that no instance has. The utilization
+    stays as it is in *current*, because a topology cannot state it.
     """
     result = copy.deepcopy(current)
     cib = read_cib(result)
     stated = {element.get("id"): element for element in source.configuration.iterfind("constraints/*")}
     for switch in switches:
-        old, new = cib.container_by_id[switch.clone], source.container_by_id[switch.clone]
-        put(next(old.element.iterancestors()), new.element)
+        old = cib.container_by_id[switch.clone]
+        new = source.container_by_id[switch.clone]
+        put(next(old.element.iterancestors()), _with_utilization(new.element, old.element))
         names = cib.constraint_names(switch.resource)
         for constraint in cib.configuration.findall("constraints/*"):
             if not any(name in names for name, _ in referenced_resources(constraint)):
@@ -78,6 +80,16 @@ def switched(current: etree._Element, source: CibView, switches: Sequence[Switch
             elif old.promotable and not new.promotable:
                 _remove_promotion(constraint, names)
     return result
+
+
+def _with_utilization(new: etree._Element, old: etree._Element) -> etree._Element:
+    """Return a copy of the clone *new*, whose primitive has the utilization that it has in the clone *old*."""
+    clone = copy.deepcopy(new)
+    (primitive,) = clone.findall("primitive")
+    for utilization in primitive.findall("utilization"):
+        primitive.remove(utilization)
+    primitive.extend(copy.deepcopy(utilization) for utilization in old.iterfind("primitive/utilization"))
+    return clone
 
 
 def _remove_promotion(constraint: etree._Element, names: set[str]) -> None:

@@ -51,7 +51,8 @@ class Translation:
     def carry(self, *same: str, **renamed: str) -> None:
         """Keep the parameters *same*, and those in *renamed* under their new names."""
         for old, new in {**{name: name for name in same}, **renamed}.items():
-            if text := self.remaining.pop(old, ""):
+            text = self.remaining.pop(old, "")
+            if text:
                 self.parameters[new] = text
 
     def drop(self, *names: str) -> None:
@@ -64,17 +65,22 @@ def translate(resource: Primitive) -> Translation | None:
     """Return the equivalent of *resource*, or None if no agent can take it over."""
     steps: Callable[[Translation, Primitive], None]
     if resource.provider == QUORATE_PROVIDER and resource.type in registry.SERVICE_CLASSES:
-        service, steps = resource.type, _quorate
+        service = resource.type
+        steps = _quorate
     elif resource.standard in ("systemd", "service"):
-        service, steps = service_of_unit(resource.type), _unit
+        service = service_of_unit(resource.type)
+        steps = _unit
     elif (resource.standard, resource.provider) == ("ocf", "openstack"):
-        service, steps = service_of_unit(_OPENSTACK_AGENTS.get(resource.type, resource.type)), _openstack
+        service = service_of_unit(_OPENSTACK_AGENTS.get(resource.type, resource.type))
+        steps = _openstack
     elif resource.agent == "ocf:heartbeat:anything":
         command = " ".join(value(resource.parameters, name) or "" for name in ("binfile", "cmdline_options"))
         match = _API_COMMAND.match(command)
-        service, steps = (match[1] or match[2]) if match else "", _anything
+        service = (match[1] or match[2]) if match else ""
+        steps = _anything
     elif resource.agent in _OCF_AGENTS:
-        service, steps = service_of_type(resource.type), _OCF_AGENTS[resource.agent]
+        service = service_of_type(resource.type)
+        steps = _OCF_AGENTS[resource.agent]
     else:
         return None
     if not service:
@@ -83,7 +89,8 @@ def translate(resource: Primitive) -> Translation | None:
     if service == APACHE and resource.provider != QUORATE_PROVIDER:
         text = f"{resource.id} {result.remaining.get('statusurl')} {result.remaining.get('testurl')}".lower()
         hinted = [name for name, hints in _APACHE_HINTS.items() if any(hint in text for hint in hints)]
-        result.service, result.assumed = (*hinted, APACHE)[0], not hinted
+        result.service = hinted[0] if hinted else APACHE
+        result.assumed = not hinted
     steps(result, resource)
     if resource.provider != QUORATE_PROVIDER:
         defaults = {parameter.name: parameter.default for parameter in registry.load(result.service).parameters}
@@ -95,7 +102,9 @@ def translate(resource: Primitive) -> Translation | None:
 
 
 def _quorate(result: Translation, _: Primitive) -> None:
-    result.hosts = dict(pair.partition("=")[::2] for pair in result.remaining.pop("peers", "").split())
+    peers = result.remaining.pop("peers", "")
+    pairs = (pair.partition("=") for pair in peers.split())
+    result.hosts = {node: host for node, _, host in pairs}
     result.carry(*result.remaining)
 
 
@@ -128,7 +137,8 @@ def _galera(result: Translation, _: Primitive) -> None:
         result.notes.append(
             "check_user and check_passwd are not imported; if root needs a password, set credentials_file"
         )
-    pairs = (pair.partition(":") for pair in given.pop("cluster_host_map", "").replace(" ", "").split(";"))
+    host_map = given.pop("cluster_host_map", "")
+    pairs = (pair.partition(":") for pair in host_map.replace(" ", "").split(";"))
     nodes = {split_port(host)[0]: node for node, _, host in pairs}
     members = given.pop("wsrep_cluster_address", "").removeprefix("gcomm://").partition("?")[0]
     for host, port in map(split_port, members.replace(",", " ").split()):
@@ -143,7 +153,8 @@ def _rabbitmq(result: Translation, _: Primitive) -> None:
         _name, pattern, text = result.remaining.get("set_policy", "").split(None, 2)
         definition = dict(json.loads(text))
     except (ValueError, TypeError):
-        pattern, definition = "", {}
+        pattern = ""
+        definition = {}
     if definition.get("ha-mode") in ("all", "exactly"):
         result.drop("set_policy")
         result.parameters |= {
@@ -173,7 +184,8 @@ def _apache(result: Translation, _: Primitive) -> None:
 
 def _openstack(result: Translation, resource: Primitive) -> None:
     """See https://opendev.org/openstack/openstack-resource-agents, whose agents run each service's own binary."""
-    given, declared = result.remaining, {parameter.name for parameter in registry.load(result.service).parameters}
+    given = result.remaining
+    declared = {parameter.name for parameter in registry.load(result.service).parameters}
     result.carry("config", "user", console_port="port")
     if "options" in declared:
         result.carry(additional_parameters="options")

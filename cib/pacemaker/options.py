@@ -76,7 +76,6 @@ SCORE = Kind("a score: an integer, INFINITY or -INFINITY", r"[+-]?(\d{1,9}|INFIN
 PERCENTAGE = Kind("a percentage such as 80%", r"\d{1,4}%")
 
 ROLE = one_of("Promoted", "Unpromoted")
-RANGE = Kind("a number or a range such as 9-16", r"\d{1,4}(-\d{1,4})?")
 
 CLUSTER: Mapping[str, Kind] = {
     "batch-limit": NUMBER,
@@ -162,11 +161,6 @@ ANY_CLONE_META: Mapping[str, Kind] = {**CLONE_META, "globally-unique": FLAG, "in
 
 PROMOTABLE_META: Mapping[str, Kind] = {**ANY_CLONE_META, "promoted-max": COUNT, "promoted-node-max": COUNT}
 
-ALERT_META: Mapping[str, Kind] = {
-    "enabled": FLAG,
-    "timeout": TIME,
-    "timestamp-format": Kind("a format such as %H:%M:%S", r"[ -~]+"),
-}
 
 OPERATION: Mapping[str, Kind] = {
     "enabled": FLAG,

@@ -9,7 +9,7 @@ from quorate.cib.query.cluster import CibView, replicas
 from quorate.cib.query.fencing import nodes_without_device
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import permitted_nodes
-from quorate.cib.query.resources import Primitive
+from quorate.cib.query.resources import Primitive, ResourceKind
 from quorate.cib.query.values import boolean, number
 
 VOTING_SERVICES = ("galera", "rabbitmq")
@@ -52,7 +52,7 @@ def without_spare_member(cib: CibView) -> Iterator[tuple[Primitive, str]]:
         # The member list can include an arbitrator outside the cluster.
         count = len(translation.hosts)
         if not count:
-            limit = replicas(clone) if clone.kind == "bundle" else number(value(clone.meta, "clone-max"))
+            limit = replicas(clone) if clone.kind == ResourceKind.BUNDLE else number(value(clone.meta, "clone-max"))
             count = len(permitted_nodes(cib, resource.id)[:limit])
         if translation.service == "ndb-data" and count == 2:
             # NDB's arbitrator is a third vote, unless it is lost together with a data node.

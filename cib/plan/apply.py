@@ -151,8 +151,10 @@ def roll_back(
     require_tools()
     timeout = timeout or SettleTimeout()
     text = query(cluster)
-    current, old = parse(text), parse(previous_cib)
-    backup_version, live = version(old), version(current)
+    current = parse(text)
+    old = parse(previous_cib)
+    backup_version = version(old)
+    live = version(current)
     if backup_version.cluster and live.cluster and backup_version.cluster != live.cluster:
         raise Problem(
             f"{cluster.node}: the cluster is {live.cluster!r}, but the backup is of {backup_version.cluster!r}"
@@ -165,7 +167,8 @@ def roll_back(
         with suppress(Failed):
             delete_probe_records(cluster, current)
         load(cluster, current, section, old.get("validate-with", ""), sleep=timeout.sleep)
-    before, after = read_cib(old), read_cib(parse(query(cluster)))
+    before = read_cib(old)
+    after = read_cib(parse(query(cluster)))
     new_failures = count_last_failure_records(after) - count_last_failure_records(before)
     failed = sorted(new_failures.keys() & before.by_id.keys())
     for resource in failed:

@@ -11,6 +11,7 @@ import copy
 
 from lxml import etree
 
+from quorate.cib.canonical.key import Key, Section
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.crmsh.render import crm_text
 from quorate.cib.crmsh.writer import RESOURCE_TAGS
@@ -26,13 +27,15 @@ _USE_PLAN = "use `quorate cib plan` and `quorate cib apply`"
 def render_update(current: etree._Element, target: etree._Element) -> str:
     """Return crmsh text for the objects that differ between two CIBs, or an empty string if there are none.
 
-    *target* must come from :func:`~quorate.cib.plan.update.update`, which deletes no object.
+    *target* must come from :func:`~quorate.cib.plan.update.update`, which deletes no object, and from a topology,
+    which has no rule-based defaults. crmsh would drop parts of those.
 
     Raises:
         Problem: crmsh would not load the change correctly, or it gives an existing service another agent.
     """
     refuse_replacements(current, target)
-    old, changed = configuration(current), copy.deepcopy(configuration(target))
+    old = configuration(current)
+    changed = copy.deepcopy(configuration(target))
     for section in changed.iterchildren(etree.Element):
         before = {_content(element) for element in old.iterfind(f"{section.tag!s}/*")}
         different = [element for element in section.iterchildren(etree.Element) if _content(element) not in before]
@@ -56,17 +59,16 @@ def _content(element: etree._Element) -> tuple[object, ...]:
 
 
 def _keep_changed_pairs(nvset: etree._Element, old: etree._Element) -> None:
-    if nvset.find("rule") is not None:
-        raise Problem(f"{nvset.get('id')}: crmsh drops parts of rule-based defaults when it loads them; {_USE_PLAN}")
     before = {_content(pair) for pair in old.xpath("*/*[@id=$id]/nvpair", id=nvset.get("id", ""))}
     nvset[:] = [pair for pair in nvset.iterfind("nvpair") if _content(pair) not in before]
 
 
 def _refuse_replaced_resources(old: etree._Element, new: etree._Element) -> None:
-    before, after = normalize(old).settings, normalize(new).settings
+    before = normalize(old).settings
+    after = normalize(new).settings
     parents = _parents(new)
     for identifier, parent in _parents(old).items():
-        key = ("resource", identifier)
+        key = Key(Section.RESOURCE, identifier)
         if before[key] != after[key]:
             raise Problem(
                 f"{identifier} uses {before[key]} in the cluster, and loading {after[key]} would restart it on all "

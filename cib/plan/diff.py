@@ -4,16 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
+from enum import StrEnum
 
-from quorate.cib.canonical.normalize import CanonicalConfig, Key
+from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.normalize import CanonicalConfig
 from quorate.cib.canonical.values import PROPERTY_DEFAULTS
 from quorate.cib.formats import secret
 from quorate.lib.redact import REDACTED
 
-ADDED, REMOVED, CHANGED = "added", "removed", "changed"
+ADDED = "added"
+REMOVED = "removed"
+CHANGED = "changed"
 
-_OBJECT_KINDS = ("resource", "node", "alert")
+_NODE_ATTRIBUTE = f"{Section.NODE} {Part.ATTRIBUTE}"
+_OBJECT_KINDS = (Section.RESOURCE, Section.NODE, Section.ALERT)
 """Objects whose addition or removal is reported as one change, together with their settings."""
+
+
+class Side(StrEnum):
+    """One of the two configurations that are compared."""
+
+    OLD = "old"
+    NEW = "new"
 
 
 @dataclass(frozen=True)
@@ -21,7 +33,7 @@ class Change:
     """One difference between two configurations, with secrets redacted.
 
     Attributes:
-        kind: What changed, such as ``parameter`` or ``constraint``.
+        kind: What changed: a :class:`Section`, a :class:`Part`, or a phrase such as ``node attribute``.
         action: ADDED, REMOVED or CHANGED.
         subject: The resource, node, constraint or other object. Empty for cluster-wide settings.
         name: The setting within the subject, if any.
@@ -59,19 +71,18 @@ class Change:
 
 def differences(old: CanonicalConfig, new: CanonicalConfig) -> tuple[Change, ...]:
     """Return the changes from *old* to *new*. The result is empty if and only if they are equivalent."""
-    keys = sorted({*old.settings, *new.settings})
+    keys = sorted({*old.settings, *new.settings}, key=lambda key: key.path)
     changes: list[Change] = []
     reported_objects: set[Key] = set()
     for key in keys:
-        if _prefixes(key) & reported_objects:
-            continue
-        before, after = old.settings.get(key), new.settings.get(key)
-        if before == after:
+        before = old.settings.get(key)
+        after = new.settings.get(key)
+        if before == after or key.owners & reported_objects:
             continue
         if _is_object(key) and (before is None or after is None):
             reported_objects.add(key)
-            changes.append(_object_change(key, old.settings if after is None else new.settings, before, after))
-        elif key[0] == "constraint":
+            changes.append(_object_change(key, old.settings if after is None else new.settings, _action(before, after)))
+        elif key.section == Section.CONSTRAINT:
             changes.append(_constraint_change(key, old, new))
         else:
             changes.append(_setting_change(key, before, after))
@@ -79,106 +90,112 @@ def differences(old: CanonicalConfig, new: CanonicalConfig) -> tuple[Change, ...
     return redactor.redact(tuple(_combine_replacements(changes)))
 
 
-def annotate_leftovers(changes: Iterable[Change], live_side: str) -> tuple[Change, ...]:
+def annotate_leftovers(changes: Iterable[Change], live_side: Side) -> tuple[Change, ...]:
     """Add a note to each change that was probably left by a command such as ``crm resource ban``.
 
-    *live_side* is the side of the comparison that comes from the cluster: ``old`` for a plan, ``new`` for drift.
+    *live_side* is the side of the comparison that comes from the cluster: OLD for a plan, NEW for drift.
     """
     return tuple(replace(change, note=_leftover_note(change, live_side) or change.note) for change in changes)
 
 
-def _leftover_note(change: Change, live_side: str) -> str:
-    current = change.old if live_side == "old" else change.new
-    if change.kind == "constraint" and current and change.subject.startswith("cli-ban-"):
+def _leftover_note(change: Change, live_side: Side) -> str:
+    current = change.old if live_side == Side.OLD else change.new
+    if change.kind == Section.CONSTRAINT and current and change.subject.startswith("cli-ban-"):
         return "left over from `crm resource ban` (or move); remove it with `crm resource clear`"
-    if change.kind == "constraint" and current and change.subject.startswith(("cli-prefer-", "cli-standby-")):
+    if change.kind == Section.CONSTRAINT and current and change.subject.startswith(("cli-prefer-", "cli-standby-")):
         return "left over from `crm resource move`; remove it with `crm resource clear`"
-    if change.kind == "meta" and change.name == "target-role" and current in ("Stopped", "Unpromoted"):
+    if change.kind == Part.META and change.name == "target-role" and current in ("Stopped", "Unpromoted"):
         return "probably set by `crm resource stop` (or demote)"
-    if change.kind == "meta" and (change.name, current) in (("is-managed", "false"), ("maintenance", "true")):
+    if change.kind == Part.META and (change.name, current) in (("is-managed", "false"), ("maintenance", "true")):
         return "probably set by `crm resource unmanage` (or maintenance)"
-    if change.kind == "node attribute" and change.name in ("standby", "maintenance") and current in ("on", "true"):
+    if change.kind == _NODE_ATTRIBUTE and change.name in ("standby", "maintenance") and current in ("on", "true"):
         return f"probably set by `crm node {change.name}`"
-    if change.kind == "property" and (change.name, current) == ("maintenance-mode", "true"):
+    if change.kind == Section.PROPERTY and (change.name, current) == ("maintenance-mode", "true"):
         return "probably set by `crm maintenance on`"
     return ""
 
 
-def _prefixes(key: Key) -> set[Key]:
-    return {key[:length] for length in range(1, len(key))}
-
-
 def _is_object(key: Key) -> bool:
-    if key[0] in _OBJECT_KINDS and len(key) == 2:
-        return True
-    return key[0] == "resource" and len(key) == 4 and key[2] == "operation"
+    if key.part == Part.OPERATION:
+        return not key.option
+    return key.section in _OBJECT_KINDS and key.part is None
 
 
-def _object_change(key: Key, settings: Mapping[Key, str], before: str | None, after: str | None) -> Change:
-    action = ADDED if before is None else REMOVED
-    child_keys = sorted(child for child in settings if len(child) > len(key) and child[: len(key)] == key)
-    if len(key) == 4:
-        options = " ".join(_format_setting(child[4:], _redact(child, settings[child])) for child in child_keys)
-        return Change(
-            "operation", action, key[1], key[3], options if after is None else "", options if before is None else ""
-        )
-    return Change(
-        key[0], action, key[1], old=before or "", new=after or "", details=_details(key, child_keys, settings)
-    )
+def _object_change(key: Key, settings: Mapping[Key, str], action: str) -> Change:
+    """Describe the addition or removal of the object *key*. *settings* are those of the side that has it."""
+    child_keys = [child for child in settings if child.subject == key.subject and key in child.owners]
+    children = {child: _redact(child, settings[child]) for child in sorted(child_keys, key=lambda child: child.path)}
+    if key.part == Part.OPERATION:
+        change = Change(Part.OPERATION, action, key.subject, name=key.innermost_name)
+        text = " ".join(_format_setting(child.option_path, value) for child, value in children.items())
+    else:
+        change = Change(key.section, action, key.subject, details=_details(children))
+        text = settings[key]
+    return replace(change, new=text) if action == ADDED else replace(change, old=text)
 
 
-def _details(key: Key, child_keys: Iterable[Key], settings: Mapping[Key, str]) -> tuple[str, ...]:
-    """Format the settings of an object, one line per setting or operation."""
-    lines: dict[Key, list[str]] = {}
-    for child in child_keys:
-        suffix = child[len(key) :]
-        value = _redact(suffix, settings[child])
-        if suffix[0] == "operation":
-            lines.setdefault(suffix[:2], []).extend([_format_setting(suffix[2:], value)] if suffix[2:] else [])
+def _details(settings: Mapping[Key, str]) -> tuple[str, ...]:
+    """Format the sorted *settings* of an object, one line per setting or operation."""
+    lines: list[str] = []
+    for key, value in settings.items():
+        if key.part == Part.OPERATION and key.option:
+            lines[-1] += f" {_format_setting(key.option_path, value)}"
+        elif key.name is None:
+            lines.append(f"{key.part} {value}")
         else:
-            lines.setdefault(suffix, []).append(_format_setting(suffix[1:], value) if len(suffix) > 1 else value)
-    heads = {suffix: " ".join(suffix[:2] if suffix[0] == "operation" else suffix[:1]) for suffix in lines}
-    return tuple(f"{heads[suffix]} {' '.join(parts)}".strip() for suffix, parts in lines.items())
+            lines.append(f"{key.part} {_format_setting(key.name_path, value)}")
+    return tuple(line.strip() for line in lines)
 
 
-def _format_setting(suffix: Key, value: str) -> str:
-    name = " ".join(suffix)
+def _format_setting(path: Iterable[str], value: str) -> str:
+    name = " ".join(path)
     return f"{name}={value}" if value else name
 
 
 def _constraint_change(key: Key, old: CanonicalConfig, new: CanonicalConfig) -> Change:
     if key in new.settings:
-        return Change("constraint", ADDED, new.constraint_ids.get(key, ""), new=key[1])
-    return Change("constraint", REMOVED, old.constraint_ids.get(key, ""), old=key[1])
+        return Change(Section.CONSTRAINT, ADDED, new.constraint_ids.get(key, ""), new=key.subject)
+    return Change(Section.CONSTRAINT, REMOVED, old.constraint_ids.get(key, ""), old=key.subject)
 
 
 def _setting_change(key: Key, before: str | None, after: str | None) -> Change:
-    action = ADDED if before is None else REMOVED if after is None else CHANGED
-    old, new = _redact(key, before or ""), _redact(key, after or "")
-    section = key[0]
-    if section == "property" and key[1] in PROPERTY_DEFAULTS and len(key) == 2:
-        default = f"{PROPERTY_DEFAULTS[key[1]]} (by default)"
-        action, old, new = CHANGED, old or default, new or default
-    if section in ("property", "resource default", "operation default"):
-        return Change(section, action, "", " ".join(key[1:]), old, new)
-    if section in ("tag", "acl", "fencing level"):
-        return Change(section, action, " ".join(key[1:]), old=old, new=new)
-    if section == "other":
-        return Change(section, action, key[1], " ".join(key[2:]), old, new)
-    if len(key) == 2:
-        return Change(section, action, key[1], old=old, new=new)
-    kind = f"{section} {key[2]}" if section in ("node", "alert") else key[2]
-    kind = "operation option" if kind == "operation" else kind
-    return Change(kind, action, key[1], " ".join(key[3:]), old, new)
+    action = _action(before, after)
+    old = _redact(key, before or "")
+    new = _redact(key, after or "")
+    if key.section == Section.PROPERTY and key.subject in PROPERTY_DEFAULTS and not key.condition:
+        default = f"{PROPERTY_DEFAULTS[key.subject]} (by default)"
+        action = CHANGED
+        old = old or default
+        new = new or default
+    full_name = " ".join((key.subject, *key.name_path))
+    if key.section in (Section.PROPERTY, Section.RESOURCE_DEFAULT, Section.OPERATION_DEFAULT):
+        return Change(key.section, action, subject="", name=full_name, old=old, new=new)
+    if key.section in (Section.TAG, Section.ACL, Section.FENCING_LEVEL):
+        return Change(key.section, action, subject=full_name, old=old, new=new)
+    return Change(_setting_kind(key), action, subject=key.subject, name=" ".join(key.name_path), old=old, new=new)
+
+
+def _action(before: str | None, after: str | None) -> str:
+    if before is None:
+        return ADDED
+    return REMOVED if after is None else CHANGED
+
+
+def _setting_kind(key: Key) -> str:
+    if key.part is None:
+        return key.section
+    if key.section != Section.RESOURCE:
+        return f"{key.section} {key.part}"
+    return "operation option" if key.part == Part.OPERATION else key.part
 
 
 def _combine_replacements(changes: Iterable[Change]) -> Iterator[Change]:
     """Combine the removal and addition of the same constraint id or operation name into one change, if unambiguous."""
     groups: dict[tuple[str, str, str], list[Change]] = {}
     for change in changes:
-        if change.kind == "operation" and change.action != CHANGED and " " in change.name:
+        if change.kind == Part.OPERATION and change.action != CHANGED and " " in change.name:
             key = (change.kind, change.subject, change.name.split()[0])
-        elif change.kind == "constraint" and change.subject:
+        elif change.kind == Section.CONSTRAINT and change.subject:
             key = (change.kind, change.subject, "")
         else:
             key = (change.kind, change.subject, f"\0{len(groups)}")
@@ -193,7 +210,7 @@ def _combine_replacements(changes: Iterable[Change]) -> Iterator[Change]:
 
 
 def _replacement(removed: Change, added: Change) -> Change:
-    if removed.kind == "constraint":
+    if removed.kind == Section.CONSTRAINT:
         return replace(added, action=CHANGED, old=removed.old)
     name = removed.name.split()[0]
     old, new = (
@@ -203,7 +220,6 @@ def _replacement(removed: Change, added: Change) -> Change:
 
 
 def _redact(key: Key, value: str) -> str:
-    names = [part for part in key if not part.startswith("when ")]
-    if value and names and secret.objection(names[-1], value) is not None:
+    if value and secret.refusal_reason(key.innermost_name, value) is not None:
         return REDACTED
     return value

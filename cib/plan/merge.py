@@ -66,7 +66,8 @@ def merge_configuration(current: etree._Element, new: etree._Element) -> etree._
 
 def newer_schema(one: str, other: str) -> str:
     """Return the newer of two schema names (``pacemaker-3.7``), or the first non-empty one if not comparable."""
-    first, second = _SCHEMA.fullmatch(one), _SCHEMA.fullmatch(other)
+    first = _SCHEMA.fullmatch(one)
+    second = _SCHEMA.fullmatch(other)
     if first is None or second is None:
         return one or other
     return max((one, other), key=lambda name: tuple(int(part) for part in name.removeprefix("pacemaker-").split(".")))

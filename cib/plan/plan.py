@@ -13,7 +13,7 @@ from lxml import etree
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.formats.files import write_atomically
 from quorate.cib.formats.secret import Redactor
-from quorate.cib.plan.diff import Change, annotate_leftovers, differences
+from quorate.cib.plan.diff import Change, Side, annotate_leftovers, differences
 from quorate.cib.plan.history_workarounds import (
     probe_records_recur,
     resources_with_probe_records,
@@ -64,8 +64,9 @@ def make_plan(
     See :func:`~quorate.cib.plan.predict.predict` for *now* and for the errors raised.
     """
     target = merge_configuration(current, new)
-    before, after = normalize(current), normalize(target)
-    changes = annotate_leftovers(annotate_reloadable(differences(before, after), before, after, reloadable), "old")
+    before = normalize(current)
+    after = normalize(target)
+    changes = annotate_leftovers(annotate_reloadable(differences(before, after), before, after, reloadable), Side.OLD)
     # `apply` deletes the probe records before loading, so predict without them.
     prediction = Redactor([current, target]).redact(
         predict(without_probe_records(current), without_probe_records(target), now)
@@ -99,7 +100,8 @@ def outages(current: etree._Element, updated: etree._Element, now: str = "") -> 
         now: As for :func:`~quorate.cib.plan.predict.predict`, whose errors this raises.
     """
     target = merge_configuration(current, updated)
-    before, after = normalize(current), normalize(target)
+    before = normalize(current)
+    after = normalize(target)
     if before == after or current.find("status//lrm_rsc_op") is None:
         return {}
     devices = set(current.xpath("configuration/resources//primitive[@class='stonith']/@id"))

@@ -12,7 +12,7 @@ from quorate.cib.plan.history_workarounds import clear_stale_history
 from quorate.cib.plan.merge import digest
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.agent_attributes import set_promotion_scores
-from quorate.cib.scheduler.result import PlannedAction, Simulation, Step
+from quorate.cib.scheduler.result import PlannedAction, Simulation, Step, StepKind
 from quorate.cib.scheduler.runner import MAX_TRANSITIONS, parse, simulate
 from quorate.lib.errors import Failed
 
@@ -115,7 +115,8 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
         if action.kind not in _NO_OP_ACTIONS
         and not (action.blocked and number > 1 and action in runs[number - 2].actions)
     )
-    before, after = active_instances(initial), active_instances(runs[-1])
+    before = active_instances(initial)
+    after = active_instances(runs[-1])
     affected = {effect.resource for effect in effects}
     return Prediction(
         effects=effects,
@@ -169,7 +170,9 @@ def _settle(start: etree._Element, unscored: set[tuple[str, str]], now: str) -> 
 def _remaining_steps(run: Simulation) -> set[Step]:
     # A simulated node never leaves, so its shutdown is requested in every transition. A stalled one also repeats
     # its pseudo-actions.
-    return {step for step in run.steps if step.task != "do_shutdown" and not (run.stalls and step.kind == "pseudo")}
+    return {
+        step for step in run.steps if step.task != "do_shutdown" and not (run.stalls and step.kind == StepKind.PSEUDO)
+    }
 
 
 def _with_promotion_score(cib: etree._Element) -> set[tuple[str, str]]:
@@ -218,7 +221,7 @@ def _recurring_changes(runs: Iterable[Simulation], affected: set[str]) -> tuple[
     nodes_by_operation: dict[tuple[str, str, int], list[str]] = {}
     for run in runs:
         for step in run.steps:
-            if step.kind == "resource" and step.interval and step.resource not in affected:
+            if step.kind == StepKind.RESOURCE and step.interval and step.resource not in affected:
                 nodes_by_operation.setdefault((step.resource, step.task, step.interval), []).append(step.node)
     return tuple(
         f"{resource}: {'cancel monitor' if task == 'cancel' else f'schedule {task}'} every "

@@ -40,7 +40,8 @@ def require_unchanged(base: Version, live: Version, name: str) -> None:
     if base.cluster and live.cluster and base.cluster != live.cluster:
         raise Problem(f"{name}: the cluster is {live.cluster!r}, but the plan was made for {base.cluster!r}")
     if (base.admin_epoch, base.epoch) != (live.admin_epoch, live.epoch):
-        old, new = f"{base.admin_epoch}.{base.epoch}", f"{live.admin_epoch}.{live.epoch}"
+        old = f"{base.admin_epoch}.{base.epoch}"
+        new = f"{live.admin_epoch}.{live.epoch}"
         raise StalePlan(
             f"{name}: the configuration changed since the plan was made (epoch {old}, now {new}); make a new plan"
         )
@@ -138,13 +139,14 @@ def patch(current: etree._Element, target: etree._Element) -> str:
     new.set("epoch", str(int(current.get("epoch", "0")) + 1))
     new.set("num_updates", "0")
     with tempfile.TemporaryDirectory(prefix="quorate-plan-") as directory:
-        files = [Path(directory, "old.xml"), Path(directory, "new.xml")]
-        for file, root in zip(files, (old, new), strict=True):
-            file.write_bytes(etree.tostring(root))
+        old_file = Path(directory, "old.xml")
+        old_file.write_bytes(etree.tostring(old))
+        new_file = Path(directory, "new.xml")
+        new_file.write_bytes(etree.tostring(new))
         environment = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C", "HOME": directory}
         try:
             process = subprocess.run(
-                ["crm_diff", f"--original={files[0]}", f"--new={files[1]}"],
+                ["crm_diff", f"--original={old_file}", f"--new={new_file}"],
                 capture_output=True,
                 text=True,
                 check=False,

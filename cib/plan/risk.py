@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
-from quorate.cib.canonical.normalize import CanonicalConfig, Key
+from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.normalize import CanonicalConfig
 from quorate.cib.plan.diff import REMOVED, Change
 from quorate.cib.plan.predict import Effect, Prediction
 from quorate.cib.query.resources import STATEFUL_AGENTS
@@ -64,7 +65,11 @@ def _last_instance_stops(prediction: Prediction, new: CanonicalConfig) -> Iterat
     stopped = {effect.resource for effect in prediction.caused if effect.kind == "stop"}
     after = {instance.resource for instance in prediction.after}
     for resource in sorted(stopped - after):
-        reason = "will not run on any node" if ("resource", resource) in new.settings else "is removed while running"
+        reason = (
+            "will not run on any node"
+            if Key(Section.RESOURCE, resource) in new.settings
+            else "is removed while running"
+        )
         yield resource, Risk("last-instance", f"{resource} {reason}: its last active instance stops")
 
 
@@ -79,7 +84,7 @@ def _outages(prediction: Prediction, new: CanonicalConfig) -> Iterator[tuple[str
         nodes_by_resource.setdefault(instance.resource, set()).add(instance.node)
     for (resource, _), nodes in sorted(interrupted.items()):
         active_nodes = nodes_by_resource.get(resource, set())
-        fencing = new.settings.get(("resource", resource), "").startswith("stonith:")
+        fencing = new.settings.get(Key(Section.RESOURCE, resource), "").startswith("stonith:")
         if not active_nodes or not active_nodes <= nodes or fencing or resource not in after:
             continue  # A resource that stops everywhere is reported as "last-instance".
         if len(active_nodes) > 1:
@@ -109,21 +114,23 @@ def _blocked(prediction: Prediction) -> Iterator[Risk]:
 
 def _removed_resources(changes: Iterable[Change], old: CanonicalConfig) -> Iterator[Risk]:
     for change in changes:
-        if change.kind == "resource" and change.action == REMOVED:
+        if change.kind == Section.RESOURCE and change.action == REMOVED:
             agent = change.old.rpartition(":")[2].lower()
             clone = next(
-                (key[1] for key, value in old.settings.items() if key[2:] == ("of",) and value == change.subject), ""
+                (key.subject for key, value in old.settings.items() if key.part == Part.OF and value == change.subject),
+                "",
             )
-            promotable = old.settings.get(("resource", clone, "meta", "promotable")) == "true"
+            promotable = old.settings.get(Key(Section.RESOURCE, clone, Part.META, "promotable")) == "true"
             if promotable or any(name in agent for name in STATEFUL_AGENTS):
                 yield Risk("removes-data-service", f"the stateful service {change.subject} ({change.old}) is removed")
-        if change.kind == "resource" and change.action == REMOVED and change.old.startswith("stonith:"):
+        if change.kind == Section.RESOURCE and change.action == REMOVED and change.old.startswith("stonith:"):
             yield Risk("fencing-device", f"the fencing device {change.subject} is removed")
 
 
 def _disabled_safeguards(old: CanonicalConfig, new: CanonicalConfig) -> Iterator[Risk]:
     def changes_to(name: str, *values: str) -> bool:
-        before, after = old.settings.get(("property", name)), new.settings.get(("property", name))
+        before = old.settings.get(Key(Section.PROPERTY, name))
+        after = new.settings.get(Key(Section.PROPERTY, name))
         return after in values and before != after
 
     if changes_to("stonith-enabled", "false") or changes_to("fencing-enabled", "false"):
@@ -134,8 +141,8 @@ def _disabled_safeguards(old: CanonicalConfig, new: CanonicalConfig) -> Iterator
         yield Risk("maintenance", "maintenance mode is enabled: resources will not be monitored, started or recovered")
     if changes_to("stop-all-resources", "true"):
         yield Risk("stop-all", "stop-all-resources stops every resource")
-    fencing = [any(_is_fence_device(*setting) for setting in config.settings.items()) for config in (old, new)]
-    if fencing == [True, False] and new.settings.get(("property", "stonith-enabled")) != "false":
+    loses_last_device = _has_fence_device(old) and not _has_fence_device(new)
+    if loses_last_device and new.settings.get(Key(Section.PROPERTY, "stonith-enabled")) != "false":
         yield Risk("no-device", "fencing is enabled but no device remains: a node failure will block recovery")
 
 
@@ -162,5 +169,8 @@ def _restart_despite_reloadable(
         )
 
 
-def _is_fence_device(key: Key, value: str) -> bool:
-    return len(key) == 2 and key[0] == "resource" and value.startswith("stonith:")
+def _has_fence_device(config: CanonicalConfig) -> bool:
+    return any(
+        key.section == Section.RESOURCE and key.part is None and value.startswith("stonith:")
+        for key, value in config.settings.items()
+    )

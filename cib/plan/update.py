@@ -62,7 +62,8 @@ def update(current: etree._Element, new: etree._Element, implied: Collection[str
     """
     result = copy.deepcopy(current)
     result.set("validate-with", newer_schema(current.get("validate-with", ""), new.get("validate-with", "")))
-    target, source = configuration(result), configuration(new)
+    target = configuration(result)
+    source = configuration(new)
     in_use = bool(target.xpath("resources//primitive[not(@class='stonith')] | resources/bundle"))
     update_resources(_section(target, "resources"), source)
     for name in ("tags", "alerts", "acls"):
@@ -111,8 +112,10 @@ def _update_nodes(editor: Editor, target: etree._Element, source: etree._Element
 
 def _update_constraints(result: etree._Element, new: etree._Element, implied: Collection[str]) -> Iterator[str]:
     """Add or replace constraints by id, unless the cluster has the same one. Yield a warning for each omitted order."""
-    target, source = configuration(result), configuration(new)
-    ours, theirs = Resolver(source), Resolver(target)
+    target = configuration(result)
+    source = configuration(new)
+    ours = Resolver(source)
+    theirs = Resolver(target)
     existing = {
         constraint.get("id"): text.constraint(constraint, theirs.follow)
         for constraint in target.iterfind("constraints/*")
@@ -148,7 +151,8 @@ def _update_constraints(result: etree._Element, new: etree._Element, implied: Co
 
 def _ordered_actions(cib: CibView, order: Edge) -> Iterator[tuple[tuple[str, str], tuple[str, str]]]:
     """Yield the (top-level resource, action) that comes first and the one that waits, and the inverse if it applies."""
-    first, then = cib.top_level_id(order.first), cib.top_level_id(order.then)
+    first = cib.top_level_id(order.first)
+    then = cib.top_level_id(order.then)
     if first != then:
         yield (first, order.first_detail), (then, order.then_detail)
         if boolean(order.element.get("symmetrical")) is not False:

@@ -7,7 +7,8 @@ from collections import defaultdict
 
 from lxml import etree
 
-from quorate.cib.canonical.normalize import Key, normalize
+from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.writer import RESOURCE_TAGS
 from quorate.cib.formats import secret
 from quorate.cib.plan.nvsets import Editor, unset
@@ -59,7 +60,8 @@ class _Merger:
         self.editor = Editor(target)
         self.existing = {element.get("id"): element for element in target.iter(*_TAGS)}
         self.stated = {element.get("id") for element in source.iter(*_TAGS)}
-        self.before, self.after = _definitions(target), _definitions(source)
+        self.before = _definitions(target)
+        self.after = _definitions(source)
 
     def merge(self, new: etree._Element) -> etree._Element:
         """Return the cluster's element for *new*, updated, or else a new element without a parent."""
@@ -70,7 +72,9 @@ class _Merger:
                 merged.remove(child)
         else:
             self._update(merged, new)
-        wanted = [self.merge(child) for child in members(new)]
+        wanted = []
+        for child in members(new):
+            wanted.append(self.merge(child))
         if [member for member in members(merged) if member in wanted] != wanted:
             additional = [member for member in members(merged) if member not in wanted]
             merged.extend([*wanted, *additional])
@@ -81,34 +85,36 @@ class _Merger:
         if old.tag != new.tag and {old.tag, new.tag} != {"clone", "master"}:
             raise _conflict(f"{identifier} is a {old.tag!s} in the cluster, not a {new.tag!s}")
         old.tag = new.tag
-        before, after = self.before[identifier], self.after[identifier]
-        same_agent = before.get(()) == after.get(())
+        before = self.before[identifier]
+        after = self.after[identifier]
+        agent = Key(Section.RESOURCE, identifier)
+        same_agent = before.get(agent) == after.get(agent)
         secrets = {
-            key: value
-            for key, value in before.items()
-            if same_agent and len(key) == 2 and key[0] == "parameter" and key not in after and _is_secret(key[1], value)
+            key: value for key, value in before.items() if same_agent and key not in after and _is_secret(key, value)
         }
         if before != after | secrets or new.tag == "template":
             _replace_definition(old, new)
-            for (_, name), value in secrets.items():
-                self.editor.set(old, "instance_attributes", name, value)
+            for key, value in secrets.items():
+                self.editor.set(old, "instance_attributes", key.innermost_name, value)
         old.attrib.update(dict(new.attrib))
         unset(old, "meta_attributes", CLONE_STRUCTURE - self.editor.values(new, "meta_attributes").keys())
         for tag in _MERGED_SETS:
             self.editor.merge(old, new, tag)
 
 
-def _is_secret(name: str, value: str) -> bool:
+def _is_secret(key: Key, value: str) -> bool:
+    if key.part != Part.PARAMETER or key.condition:
+        return False
     # cibsecret leaves "lrm://" in place of the value.
-    return value == "lrm://" or secret.objection(name, value) is not None
+    return value == "lrm://" or secret.refusal_reason(key.innermost_name, value) is not None
 
 
 def _definitions(section: etree._Element) -> dict[str, dict[Key, str]]:
-    """Map each resource id to its canonical agent (under the empty key), parameters and operations."""
+    """Map each resource id to its canonical agent, parameters and operations."""
     definitions: dict[str, dict[Key, str]] = defaultdict(dict)
     for key, value in normalize(section).settings.items():
-        if key[0] == "resource" and (len(key) == 2 or key[2] in ("parameter", "operation", "bundle")):
-            definitions[key[1]][key[2:]] = value
+        if key.section == Section.RESOURCE and key.part in (None, Part.PARAMETER, Part.OPERATION, Part.BUNDLE):
+            definitions[key.subject][key] = value
     return definitions
 
 

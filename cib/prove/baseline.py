@@ -10,7 +10,7 @@ from quorate.cib.prove.invariants import Invariants
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of, rule_attributes
-from quorate.cib.query.resources import PROMOTED_ROLES, TopLevelResource, base_id
+from quorate.cib.query.resources import PROMOTED_ROLES, ResourceKind, TopLevelResource, base_id
 from quorate.cib.query.status import FAILURE_ATTRIBUTE, recorded_resources
 from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attributes
 from quorate.cib.scheduler.result import Simulation
@@ -78,7 +78,8 @@ def is_disabled(cib: CibView, resource: str) -> bool:
 
 def coverage_gaps(cib: CibView, invariants: Invariants, state: Simulation) -> Iterator[str]:
     """Yield a message for each service about which simulations that start from *state* prove nothing."""
-    unmodelled, transient = unmodelled_attributes(cib), _transient_names(cib)
+    unmodelled = unmodelled_attributes(cib)
+    transient = _transient_names(cib)
     services = [service for service in cib.top_level.values() if not service.has_fence_device]
     for service in services:
         if invariants.min_active(service.id, service.primitives) == 0:
@@ -99,9 +100,11 @@ def _missing_role(cib: CibView, service: TopLevelResource, state: Simulation) ->
     enabled = [name for name in service.primitives if not is_disabled(cib, name)]
     if stopped := [name for name in enabled if not state.where(name)]:
         return f"{', '.join(stopped)} never ran"
-    if service.kind == "bundle" and not (active or service.primitives or is_disabled(cib, service.id)):
+    if service.kind == ResourceKind.BUNDLE and not (active or service.primitives or is_disabled(cib, service.id)):
         return f"{service.id} never ran"
-    promotable = service.promoted_max or (service.kind == "bundle" and cib.container_by_id[service.id].promotable)
+    promotable = service.promoted_max or (
+        service.kind == ResourceKind.BUNDLE and cib.container_by_id[service.id].promotable
+    )
     wanted = promotable and any(_target_role(cib, name) not in ("unpromoted", "slave") for name in enabled)
     if wanted and not any(item.role in PROMOTED_ROLES for item in active):
         return f"{service.id} was never promoted"

@@ -30,7 +30,7 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of, preferences
 from quorate.cib.query.resources import PROMOTED_ROLES, base_id
 from quorate.cib.query.values import INFINITY, boolean
-from quorate.cib.scheduler.result import ActiveInstance, Simulation
+from quorate.cib.scheduler.result import ActiveInstance, Simulation, StepKind
 from quorate.cib.scheduler.runner import parse
 
 
@@ -98,13 +98,13 @@ class InvariantChecker:
             self._cib.top_level_id(candidate.resource): candidate for candidate in reversed(self._stalls)
         }.items():
             if self._invariants.progress:
-                yield Violation(PROGRESS, name, stall.node, str(stall), -1)
+                yield Violation(PROGRESS, subject=name, node=stall.node, message=str(stall), phase=-1)
         for name, active in self.counts.items():
             minimum = self._minimum(name)
             explicit = name in self._invariants.services or self._invariants.active > 1
             if active < minimum and (active or (explicit and not unmodelled_attributes(self._cib))):
                 message = f"{name} has {active} active with every node online; {minimum} required"
-                yield Violation(ACTIVE, name, "", message, -1)
+                yield Violation(ACTIVE, subject=name, node="", message=message, phase=-1)
 
     def check(self, phases: tuple[Phase, ...]) -> list[Violation]:
         """Return the violations in *phases*, which are consecutive except for the two sides of a network partition."""
@@ -150,7 +150,13 @@ class InvariantChecker:
             if remaining < minimum and (
                 not earlier or phase.healing or self._spare_nodes(name, (*earlier, phase)) >= minimum
             ):
-                yield Violation(ACTIVE, name, "", f"{name} has {remaining} active; {minimum} required", index)
+                yield Violation(
+                    ACTIVE,
+                    subject=name,
+                    node="",
+                    message=f"{name} has {remaining} active; {minimum} required",
+                    phase=index,
+                )
 
     def _check_majority(self, phase: Phase) -> Iterator[Violation]:
         """The loss of one node must leave a majority, both of the cluster's votes and of each service's members."""
@@ -161,28 +167,38 @@ class InvariantChecker:
             if not 0 < self._minimum(name) <= count:
                 continue
             if not phase.quorate and (resets or remaining[name] < self._minimum(name)):
-                yield Violation(ACTIVE, name, "", f"{name} is down, because the remaining node has no quorum", 0)
+                yield Violation(
+                    ACTIVE,
+                    subject=name,
+                    node="",
+                    message=f"{name} is down, because the remaining node has no quorum",
+                    phase=0,
+                )
             elif name in self._fragile and any(item.owner == name and phase.affects(item) for item in self._baseline):
-                yield Violation(ACTIVE, name, "", self._fragile[name], 0)
+                yield Violation(ACTIVE, subject=name, node="", message=self._fragile[name], phase=0)
 
     def _check_traffic(self, phase: Phase) -> Iterator[Violation]:
         for address in self._addresses:
             for node in sorted(phase.lost.intersection(phase.before.where(address))):
                 if (address, "start") in phase.waiting_for_fencing:
                     message = f"{address} does not move if {node} is lost together with its fencing device"
-                    yield Violation(TRAFFIC, address, node, message, 0)
+                    yield Violation(TRAFFIC, subject=address, node=node, message=message, phase=0)
 
     def _check_progress(self, index: int, phase: Phase) -> Iterator[Violation]:
         known = {(stall.task, stall.resource) for stall in self._stalls}
         for stall in phase.final.stalls:
             if (stall.task, stall.resource) not in known:
                 message = str(stall) if phase.quorate else f"without quorum, {stall}"
-                yield Violation(PROGRESS, stall.resource or stall.node, stall.node, message, index)
+                yield Violation(
+                    PROGRESS, subject=stall.resource or stall.node, node=stall.node, message=message, phase=index
+                )
         for stall in (stall for transition in phase.resumed for stall in transition.stalls):
             if (stall.task, stall.resource) not in known:
                 known.add((stall.task, stall.resource))
                 message = f"without quorum and after an interrupted transition, {stall}"
-                yield Violation(PROGRESS, stall.resource or stall.node, stall.node, message, index)
+                yield Violation(
+                    PROGRESS, subject=stall.resource or stall.node, node=stall.node, message=message, phase=index
+                )
 
     def _spare_nodes(self, service: str, phases: tuple[Phase, ...]) -> int:
         """Count the online nodes that may run *service*, and on which nothing that it requires has failed."""
@@ -204,13 +220,19 @@ class InvariantChecker:
     def _check_undisturbed(self, index: int, phase: Phase) -> Iterator[Violation]:
         for action in Disruptions(self._cib, self._dependencies, phase).needless():
             subject = configured_id(self._cib, action.resource) or action.resource
-            yield Violation(UNDISTURBED, subject, action.node, f"healthy instance disrupted: {action}", index)
+            yield Violation(
+                UNDISTURBED,
+                subject=subject,
+                node=action.node,
+                message=f"healthy instance disrupted: {action}",
+                phase=index,
+            )
 
     def _check_ordered(self, index: int, phase: Phase) -> Iterator[Violation]:
         starts = (start for transition in phase.transitions for start in premature_starts(self._cib, transition))
         for resource, node, primary in dict.fromkeys(starts):
             message = f"{resource} can start on {node} before {primary} is promoted there"
-            yield Violation(ORDERED, resource, node, message, index)
+            yield Violation(ORDERED, subject=resource, node=node, message=message, phase=index)
 
     def _check_fencing(self, index: int, phase: Phase, phases: tuple[Phase, ...]) -> Iterator[Violation]:
         expected = phase.lost | phase.evicted
@@ -220,17 +242,23 @@ class InvariantChecker:
                 *(part.lost for part in phases if part.partition and part.quorate)
             ) or frozenset(node for node in phase.fenced if node not in phase.lost)
         for node in sorted(phase.fenced - expected):
-            yield Violation(FENCING, node, node, f"{node} is fenced, though it was not lost", index)
+            yield Violation(
+                FENCING, subject=node, node=node, message=f"{node} is fenced, though it was not lost", phase=index
+            )
         if phase.quorate and phase.lost:
             for node in sorted(phase.lost - phase.fenced):
                 reason = fencing_problem(self._cib) or "the scheduler does not schedule fencing"
-                yield Violation(FENCING, node, node, f"{node} is lost and not fenced: {reason}", index)
+                yield Violation(
+                    FENCING, subject=node, node=node, message=f"{node} is lost and not fenced: {reason}", phase=index
+                )
         if phase.quorate and self._cib.fencing_enabled:
             # The scheduler assumes that fencing succeeds, even without a device.
             for node in sorted(phase.lost & phase.fenced):
                 if not self._cib.has_fencing_method or node in self._cib.unfenceable_members:
                     reason = fencing_problem(self._cib) or "no device lists it as a target"
-                    yield Violation(FENCING, node, node, f"{node} cannot be fenced: {reason}", index)
+                    yield Violation(
+                        FENCING, subject=node, node=node, message=f"{node} cannot be fenced: {reason}", phase=index
+                    )
 
     def _check_unique(self, index: int, phase: Phase) -> Iterator[Violation]:
         reported = set()
@@ -238,12 +266,12 @@ class InvariantChecker:
             for subject, message in self._excess_instances(transition):
                 if subject not in reported:
                     reported.add(subject)
-                    yield Violation(UNIQUE, subject, "", message, index)
+                    yield Violation(UNIQUE, subject=subject, node="", message=message, phase=index)
         unfenced = phase.lost - phase.fenced
         active = {item.resource: item.node for item in phase.before.active if item.node in unfenced}
         for transition in phase.transitions:
             for step in transition.steps:
-                starts = step.kind == "resource" and step.task == "start"
+                starts = step.kind == StepKind.RESOURCE and step.task == "start"
                 if (
                     starts
                     and step.resource in active
@@ -253,7 +281,7 @@ class InvariantChecker:
                     reported.add(step.resource)
                     location = active[step.resource]
                     message = f"{step.resource} starts on {step.node} while it may still be active on {location}"
-                    yield Violation(UNIQUE, step.resource, step.node, message, index)
+                    yield Violation(UNIQUE, subject=step.resource, node=step.node, message=message, phase=index)
 
     def _excess_instances(self, state: Simulation) -> Iterator[tuple[str, str]]:
         for name, service in self._cib.top_level.items():
@@ -285,7 +313,7 @@ class InvariantChecker:
                 location = f"; missing on {', '.join(missing)}" if anonymous_clone and missing else ""
                 node = missing[0] if anonymous_clone and missing else ""
                 message = f"{name} has {counts[name]} active after healing; expected {self.counts[name]}{location}"
-                yield Violation(RECOVERY, name, node, message, index)
+                yield Violation(RECOVERY, subject=name, node=node, message=message, phase=index)
 
     def _is_singleton(self, resource: str) -> bool:
         primitive = self._cib.by_id.get(resource)

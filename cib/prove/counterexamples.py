@@ -37,7 +37,11 @@ def counterexamples(
         violation, result = _shortest(key, violation, result, run, explainer)
         healing = violation.phase == len(result.phases) - 1
         example = Counterexample(
-            violation, result.case, occurrences[key], healing, result.phases[violation.phase].actions
+            violation=violation,
+            case=result.case,
+            cases=occurrences[key],
+            healing=healing,
+            actions=result.phases[violation.phase].actions,
         )
         explained.append(explainer.explain(example) if number < MAX_EXPLAINED else example)
     return tuple(explained)

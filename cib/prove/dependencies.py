@@ -8,6 +8,7 @@ from itertools import combinations, product
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.constraints import direct_edges, kind_of
 from quorate.cib.query.placement import locations_of, rule_attributes
+from quorate.cib.query.resources import ResourceKind
 from quorate.cib.query.values import INFINITY
 from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attributes
 
@@ -67,7 +68,7 @@ class Dependencies:
 
 def _implicit_colocations(cib: CibView) -> Iterator[tuple[str, str]]:
     for container in cib.containers:
-        if container.kind == "group":
+        if container.kind == ResourceKind.GROUP:
             yield from ((later, earlier) for earlier, later in combinations(container.members, 2))
     providers = [(attribute.name, attribute.resource) for attribute in agent_attributes(cib)]
     providers += [(PROMOTION_PREFIX + name, name) for name in cib.by_id]

@@ -10,7 +10,7 @@ from quorate.cib.prove.instances import configured_id, healthy
 from quorate.cib.prove.simulator import NOW, Phase
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.placement import preferences
-from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.query.resources import PROMOTED_ROLES, ResourceKind
 from quorate.cib.query.values import INFINITY
 from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
 from quorate.cib.scheduler.runner import parse
@@ -38,7 +38,7 @@ class Disruptions:
         for item, action in self._actions():
             actions.setdefault(item, action)
         expected = {item for item in self._before if self._phase.affects(item)}
-        expected |= {item for item in actions.keys() - expected if self._fails_back(item) or self._gives_way(item)}
+        expected |= {item for item in actions.keys() - expected if self._fails_back(item) or self._is_displaced(item)}
         while new := {item for item in actions.keys() - expected if self._follows(item, expected)}:
             expected |= new
         return [action for item, action in actions.items() if item not in expected and self._serves_clients(item)]
@@ -58,7 +58,8 @@ class Disruptions:
 
     def _follows(self, item: ActiveInstance, expected: set[ActiveInstance]) -> bool:
         """Return whether the disruption of *item* follows from one of the *expected* ones."""
-        dependencies, name = self._dependencies, self._before[item]
+        dependencies = self._dependencies
+        name = self._before[item]
         guest = self._cib.remotes.get(item.node)
         for other in expected:
             pair = name, self._before[other]
@@ -80,18 +81,20 @@ class Disruptions:
         return False
 
     def _primary_is_down(self, pair: tuple[str, str], disrupted: set[ActiveInstance]) -> bool:
+        _, primary = pair
         promoted = pair in self._dependencies.after_promotion
         return all(
             item in disrupted
             for item, name in self._before.items()
-            if name == pair[1] and (item.role in PROMOTED_ROLES or not promoted)
+            if name == primary and (item.role in PROMOTED_ROLES or not promoted)
         )
 
     def _fails_back(self, item: ActiveInstance) -> bool:
         """Return whether healing moves *item* to a node that its constraints prefer, or that a dependent needs."""
         if not self._phase.healing:
             return False
-        name, destinations = self._before[item], self._destinations(item)
+        name = self._before[item]
+        destinations = self._destinations(item)
         primaries = {
             self._host(other, final=True)
             for other, primary in self._after.items()
@@ -112,7 +115,7 @@ class Disruptions:
         current = self._preference(name, self._host(item), promoted=promoted)
         return any(self._preference(name, node, promoted=promoted) > current for node in destinations)
 
-    def _gives_way(self, item: ActiveInstance) -> bool:
+    def _is_displaced(self, item: ActiveInstance) -> bool:
         """Return whether *item* moves away from a resource with which it has a negative colocation."""
         return bool(self._destinations(item)) and any(
             (self._before[item], name) in self._dependencies.apart and self._host(other, final=True) == self._host(item)
@@ -148,7 +151,12 @@ class Disruptions:
 
     def _in_one_clone(self, name: str, other: str) -> bool:
         clone = self._cib.clone_of(name)
-        return name != other and clone is not None and clone.kind != "bundle" and clone == self._cib.clone_of(other)
+        return (
+            name != other
+            and clone is not None
+            and clone.kind != ResourceKind.BUNDLE
+            and clone == self._cib.clone_of(other)
+        )
 
     def _is_singleton(self, name: str) -> bool:
         return self._cib.clone_of(name) is None

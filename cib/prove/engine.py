@@ -94,12 +94,12 @@ def prove(
         Inconclusive: The cluster does not settle even without faults.
         Unavailable: crm_simulate is not installed.
     """
-    return Redactor([root]).redact(_Prover(root, invariants, options, name, progress).prove())
+    return Redactor([root]).redact(_Prover(root, invariants, options, name=name, progress=progress).prove())
 
 
 def predict_event(root: etree._Element, events: Sequence[Event], invariants: Invariants = DEFAULT_INVARIANTS) -> Result:
     """Simulate one sequence of *events*, so that the predicted placement can be compared with a real cluster."""
-    prover = _Prover(root, invariants, Options(samples=0), "the CIB", lambda finished, total: None)
+    prover = _Prover(root, invariants, Options(samples=0), name="the CIB", progress=lambda finished, total: None)
     return prover.run(Case(tuple(events)), 1)
 
 
@@ -124,7 +124,8 @@ class _Prover:
             baseline = find_baseline(self._cib, options.timeout)
         except Failed as failure:
             raise Problem(f"{name}: {failure}") from None
-        self._baseline, self._recorded = baseline.state, baseline.recorded
+        self._baseline = baseline.state
+        self._recorded = baseline.recorded
         self._gaps = tuple(coverage_gaps(self._cib, invariants, self._baseline))
         self._scheduler = Scheduler(options.limit, options.timeout)
         self._simulator = FaultSimulator(self._cib, invariants, self._scheduler)
@@ -278,11 +279,18 @@ class _Prover:
         remaining = frozenset().union(
             *(healthy(phase.final, phase.partition - fenced if phase.partition else None) for phase in last)
         )
-        verdict = VALID if any(phase.quorate for phase in last) else NO_QUORUM
+        if violations:
+            verdict = INVALID
+        elif self._gaps:
+            verdict = UNKNOWN
+        elif any(phase.quorate for phase in last):
+            verdict = VALID
+        else:
+            verdict = NO_QUORUM
         return Result(
             case=case,
             weight=weight,
-            verdict=INVALID if violations else UNKNOWN if self._gaps else verdict,
+            verdict=verdict,
             reason="" if violations else "; ".join(self._gaps),
             violations=violations,
             phases=tuple(

@@ -49,7 +49,8 @@ class Explainer:
 
     def explain(self, example: Counterexample) -> Counterexample:
         """Return *example* with causes and scores. The scores are omitted if the replay fails."""
-        violation, case = example.violation, example.case
+        violation = example.violation
+        case = example.case
         assert case is not None, "baseline violations have no case to replay"
         causes = tuple(dict.fromkeys(self._causes(violation, case, example)))
         try:

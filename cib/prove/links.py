@@ -62,7 +62,8 @@ def _order_links(cib: CibView, edge: Edge) -> Iterator[Link]:
     if edge.score == 0:
         return
     identifier = edge.element.get("id", "")
-    cause, effect = cib.top_level_id(edge.first), cib.top_level_id(edge.then)
+    cause = cib.top_level_id(edge.first)
+    effect = cib.top_level_id(edge.then)
     message = f"order {identifier} is mandatory: {effect} waits for {cause}"
     if boolean(edge.element.get("symmetrical", "true")):
         message += f" and stops before it{_interleave_note(cib, cause, effect)}"
@@ -73,10 +74,15 @@ def _order_links(cib: CibView, edge: Edge) -> Iterator[Link]:
 
 def _colocation_links(cib: CibView, edge: Edge) -> Iterator[Link]:
     identifier = edge.element.get("id", "")
-    effect, cause = cib.top_level_id(edge.first), cib.top_level_id(edge.then)
-    strength = "stays" if edge.score < 0 else "must run" if edge.score >= INFINITY else "prefers to run"
-    preposition = "away from" if edge.score < 0 else "with"
-    message = f"colocation {identifier}: {effect} {strength} {preposition} {cause} ({format_score(edge.score)})"
+    effect = cib.top_level_id(edge.first)
+    cause = cib.top_level_id(edge.then)
+    if edge.score < 0:
+        relation = "stays away from"
+    elif edge.score >= INFINITY:
+        relation = "must run with"
+    else:
+        relation = "prefers to run with"
+    message = f"colocation {identifier}: {effect} {relation} {cause} ({format_score(edge.score)})"
     yield Link(identifier, cause, effect, message + _interleave_note(cib, cause, effect))
     yield Link(identifier, effect, cause, message)
 

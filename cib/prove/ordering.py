@@ -34,7 +34,8 @@ def premature_starts(cib: CibView, transition: Simulation) -> Iterator[tuple[str
     graph = TransitionGraph(transition.graph)
     for edge in colocations:
         for dependent, primary in product(members(cib, edge.first), members(cib, edge.then)):
-            starts, promotions = graph.actions(dependent, "start"), graph.actions(primary, "promote")
+            starts = graph.actions(dependent, "start")
+            promotions = graph.actions(primary, "promote")
             for (start, node), (promotion, promoted_node) in product(starts.items(), promotions.items()):
                 same_host = transition.host(node) == transition.host(promoted_node)
                 if same_host and promotion not in graph.predecessors(start):

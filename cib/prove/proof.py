@@ -146,7 +146,9 @@ class Proof:
     @property
     def verdict(self) -> str:
         """VALID, INVALID or UNKNOWN. A violation takes precedence over unknown cases."""
-        return INVALID if self.counterexamples else VALID if self.proven else UNKNOWN
+        if self.counterexamples:
+            return INVALID
+        return VALID if self.proven else UNKNOWN
 
     def tally(self, verdict: str) -> int:
         """Count the cases with *verdict*."""

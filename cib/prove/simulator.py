@@ -154,7 +154,8 @@ class Scheduler:
         max_transitions: int = MAX_TRANSITIONS,
     ) -> tuple[Simulation, ...]:
         """Return the transitions until the cluster settles. Raises SimulationLimitReached."""
-        events, always = tuple(injections), tuple(persistent)
+        events = tuple(injections)
+        always = tuple(persistent)
         key = (hashlib.sha256(cib.encode()).digest(), events, always, max_transitions)
         with self._lock:
             if key in self._cache:
@@ -200,7 +201,7 @@ class FaultSimulator:
         for instance, node in state.failed:
             _cleanup(root, instance, node, state.last)
         returning = (state.lost | state.partitioned).intersection(self._cib.members)
-        events = [*(node_up(node) for node in sorted(returning)), quorum(True)]
+        events = [*(node_up(node) for node in sorted(returning)), quorum(quorate=True)]
         transitions = self._scheduler.settle(_text(root), events)
         phase = Phase("recovery", state.last, transitions, healing=True)
         return phase, State(phase.final, phase.final.after)
@@ -282,15 +283,21 @@ class FaultSimulator:
         return (*first, *self._scheduler.settle(_text(root), (), persistent))
 
     def _split(self, state: State, event: Split) -> tuple[tuple[Phase, ...], State]:
-        side, other = frozenset(event.side), frozenset(event.other)
+        side = frozenset(event.side)
+        other = frozenset(event.other)
         (side_phase,), side_state = self._simulate_partition(state, other, event, event.quorate)
-        (other_phase,), other_state = self._simulate_partition(state, side, event, False)
+        (other_phase,), other_state = self._simulate_partition(state, side, event, quorate=False)
         fenced = side_phase.fenced | other_phase.fenced
-        root, other_root = parse(side_state.after), parse(other_state.after)
+        root = parse(side_state.after)
+        other_root = parse(other_state.after)
         for node in sorted(with_remote_nodes(state.last, other - side_phase.fenced)):
             _replace_state(root, other_root, node)
         return (side_phase, other_phase), State(
-            side_state.last, _text(root), fenced, state.failed, (side | other) - fenced
+            last=side_state.last,
+            after=_text(root),
+            lost=fenced,
+            failed=state.failed,
+            partitioned=(side | other) - fenced,
         )
 
     def _simulate_partition(
@@ -316,10 +323,10 @@ class FaultSimulator:
         ends = {name for edge in resource_edges(self._cib, orders) for name in (edge.first, edge.then)}
         ordered = {primitive for name in ends for primitive in members(self._cib, name)}
         times = TransitionGraph(first.graph).finish_times()
-        stops = {action: time for action, time in times.items() if action[1] in ("stop", "demote")}
+        stops = {action: time for action, time in times.items() if action.operation in ("stop", "demote")}
         resumed: list[Simulation] = []
         # After the last of these stops, no mandatory order is left to wait for.
-        for moment in sorted({time for action, time in stops.items() if action[0] in ordered})[:-1]:
+        for moment in sorted({time for action, time in stops.items() if action.resource in ordered})[:-1]:
             interrupted = undo(first, parse(state.after), {action for action, time in stops.items() if time > moment})
             resumed.append(self._scheduler.settle(interrupted.after)[-1])
         return replace(phase, resumed=tuple(resumed))

@@ -98,12 +98,12 @@ def splits(
     for chosen, weight in smaller:
         others = tuple(node for node in nodes if node not in chosen)
         if len(chosen) < len(others):
-            split[chosen] = Split(others, chosen, True), weight
+            split[chosen] = Split(others, chosen, quorate=True), weight
         elif half:
-            split[chosen] = Split(chosen, others, True), weight
+            split[chosen] = Split(chosen, others, quorate=True), weight
         elif (complement := _representative(node_classes, others)) not in split:
             # The complement is the same partition. If it has the same representative, the weight counts it twice.
-            split[chosen] = Split(chosen, others, False), weight if complement != chosen else weight // 2
+            split[chosen] = Split(chosen, others, quorate=False), weight if complement != chosen else weight // 2
     return list(split.values()), total_splits
 
 

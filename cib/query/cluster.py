@@ -15,7 +15,14 @@ from quorate.cib.query.constraints import Edge, Location
 from quorate.cib.query.fencing import Device, Level
 from quorate.cib.query.nvpairs import Pair, Pairs, Resolver, value
 from quorate.cib.query.properties import with_common_names
-from quorate.cib.query.resources import Container, Primitive, ResourceReader, TopLevelResource, container_option
+from quorate.cib.query.resources import (
+    Container,
+    Primitive,
+    ResourceKind,
+    ResourceReader,
+    TopLevelResource,
+    container_option,
+)
 from quorate.cib.query.values import boolean, number
 
 
@@ -73,7 +80,7 @@ class CibView:
         names = {node.name for node in self.nodes} | set(self.remotes)
         names.update(self.node_states)
         for container in self.containers:
-            if container.kind == "bundle":
+            if container.kind == ResourceKind.BUNDLE:
                 names.update(f"{container.id}-{replica}" for replica in range(replicas(container)))
         return frozenset(names)
 
@@ -228,7 +235,12 @@ class CibView:
         """Return the clone or bundle that is or contains *resource*."""
         containers = (self.container_by_id.get(name) for name in self.lineage(resource))
         return next(
-            (container for container in containers if container and container.kind in ("clone", "bundle")), None
+            (
+                container
+                for container in containers
+                if container and container.kind in (ResourceKind.CLONE, ResourceKind.BUNDLE)
+            ),
+            None,
         )
 
     def primitive_ids(self, name: str) -> tuple[str, ...]:
@@ -263,7 +275,8 @@ def read_cib(root: etree._Element, now: datetime | None = None) -> CibView:
     def sets(path: str) -> Pairs:
         return resolver.effective(configuration.iterfind(path))
 
-    rsc_defaults, op_defaults = sets("rsc_defaults/meta_attributes"), sets("op_defaults/meta_attributes")
+    rsc_defaults = sets("rsc_defaults/meta_attributes")
+    op_defaults = sets("op_defaults/meta_attributes")
     reader = ResourceReader(configuration, resolver, rsc_defaults, op_defaults)
     return CibView(
         root=root,

@@ -66,14 +66,14 @@ def locations(configuration: etree._Element) -> Iterator[Location]:
         rsc = element.get("rsc")
         named = (rsc,) if rsc is not None else tuple(_members(element))
         yield Location(
-            element,
-            element.get("id", ""),
-            named,
-            element.get("rsc-pattern"),
-            element.get("node"),
-            score(element.get("score")),
-            element.get("role", ""),
-            tuple(element.iterfind("rule")),
+            element=element,
+            id=element.get("id", ""),
+            resources=named,
+            pattern=element.get("rsc-pattern"),
+            node=element.get("node"),
+            score=score(element.get("score")),
+            role=element.get("role", ""),
+            rules=tuple(element.iterfind("rule")),
         )
 
 
@@ -83,10 +83,12 @@ def orders(configuration: etree._Element) -> Iterator[Edge]:
         kind = (element.get("kind") or "").lower()
         weight = score(element.get("score"))
         strength = 0 if kind == "optional" or (not kind and weight == 0) else INFINITY
-        first, then = element.get("first"), element.get("then")
+        first = element.get("first")
+        then = element.get("then")
         if first is not None and then is not None:
-            before, after = element.get("first-action", "start"), element.get("then-action")
-            yield Edge(first, then, element, strength, before, after or before)
+            before = element.get("first-action", "start")
+            after = element.get("then-action")
+            yield Edge(first, then, element, score=strength, first_detail=before, then_detail=after or before)
         yield from _ordered_sets(element, strength)
 
 
@@ -94,9 +96,17 @@ def colocations(configuration: etree._Element) -> Iterator[Edge]:
     """Yield the edges of all colocation constraints."""
     for element in configuration.iterfind("constraints/rsc_colocation"):
         strength = as_score(element.get("score"))
-        first, then = element.get("rsc"), element.get("with-rsc")
+        first = element.get("rsc")
+        then = element.get("with-rsc")
         if first is not None and then is not None:
-            yield Edge(first, then, element, strength, element.get("rsc-role", ""), element.get("with-rsc-role", ""))
+            yield Edge(
+                first,
+                then,
+                element,
+                score=strength,
+                first_detail=element.get("rsc-role", ""),
+                then_detail=element.get("with-rsc-role", ""),
+            )
         yield from _colocated_sets(element, strength)
 
 
@@ -146,37 +156,39 @@ def _is_sequential(resource_set: etree._Element) -> bool:
 
 def _ordered_sets(element: etree._Element, strength: int) -> Iterator[Edge]:
     previous: list[str] = []
-    details = ("", "")
+    previous_action = ""
     for number, resource_set in enumerate(element.iterfind("resource_set")):
         names = [reference.get("id", "") for reference in resource_set.iterfind("resource_ref")]
         if not names:
             continue
-        detail = resource_set.get("action", "start")
-        details = (details[1], detail)
+        action = resource_set.get("action", "start")
         if _is_sequential(resource_set):
             for first, then in pairwise(names):
-                yield Edge(first, then, element, strength, detail, detail)
+                yield Edge(first, then, element, score=strength, first_detail=action, then_detail=action)
         starts, ends = (names[:1], names[-1:]) if _is_sequential(resource_set) else (names, names)
-        yield from _connect_sets(previous, starts, Edge("", "", element, strength, *details), number)
+        template = Edge("", "", element, score=strength, first_detail=previous_action, then_detail=action)
+        yield from _connect_sets(previous, starts, template, number)
         previous = ends
+        previous_action = action
 
 
 def _colocated_sets(element: etree._Element, strength: int) -> Iterator[Edge]:
     previous: list[str] = []
-    roles = ("", "")
+    previous_role = ""
     for number, resource_set in enumerate(element.iterfind("resource_set")):
         names = [reference.get("id", "") for reference in resource_set.iterfind("resource_ref")]
         if not names:
             continue
         role = resource_set.get("role", "")
-        roles = (roles[1], role)
         if _is_sequential(resource_set):
             # Within a set, each resource is colocated with its predecessor, using the set's score.
             inner = as_score(resource_set.get("score"), strength)
             for leader, follower in pairwise(names):
-                yield Edge(follower, leader, element, inner, role, role)
+                yield Edge(follower, leader, element, score=inner, first_detail=role, then_detail=role)
         others = names[-1:] if _is_sequential(resource_set) else names
-        yield from _connect_sets(previous, others, Edge("", "", element, strength, *roles), number)
+        template = Edge("", "", element, score=strength, first_detail=previous_role, then_detail=role)
+        yield from _connect_sets(previous, others, template, number)
+        previous_role = role
         previous = names[:1] if _is_sequential(resource_set) else names
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Hashable, Iterable, Iterator, Mapping
+from typing import NamedTuple
 
 _BMC_AGENT = re.compile(
     r"fence_(ipmilan(plus)?|idrac|drac|imm|ilo\d?(_ssh|_mp)?|redfish|amt(_ws)?|rsa|rsb|alom|irmc)"
@@ -15,8 +16,14 @@ _BMC_SELECTORS = ("target", "systems_uri", "systems-uri")
 """Parameters that select one of several machines behind an address (IPMI bridging, Redfish)."""
 _DEFAULT_PORTS = ("22", "443", "623")
 
-DeviceSettings = tuple[str, str, Mapping[str, str], Iterable[str]]
-"""The id, agent type, parameters and target nodes of a fencing device."""
+
+class DeviceSettings(NamedTuple):
+    """A fencing device, with the type of its *agent* and the *nodes* that it can fence."""
+
+    id: str
+    agent: str
+    parameters: Mapping[str, str]
+    nodes: Iterable[str]
 
 
 def shared_targets(devices: Iterable[DeviceSettings]) -> Iterator[tuple[str, str]]:

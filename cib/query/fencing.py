@@ -94,13 +94,14 @@ def _parse_host_map(text: str) -> set[str]:
 def levels(configuration: etree._Element) -> Iterator[Level]:
     """Yield the fencing levels in document order."""
     for element in configuration.iterfind("fencing-topology/fencing-level"):
-        name, target_value = element.get("target-attribute"), element.get("target-value")
+        name = element.get("target-attribute")
+        target_value = element.get("target-value")
         yield Level(
-            element,
-            element.get("id", ""),
-            element.get("index", ""),
-            element.get("target"),
-            element.get("target-pattern"),
-            (name, target_value or "") if name is not None else None,
-            tuple(name.strip() for name in element.get("devices", "").split(",") if name.strip()),
+            element=element,
+            id=element.get("id", ""),
+            index=element.get("index", ""),
+            target=element.get("target"),
+            pattern=element.get("target-pattern"),
+            attribute=(name, target_value or "") if name is not None else None,
+            devices=tuple(name.strip() for name in element.get("devices", "").split(",") if name.strip()),
         )

@@ -84,7 +84,8 @@ class Resolver:
     def pairs(self, sets: Iterable[etree._Element]) -> Iterator[Pair]:
         """Yield the nvpairs of *sets*, including overridden ones, highest precedence first."""
         for element in self.by_precedence(sets):
-            target, parent = self.follow(element), element.getparent()
+            target = self.follow(element)
+            parent = element.getparent()
             rule = target.find("rule")
             if rule is not None and self._now is not None and not rule_applies(self.follow(rule), {}, self._now):
                 continue
@@ -92,7 +93,8 @@ class Resolver:
             # Search at any depth, because old schemas wrap the pairs in <attributes>.
             for child in target.iter("nvpair"):
                 source = self.follow(child)
-                name, value = child.get("name") or source.get("name"), source.get("value")
+                name = child.get("name") or source.get("name")
+                value = source.get("value")
                 if name is not None and value is not None:
                     yield Pair(name, value, child, owner, conditional=rule is not None and self._now is None)
 

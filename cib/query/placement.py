@@ -18,7 +18,7 @@ from quorate.cib.query.constraints import (
     needs_any_instance,
 )
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.resources import PROMOTED_ROLES
+from quorate.cib.query.resources import PROMOTED_ROLES, ResourceKind
 from quorate.cib.query.rules import has_date_expression, rule_applies
 from quorate.cib.query.values import INFINITY, as_score, boolean
 
@@ -120,7 +120,7 @@ def rule_attributes(cib: CibView, location: Location) -> set[str]:
 def all_colocations(cib: CibView) -> Iterator[Colocation]:
     """Yield the colocations implied by groups, then those defined by constraints."""
     for container in cib.containers:
-        if container.kind == "group":
+        if container.kind == ResourceKind.GROUP:
             for primary, dependent in pairwise(container.members):
                 yield Colocation(dependent, primary, INFINITY)
     for edge in resource_edges(cib, cib.colocations):
@@ -145,7 +145,14 @@ def start_orders(cib: CibView) -> Iterator[Edge]:
         if edge.first_detail not in inverse:
             yield edge
         elif edge.then_detail in inverse and boolean(edge.element.get("symmetrical")) is not False:
-            yield Edge(edge.then, edge.first, edge.element, 0, inverse[edge.then_detail], inverse[edge.first_detail])
+            yield Edge(
+                edge.then,
+                edge.first,
+                edge.element,
+                score=0,
+                first_detail=inverse[edge.then_detail],
+                then_detail=inverse[edge.first_detail],
+            )
 
 
 def is_paired(cib: CibView, order: Edge) -> bool:
@@ -156,12 +163,18 @@ def is_paired(cib: CibView, order: Edge) -> bool:
 
 def _testable_attributes(cib: CibView, node: str) -> dict[str, str]:
     """Return the attributes of *node* that a rule can test, including the built-in ones."""
-    entry, guest = cib.node_by_name.get(node), node in cib.remotes and cib.remotes[node].id != node
+    entry = cib.node_by_name.get(node)
+    if node in cib.members:
+        kind = "cluster"
+    elif node in cib.remotes and cib.remotes[node].id != node:
+        kind = "container"
+    else:
+        kind = "remote"
     return {
         **{name: pair.value for name, pair in cib.node_attributes(node).items()},
         "#uname": node,
         "#id": entry.id if entry else node,
-        "#kind": "cluster" if node in cib.members else "container" if guest else "remote",
+        "#kind": kind,
     }
 
 

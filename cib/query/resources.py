@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from enum import StrEnum
 
 from lxml import etree
 
@@ -28,6 +29,16 @@ _INSTANCE_NUMBER = re.compile(r":\d+$")
 def base_id(instance: str) -> str:
     """Strip the clone instance number from a resource id: ``galera:1`` becomes ``galera``."""
     return _INSTANCE_NUMBER.sub("", instance)
+
+
+class ResourceKind(StrEnum):
+    """The kinds of resource. Only a :class:`TopLevelResource` tells PROMOTABLE from CLONE."""
+
+    PRIMITIVE = "primitive"
+    GROUP = "group"
+    CLONE = "clone"
+    PROMOTABLE = "promotable"
+    BUNDLE = "bundle"
 
 
 @dataclass(frozen=True)
@@ -77,7 +88,7 @@ class Container:
     """A group, clone (including the legacy ``master``) or bundle. *members* are the ids of all its descendants."""
 
     id: str
-    kind: str
+    kind: ResourceKind
     element: etree._Element
     meta: Pairs
     own_meta: Pairs
@@ -89,17 +100,19 @@ class Container:
         """Whether instances can be promoted."""
         if self.element.tag == "master":
             return True
-        if self.kind == "bundle":
+        if self.kind == ResourceKind.BUNDLE:
             return bool(number(container_option(self.element, "promoted-max", "masters")))
         return boolean(value(self.meta, "promotable")) is True
 
     @property
     def promoted_max(self) -> int:
         """The maximum number of promoted instances; 0 unless promotable."""
-        if self.kind == "bundle":
+        if self.kind == ResourceKind.BUNDLE:
             return number(container_option(self.element, "promoted-max", "masters")) or 0
+        if not self.promotable:
+            return 0
         configured = number(value(self.meta, "promoted-max", "master-max"))
-        return 0 if not self.promotable else 1 if configured is None else configured
+        return 1 if configured is None else configured
 
     @property
     def unique(self) -> bool:
@@ -186,13 +199,12 @@ class TopLevelResource:
     """A resource without a parent, and the limits on its instances.
 
     Attributes:
-        kind: primitive, group, clone, promotable or bundle.
         primitives: The ids of the primitives in it.
         promoted_max: 0 unless the kind is promotable.
     """
 
     id: str
-    kind: str
+    kind: ResourceKind
     primitives: tuple[str, ...]
     has_fence_device: bool
     unique: bool = False
@@ -205,22 +217,32 @@ class TopLevelResource:
         ids = tuple(primitive.id for primitive in primitives)
         has_device = any(primitive.is_fence_device for primitive in primitives)
         if isinstance(resource, Primitive):
-            return cls(resource.id, "primitive", ids, has_device)
-        kind, promoted_max = resource.kind, 0
-        if kind == "clone" and resource.promotable:
-            kind, promoted_max = "promotable", resource.promoted_max
+            return cls(resource.id, ResourceKind.PRIMITIVE, ids, has_device)
+        kind = resource.kind
+        promoted_max = 0
+        if kind == ResourceKind.CLONE and resource.promotable:
+            kind = ResourceKind.PROMOTABLE
+            promoted_max = resource.promoted_max
         per_node = resource.per_node if resource.unique else 1
-        return cls(resource.id, kind, ids, has_device, resource.unique, per_node, promoted_max)
+        return cls(
+            id=resource.id,
+            kind=kind,
+            primitives=ids,
+            has_fence_device=has_device,
+            unique=resource.unique,
+            per_node=per_node,
+            promoted_max=promoted_max,
+        )
 
     @property
     def is_clone(self) -> bool:
         """Whether this is a clone, promotable or not."""
-        return self.kind in ("clone", "promotable")
+        return self.kind in (ResourceKind.CLONE, ResourceKind.PROMOTABLE)
 
     @property
     def is_singleton(self) -> bool:
         """Whether the resource may be active on only one node at a time."""
-        return self.kind in ("primitive", "group")
+        return self.kind in (ResourceKind.PRIMITIVE, ResourceKind.GROUP)
 
 
 def container_option(bundle: etree._Element, *names: str) -> str | None:
@@ -262,10 +284,21 @@ class ResourceReader:
         for child in element:
             if isinstance(child.tag, str):
                 members.extend(self._read(child, (identifier, *parents), child_meta))
-        kind = "clone" if element.tag == "master" else str(element.tag)
+        kind = ResourceKind.CLONE if element.tag == "master" else ResourceKind(str(element.tag))
         meta = self._resolver.effective((), own, *parent_meta, self._rsc_defaults)
         parent = parents[0] if parents else None
-        self.containers.insert(position, Container(identifier, kind, element, meta, own, tuple(members), parent))
+        self.containers.insert(
+            position,
+            Container(
+                id=identifier,
+                kind=kind,
+                element=element,
+                meta=meta,
+                own_meta=own,
+                members=tuple(members),
+                parent=parent,
+            ),
+        )
         return (identifier, *members)
 
     def _primitive(

@@ -46,7 +46,8 @@ def _evaluate(element: etree._Element, attributes: Mapping[str, str], now: datet
 
 def _evaluate_attribute(element: etree._Element, attributes: Mapping[str, str]) -> bool:
     value = attributes.get(element.get("attribute", ""))
-    operation, reference = element.get("operation", ""), element.get("value", "")
+    operation = element.get("operation", "")
+    reference = element.get("value", "")
     if operation in ("defined", "not_defined"):
         return (value is not None) == (operation == "defined")
     if value is None:
@@ -57,7 +58,8 @@ def _evaluate_attribute(element: etree._Element, attributes: Mapping[str, str]) 
     if compare is None:
         return False
     if kind in ("number", "integer") or (not kind and operation not in ("eq", "ne")):
-        left, right = _number(value), _number(reference)
+        left = _number(value)
+        right = _number(reference)
         if left is not None and right is not None:
             return compare(left, right)
     if kind == "version":
@@ -78,7 +80,8 @@ def _version(text: str) -> list[int]:
 
 def _evaluate_date(element: etree._Element, now: datetime) -> bool:
     operation = element.get("operation", "in_range")
-    start, end = parse_time(element.get("start")), parse_time(element.get("end"))
+    start = parse_time(element.get("start"))
+    end = parse_time(element.get("end"))
     if operation == "gt":
         return start is not None and now > start
     if operation == "lt":

@@ -32,12 +32,12 @@ class FailedOperation:
 def failed_operations(cib: CibView, resource: str, node: str) -> Iterator[FailedOperation]:
     """Yield the failed operations of a primitive on *node*, oldest first."""
     for entry in _history(cib, resource, node):
-        name, interval = entry.get("operation", ""), number(entry.get("interval")) or 0
+        name = entry.get("operation", "")
+        interval = number(entry.get("interval")) or 0
         rc = number(entry.get("rc-code")) or 0
         if (name, interval, rc) == ("monitor", 0, _NOT_RUNNING):
             continue  # A probe that found the resource stopped.
-        key = entry.get("transition-key", "").split(":")
-        expected_rc = number(key[2]) if len(key) > 3 else 0
+        expected_rc = _expected_rc(entry.get("transition-key", ""))
         if rc not in (*_NON_FAILURE_CODES, expected_rc) or entry.get("op-status") in _FAILED_OP_STATUSES:
             yield FailedOperation(rc, entry.get("exit-reason", ""))
 
@@ -57,6 +57,13 @@ def recorded_resources(cib: CibView) -> Iterator[tuple[str, str]]:
     for node, state in cib.node_states.items():
         for history in state.iterfind("lrm/lrm_resources/lrm_resource"):
             yield base_id(history.get("id", "")), node
+
+
+def _expected_rc(transition_key: str) -> int | None:
+    match transition_key.split(":"):
+        case [_action, _transition, expected_rc, _controller, *_]:
+            return number(expected_rc)
+    return 0
 
 
 def _history(cib: CibView, resource: str, node: str) -> list[etree._Element]:

@@ -13,7 +13,11 @@ _FALSE = ("false", "off", "no", "n", "0")
 def boolean(text: str | None) -> bool | None:
     """Parse a boolean. Return None if *text* is missing or invalid."""
     lower = (text or "").strip().lower()
-    return True if lower in _TRUE else False if lower in _FALSE else None
+    if lower in _TRUE:
+        return True
+    if lower in _FALSE:
+        return False
+    return None
 
 
 def score(text: str | None) -> int | None:

@@ -14,12 +14,9 @@ from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.resources import base_id
 from quorate.cib.scheduler.agent_attributes import score_changes
-from quorate.cib.scheduler.graph import TransitionGraph
+from quorate.cib.scheduler.graph import Action, TransitionGraph
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.synthetic_status import node_states, remove_element
-
-Action = tuple[str, str, str]
-"""(primitive id, operation, node)."""
 
 _ROLE_CHANGES = ("start", "stop", "promote", "demote")
 
@@ -35,9 +32,10 @@ def skipped_actions(cib: CibView, run: Simulation) -> set[Action]:
         return set()
     unique = {name for clone in cib.containers if clone.unique for name in clone.members}
     times = TransitionGraph(run.graph).finish_times()
-    abort = min((time for action, time in times.items() if action[:2] in changes), default=float("inf"))
-    skipped = {action for action, time in times.items() if time > abort and action[1] in _ROLE_CHANGES}
-    return set() if any(resource in unique for resource, _, _ in skipped) else skipped
+    change_times = [time for action, time in times.items() if (action.resource, action.operation) in changes]
+    abort = min(change_times, default=float("inf"))
+    skipped = {action for action, time in times.items() if time > abort and action.operation in _ROLE_CHANGES}
+    return set() if any(action.resource in unique for action in skipped) else skipped
 
 
 def undo(run: Simulation, before: etree._Element, skipped: set[Action]) -> Simulation:
@@ -45,10 +43,10 @@ def undo(run: Simulation, before: etree._Element, skipped: set[Action]) -> Simul
 
     ``active`` and ``nodes`` are not updated: the scheduler must read them from the new ``after``.
     """
-    steps = tuple(step for step in run.steps if (step.resource, step.task, step.node) not in skipped)
+    steps = tuple(step for step in run.steps if Action(step.resource, step.task, step.node) not in skipped)
     last = {(step.resource, step.node): step.task for step in steps if step.task in _ROLE_CHANGES}
     root = parse_xml(run.after)
-    for resource, node in {(resource, node) for resource, _, node in skipped}:
+    for resource, node in {(action.resource, action.node) for action in skipped}:
         original = _histories(before, resource, node)
         for history in _histories(root, resource, node):
             if original and (resource, node) not in last:

@@ -37,14 +37,16 @@ def agent_attributes(cib: CibView) -> Iterator[AgentAttribute]:
     """Yield the attributes of the known agents, with their values on a healthy network. Excludes promotion scores."""
     for primitive in cib.primitives:
         parameters = primitive.parameters
-        name, multiplier = value(parameters, "name"), number(value(parameters, "multiplier")) or 1
+        name = value(parameters, "name")
+        multiplier = number(value(parameters, "multiplier")) or 1
         if primitive.agent in _PING_AGENTS:
             if hosts := (value(parameters, "host_list") or "").split():
                 yield AgentAttribute(primitive.id, name or "pingd", str(len(hosts) * multiplier))
         elif primitive.agent == _ETHMONITOR:
             yield AgentAttribute(primitive.id, name or f"ethmonitor-{value(parameters, 'interface')}", str(multiplier))
         elif primitive.agent == _ATTRIBUTE:
-            active, stopped = value(parameters, "active_value") or "1", value(parameters, "inactive_value") or "0"
+            active = value(parameters, "active_value") or "1"
+            stopped = value(parameters, "inactive_value") or "0"
             yield AgentAttribute(primitive.id, name or f"opa-{primitive.id}", active, stopped)
 
 
@@ -93,7 +95,8 @@ def set_promotion_scores(root: etree._Element, state: Simulation, unscored: Inst
             if item.failed or (item.resource, item.node) in unscored:
                 wanted.pop(key, None)
             else:
-                peers = [as_score(score) for (_, name), score in current.items() if name == key[1]]
+                _, attribute = key
+                peers = [as_score(score) for (_, name), score in current.items() if name == attribute]
                 wanted[key] = _promotion_score(cib.by_id[item.resource], item.role, current.get(key), peers)
     return _update(cib, wanted)
 
@@ -133,5 +136,7 @@ def _promotion_score(primitive: Primitive, role: str, current: str | None, peers
 
 
 def _update(cib: CibView, wanted: dict[tuple[str, str], str | None]) -> bool:
-    changes = [set_transient_attribute(cib.root, node, name, wanted[node, name]) for node, name in sorted(wanted)]
-    return any(changes)
+    changed = False
+    for node, name in sorted(wanted):
+        changed |= set_transient_attribute(cib.root, node, name, wanted[node, name])
+    return changed

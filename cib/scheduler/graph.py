@@ -3,9 +3,18 @@
 from __future__ import annotations
 
 from graphlib import CycleError, TopologicalSorter
+from typing import NamedTuple
 
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.resources import base_id
+
+
+class Action(NamedTuple):
+    """An *operation* of the primitive *resource* on *node*."""
+
+    resource: str
+    operation: str
+    node: str
 
 
 class TransitionGraph:
@@ -37,8 +46,8 @@ class TransitionGraph:
         """Return {action id: node} for each *operation* of the primitive *resource*."""
         return self._actions.get((resource, operation), {})
 
-    def finish_times(self) -> dict[tuple[str, str, str], int]:
-        """Return when each (primitive id, operation, node) ends, if every agent call takes one unit of time.
+    def finish_times(self) -> dict[Action, int]:
+        """Return when each action ends, if every agent call takes one unit of time.
 
         The result is empty if the graph has a cycle.
         """
@@ -49,7 +58,11 @@ class TransitionGraph:
                 times[action] = start + self._durations.get(action, 0)
         except CycleError:
             return {}
-        return {(*key, node): times[action] for key, nodes in self._actions.items() for action, node in nodes.items()}
+        return {
+            Action(resource, operation, node): times[action]
+            for (resource, operation), nodes in self._actions.items()
+            for action, node in nodes.items()
+        }
 
     def waiting_for_fencing(self) -> set[tuple[str, str]]:
         """Return (resource id, ``start`` or ``stop``) for each such action that never begins if fencing fails."""

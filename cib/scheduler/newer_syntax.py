@@ -18,7 +18,8 @@ _FENCE_POLICY = re.compile(r'no-quorum-policy[^<]*value="fence"|value="fence"[^<
 
 def translate_newer_syntax(cib: str) -> str:
     """Return the XML *cib* with an installed schema, and with property names and values that all versions accept."""
-    declared, newest = _SCHEMA.search(cib), newest_schema()
+    declared = _SCHEMA.search(cib)
+    newest = newest_schema()
     too_new = declared and newest and version_tuple(declared[1]) > version_tuple(newest.removeprefix("pacemaker-"))
     if not too_new and not _FENCE_POLICY.search(cib) and not any(name in cib for name in RENAMED_PROPERTIES):
         return cib

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from enum import StrEnum
 from functools import cached_property
 
 from lxml import etree
@@ -54,17 +55,25 @@ class PlannedAction:
         return f"{action}{where if self.instance else ''}{role}{reason}{' (blocked)' if self.blocked else ''}"
 
 
+class StepKind(StrEnum):
+    """What carries out an action: an agent, the fencer, nothing, or the controller."""
+
+    RESOURCE = "resource"
+    FENCE = "fence"
+    PSEUDO = "pseudo"
+    CLUSTER = "cluster"
+
+
 @dataclass(frozen=True)
 class Step:
     """One executed action of a transition.
 
     Attributes:
-        kind: resource, fence, pseudo or cluster.
         task: The operation, such as ``start``, ``monitor`` or ``reboot``.
         interval: In milliseconds.
     """
 
-    kind: str
+    kind: StepKind
     task: str
     resource: str
     node: str
@@ -168,7 +177,8 @@ class Simulation:
     def settled(self) -> bool:
         """Whether the transition did no more than start recurring monitors, so that no further one follows."""
         return all(
-            step.kind == "pseudo" or (step.kind == "resource" and step.task == "monitor" and step.interval > 0)
+            step.kind == StepKind.PSEUDO
+            or (step.kind == StepKind.RESOURCE and step.task == "monitor" and step.interval > 0)
             for step in self.steps
         )
 
@@ -186,7 +196,9 @@ class Simulation:
     def fenced_guests(self) -> frozenset[str]:
         """The guest nodes that the transition fences by stopping their container or fencing its host."""
         return frozenset(
-            step.node for step in self.steps if step.kind == "pseudo" and step.task.startswith(f"stonith-{step.node}-")
+            step.node
+            for step in self.steps
+            if step.kind == StepKind.PSEUDO and step.task.startswith(f"stonith-{step.node}-")
         )
 
     def host(self, node: str) -> str:
@@ -214,7 +226,7 @@ def parse_simulation(output: str, after: str) -> Simulation:
         raise Failed("crm_simulate printed no cluster status")
     actions = tuple(_planned(root))
     steps = tuple(_steps(root))
-    fenced = {step.node for step in steps if step.kind == "fence" and step.task in _POWER_OFF_ACTIONS}
+    fenced = {step.node for step in steps if step.kind == StepKind.FENCE and step.task in _POWER_OFF_ACTIONS}
     if revised is None:
         fenced = {action.node for action in actions if action.kind == "fence"}
     return Simulation(
@@ -235,14 +247,13 @@ def _planned(root: etree._Element) -> Iterator[PlannedAction]:
         if element.tag == "node_action":
             task = element.get("task", "")
             fence = _FENCE.match(task)
-            kind = (
-                task.split(" ")[0].lower()
-                if fence is None
-                else "fence"
-                if fence[1] in _POWER_OFF_ACTIONS
-                else "unfence"
-            )
-            yield PlannedAction(kind, "", "", element.get("node", ""), reason=reason)
+            if fence is None:
+                kind = task.split(" ")[0].lower()
+            elif fence[1] in _POWER_OFF_ACTIONS:
+                kind = "fence"
+            else:
+                kind = "unfence"
+            yield PlannedAction(kind, resource="", instance="", node=element.get("node", ""), reason=reason)
         elif element.tag == "rsc_action":
             instance = element.get("resource", "")
             source = element.get("source") or element.get("node") or ""
@@ -265,11 +276,17 @@ def _steps(root: etree._Element) -> Iterator[Step]:
         node = element.get("node") or element.get("target") or ""
         if element.tag == "rsc_action":
             interval = int(element.get("interval") or 0)
-            yield Step("resource", element.get("op", ""), base_id(element.get("resource", "")), node, interval)
+            yield Step(
+                kind=StepKind.RESOURCE,
+                task=element.get("op", ""),
+                resource=base_id(element.get("resource", "")),
+                node=node,
+                interval=interval,
+            )
         elif element.tag == "fencing_action":
-            yield Step("fence", element.get("op", ""), "", node)
+            yield Step(StepKind.FENCE, element.get("op", ""), "", node)
         else:
-            kind = "pseudo" if element.tag == "pseudo_action" else "cluster"
+            kind = StepKind.PSEUDO if element.tag == "pseudo_action" else StepKind.CLUSTER
             yield Step(kind, element.get("task", ""), element.get("id", ""), node)
 
 

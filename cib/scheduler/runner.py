@@ -23,8 +23,9 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.constraints import CLI_PREFIXES
 from quorate.cib.scheduler.abort import skipped_actions, undo
 from quorate.cib.scheduler.agent_attributes import may_promote, set_agent_attributes, set_promotion_scores
+from quorate.cib.scheduler.graph import Action
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
-from quorate.cib.scheduler.result import PlannedAction, Simulation, parse_simulation
+from quorate.cib.scheduler.result import PlannedAction, Simulation, StepKind, parse_simulation
 from quorate.cib.scheduler.stalls import find_stalls
 from quorate.cib.scheduler.synthetic_status import (
     FEATURE_SET,
@@ -178,8 +179,8 @@ def simulate(
         result = replace(result, stalls=find_stalls(read_cib(parse(text)), output.graph))
         result = replace(result, actions=tuple(_mark_stalled(action, result) for action in result.actions))
     if abort and may_promote(before := parse(text)) and (skipped := skipped_actions(read_cib(before), result)):
-        failed = {(item.resource, "start", item.node) for item in result.active if item.failed}
-        failed &= {(step.resource, step.task, step.node) for step in result.steps}
+        failed = {Action(item.resource, "start", item.node) for item in result.active if item.failed}
+        failed &= {Action(step.resource, step.task, step.node) for step in result.steps}
         succeeding = [injection for injection in others if injection.option != "--op-fail"]
         if succeeding == others or not failed:
             result = undo(result, before, skipped)
@@ -205,12 +206,12 @@ def _has_remote_nodes(cib: str) -> bool:
 def _correct_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
     """Make the status changes that the controller makes during a transition but crm_simulate omits."""
     done = {
-        task: {(step.resource, step.node) for step in run.steps if step.kind == "resource" and step.task == task}
+        task: {(step.resource, step.node) for step in run.steps if step.kind == StepKind.RESOURCE and step.task == task}
         for task in ("delete", "start")
     }
     cleared = {(step.resource, step.node) for step in run.steps if step.task == "clear_failcount"}
     cancelled = 'operation="cancel"' in run.after
-    unfenced = {step.node for step in run.steps if (step.kind, step.task) == ("fence", "on")}
+    unfenced = {step.node for step in run.steps if step.kind == StepKind.FENCE and step.task == "on"}
     if not (run.aborted or cancelled or cleared or unfenced or run.fenced_guests or any(done.values())):
         return run
     root = parse(run.after)
@@ -248,7 +249,8 @@ class _CrmSimulate:
     def run(self, cib: str, events: Iterable[Injection], save: str, *flags: str) -> tuple[_Output, str]:
         """Run crm_simulate. Return its output and the CIB written by the option *save*."""
         with tempfile.TemporaryDirectory(prefix="quorate-simulate-") as directory:
-            before, after = Path(directory, "cib.xml"), Path(directory, "after.xml")
+            before = Path(directory, "cib.xml")
+            after = Path(directory, "after.xml")
             before.write_text(cib, encoding="utf-8")
             argv = [
                 self.program,
@@ -305,12 +307,16 @@ def settle(
     while len(done) - aborts < limit and aborts < _MAX_ABORTS:
         last = simulate(cib, events, scores=scores, abort=abort, timeout=timeout)
         root = parse(last.after)
-        if changed := set_promotion_scores(root, last) | set_agent_attributes(root, last):
+        changed = set_promotion_scores(root, last)
+        changed |= set_agent_attributes(root, last)
+        if changed:
             last = replace(last, after=etree.tostring(root, encoding="unicode"))
         done.append(last)
         if last.settled and not changed:
             break
-        cib, events, aborts = last.after, always, aborts + last.aborted
+        cib = last.after
+        events = always
+        aborts += last.aborted
     return tuple(done)
 
 

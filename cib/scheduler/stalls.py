@@ -45,9 +45,11 @@ def find_stalls(cib: CibView, graph: str) -> tuple[Stall, ...]:
         for identifier, trigger in triggers.items():
             actions.setdefault(identifier, trigger)
         for action in synapse.iterfind("action_set/*"):
-            actions[action.get("id", "")], inputs[action.get("id", "")] = action, list(triggers)
+            actions[action.get("id", "")] = action
+            inputs[action.get("id", "")] = list(triggers)
     # An input that is not in the graph is unrunnable. Making it wait for itself keeps it from completing.
-    sorter, stuck = TopologicalSorter({action: inputs.get(action, [action]) for action in actions}), set(actions)
+    sorter = TopologicalSorter({action: inputs.get(action, [action]) for action in actions})
+    stuck = set(actions)
     with suppress(CycleError):
         sorter.prepare()
     while ready := sorter.get_ready():
@@ -85,9 +87,10 @@ def _path(waiting: Mapping[str, list[str]], action: str) -> Iterator[str]:
 
 
 def _explain(cib: CibView, path: list[etree._Element], orders: Mapping[frozenset[str], list[str]]) -> Stall:
-    first, last = path[0], path[-1]
+    first = path[0]
+    last = path[-1]
     owners = [cib.top_level_id(name) for name in map(_resource, path) if name in cib.resources]
-    pairs = [frozenset(pair) for pair in pairwise(owners) if pair[0] != pair[1]] or [frozenset(owners[:1])]
+    pairs = [frozenset((one, other)) for one, other in pairwise(owners) if one != other] or [frozenset(owners[:1])]
     constraints = tuple(dict.fromkeys(name for pair in pairs for name in orders.get(pair, ())))
     if last in path[:-1]:
         members = dict.fromkeys(cib.top_level_id(_resource(action)) for action in path[path.index(last) :])
@@ -98,7 +101,13 @@ def _explain(cib: CibView, path: list[etree._Element], orders: Mapping[frozenset
         reason = f"it waits for the {_TASKS.get(task, f'action {task}')} of {subject}, which cannot run"
     if constraints:
         reason += f" (order{'s' if len(constraints) > 1 else ''} {', '.join(constraints)})"
-    return Stall(_TASKS[first.get("operation", "")], _resource(first), first.get("on_node", ""), reason, constraints)
+    return Stall(
+        task=_TASKS[first.get("operation", "")],
+        resource=_resource(first),
+        node=first.get("on_node", ""),
+        reason=reason,
+        constraints=constraints,
+    )
 
 
 def _resource(action: etree._Element) -> str:

@@ -155,7 +155,8 @@ def drop_cancelled(root: etree._Element) -> None:
             if operation.get("operation") == "cancel"
         }
         for operation in operations:
-            kind, interval = operation.get("operation"), operation.get("interval")
+            kind = operation.get("operation")
+            interval = operation.get("interval")
             # Keep a monitor that was started again after the cancellation.
             obsolete = kind == "monitor" and interval in cancelled and _call_id(operation) <= cancelled[interval]
             if obsolete or kind == "cancel":

@@ -31,7 +31,7 @@ _WARNING = re.compile(r"^(?:\(\w+\)\s+)?warning: (?!Blind faith)(.+)", re.MULTIL
 
 
 @dataclass(frozen=True)
-class Objections:
+class VerifyMessages:
     """The distinct messages of crm_verify. It may list no *warnings* while there are *errors*."""
 
     errors: tuple[str, ...] = ()
@@ -49,12 +49,12 @@ def verify(xml: str, name: str = "the CIB") -> None:
     except etree.XMLSyntaxError as error:
         raise Failed(f"{name}: not well-formed XML: {error.msg}") from None
     _validate_schema(root, name)
-    objections = run_crm_verify(root)
-    if messages := objections.errors + objections.warnings:
+    reported = run_crm_verify(root)
+    if messages := reported.errors + reported.warnings:
         raise Failed(f"{name}: crm_verify reported: {'; '.join(messages)}")
 
 
-def run_crm_verify(root: etree._Element) -> Objections:
+def run_crm_verify(root: etree._Element) -> VerifyMessages:
     """Run crm_verify on a copy of the ``<cib>`` element *root*, as if all nodes were online and had no history.
 
     Raises :class:`Unavailable` if crm_verify is not installed, or takes more than :data:`TIMEOUT` seconds.
@@ -68,16 +68,20 @@ def run_crm_verify(root: etree._Element) -> Objections:
     xml = translate_newer_syntax(etree.tostring(running, encoding="unicode"))
     code, output = _run(xml, "-V")
     if code == 0 and not output:
-        return Objections()
+        return VerifyMessages()
     if errors := _messages(_ERROR, output):
-        return Objections(errors=errors)
+        return VerifyMessages(errors=errors)
     # Pacemaker 2.1.5 only counts the warnings with -V. -VV lists them, but also some that it does not count.
-    if warnings := _messages(_WARNING, output) or _messages(_WARNING, _run(xml, "-VV")[1]):
-        return Objections(warnings=warnings)
+    warnings = _messages(_WARNING, output)
+    if not warnings:
+        _, verbose_output = _run(xml, "-VV")
+        warnings = _messages(_WARNING, verbose_output)
+    if warnings:
+        return VerifyMessages(warnings=warnings)
     summary = " ".join(output.split())
     if code == 0:
-        return Objections(warnings=(summary,))
-    return Objections(errors=(summary or f"exit code {code}",))
+        return VerifyMessages(warnings=(summary,))
+    return VerifyMessages(errors=(summary or f"exit code {code}",))
 
 
 def _messages(pattern: re.Pattern[str], output: str) -> tuple[str, ...]:

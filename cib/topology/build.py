@@ -11,17 +11,16 @@ from quorate.cib.generate.model import (
     ClusterNode,
     Colocation,
     Constraint,
-    Defaults,
     Expression,
     Group,
     Location,
     Order,
+    OrderKind,
     Pairs,
     Primitive,
     Rule,
 )
 from quorate.cib.generate.model import Resource as CibResource
-from quorate.cib.generate.walk import OPERATION_DEFAULTS, RESOURCE_DEFAULTS
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.carrier import carrier_location
@@ -32,20 +31,11 @@ from quorate.cib.topology.placement import Nodes, locations, node_attributes, re
 def build(topology: Topology) -> Cib:
     """Return the CIB model for *topology*. The result is deterministic."""
     nodes: Nodes = (*topology.nodes, *topology.remotes)
-    rule_based = {
-        section: tuple(values for target, values in topology.defaults if target == section) for section in _DEFAULTS
-    }
     return Cib(
         nodes=tuple(_nodes(topology)),
         properties=_properties(topology),
-        resource_defaults=(
-            Defaults("rsc-options", _resource_defaults(topology)),
-            *rule_based[RESOURCE_DEFAULTS],
-        ),
-        operation_defaults=(
-            *([Defaults("op-options", topology.operation_defaults)] if topology.operation_defaults else ()),
-            *rule_based[OPERATION_DEFAULTS],
-        ),
+        resource_defaults=_resource_defaults(topology),
+        operation_defaults=topology.operation_defaults,
         resources=(
             *(_device(device) for device in topology.fencing),
             *(_remote(remote) for remote in topology.remotes),
@@ -54,26 +44,23 @@ def build(topology: Topology) -> Cib:
         ),
         constraints=tuple(_constraints(topology, nodes)),
         levels=topology.levels,
-        tags=topology.tags,
-        alerts=topology.alerts,
         extra_resources=tuple(item.xml for item in topology.extra if item.section == "resources"),
         extra_constraints=tuple(item.xml for item in topology.extra if item.section == "constraints"),
     )
 
 
-_DEFAULTS = (RESOURCE_DEFAULTS, OPERATION_DEFAULTS)
 _REACHABLE = Rule((Expression(UNREACHABLE.pattern, "not_defined"),), "10000")
 """Outweighs an address's stickiness and home node. Unlike a negative score, it cannot leave the address stopped."""
 
 
 def _nodes(topology: Topology) -> Iterator[ClusterNode]:
     for index, node in enumerate(topology.nodes, start=1):
-        yield ClusterNode(str(index), node.name, False, node_attributes(node), node.utilization)
+        yield ClusterNode(str(index), node.name, attributes=node_attributes(node))
     for remote in topology.remotes:
         attributes = node_attributes(remote)
         # The connection resource defines a remote node. A <node> entry is only needed to hold attributes.
-        if attributes or remote.utilization:
-            yield ClusterNode(remote.name, remote.name, True, attributes, remote.utilization)
+        if attributes:
+            yield ClusterNode(remote.name, remote.name, remote=True, attributes=attributes)
 
 
 def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
@@ -87,7 +74,12 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
     for service in topology.services:
         yield from locations(service.clone_id, service.placement, nodes)
         for name in service.after:
-            yield Order(f"{by_name[name].id}-then-{service.id}", service.ordering, top_ids[name], service.clone_id)
+            yield Order(
+                f"{by_name[name].id}-then-{service.id}",
+                kind=service.ordering,
+                first=top_ids[name],
+                then=service.clone_id,
+            )
     for resource in topology.resources:
         top = resource.top_id
         yield from locations(top, resource.placement, nodes)
@@ -98,31 +90,73 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
             yield Location(f"{top}-on-reachable-node", top, rule=_REACHABLE)
         yield from _resource_orders(resource, top_ids)
         for name, role in resource.colocated_with:
-            yield Colocation(f"{resource.name}-with-{name}", "INFINITY", top, top_ids[name], role)
+            yield Colocation(
+                id=f"{resource.name}-with-{name}",
+                score="INFINITY",
+                resource=top,
+                with_resource=top_ids[name],
+                with_role=role,
+            )
 
 
 def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Order]:
-    top, kind = resource.top_id, resource.ordering
+    top = resource.top_id
+    kind = resource.ordering
     for name, role in resource.after:
         identifier = f"{name}-then-{resource.name}"
         if resource.fails_back:
             # If only the start waited, the resource would be stopped at once and run nowhere in the meantime. The
             # orders are asymmetrical, because their inverses would form a loop when an instance restarts.
-            yield Order(identifier, kind, top_ids[name], top, "start", "start", symmetrical=False)
-            yield Order(f"{identifier}-stop", kind, top_ids[name], top, "start", "stop", symmetrical=False)
+            yield Order(
+                identifier,
+                kind=kind,
+                first=top_ids[name],
+                then=top,
+                first_action="start",
+                then_action="start",
+                symmetrical=False,
+            )
+            yield Order(
+                f"{identifier}-stop",
+                kind=kind,
+                first=top_ids[name],
+                then=top,
+                first_action="start",
+                then_action="stop",
+                symmetrical=False,
+            )
         elif resource.alias_of:
             yield from _alias_orders(resource, name, top_ids[name])
         elif resource.starts_at_once:
             # A start order would wait for an instance that is due to start on any node, and that waits for fencing.
             identifier = f"{resource.name}-stops-before-{name}"
-            yield Order(identifier, kind, top, top_ids[name], "stop", "stop", symmetrical=False)
+            yield Order(
+                identifier,
+                kind=kind,
+                first=top,
+                then=top_ids[name],
+                first_action="stop",
+                then_action="stop",
+                symmetrical=False,
+            )
+        elif role:
+            yield Order(
+                identifier, kind=kind, first=top_ids[name], then=top, first_action="promote", then_action="start"
+            )
         else:
-            actions = ("promote", "start") if role else ("", "")
-            yield Order(identifier, kind, top_ids[name], top, *actions)
+            yield Order(identifier, kind=kind, first=top_ids[name], then=top)
     for name in resource.waits_for:
-        yield Order(f"{name}-then-{resource.name}", "Optional", top_ids[name], top, "start", "start", symmetrical=False)
+        yield Order(
+            f"{name}-then-{resource.name}",
+            kind=OrderKind.OPTIONAL,
+            first=top_ids[name],
+            then=top,
+            first_action="start",
+            then_action="start",
+            symmetrical=False,
+        )
     for name in resource.before:
-        yield Order(f"{resource.name}-then-{name}", kind, top, top_ids[name])
+        yield Order(f"{resource.name}-then-{name}", kind=kind, first=top, then=top_ids[name])
 
 
 def _alias_orders(alias: Resource, server: str, clone: str) -> Iterator[Order]:
@@ -132,10 +166,33 @@ def _alias_orders(alias: Resource, server: str, clone: str) -> Iterator[Order]:
     the alias on the lost nodes, which cannot be fenced (Pacemaker 2.1.5).
     """
     top = alias.top_id
-    yield Order(f"{server}-then-{alias.name}", "Mandatory", clone, top, "start", "start", symmetrical=False)
-    yield Order(f"{alias.name}-stops-before-{server}", "Optional", top, clone, "stop", "stop", symmetrical=False)
+    yield Order(
+        f"{server}-then-{alias.name}",
+        kind=OrderKind.MANDATORY,
+        first=clone,
+        then=top,
+        first_action="start",
+        then_action="start",
+        symmetrical=False,
+    )
+    yield Order(
+        f"{alias.name}-stops-before-{server}",
+        kind=OrderKind.OPTIONAL,
+        first=top,
+        then=clone,
+        first_action="stop",
+        then_action="stop",
+        symmetrical=False,
+    )
     # With its inverse, this order makes a restart of the server restart the alias. No stop waits for either of them.
-    yield Order(f"{alias.name}-restarts-with-{server}", "Mandatory", clone, top, "stop", "start")
+    yield Order(
+        f"{alias.name}-restarts-with-{server}",
+        kind=OrderKind.MANDATORY,
+        first=clone,
+        then=top,
+        first_action="stop",
+        then_action="start",
+    )
 
 
 def _resource_defaults(topology: Topology) -> Pairs:
@@ -187,7 +244,6 @@ def _clone(service: Service, has_sentinel: bool, nodes: Nodes) -> Clone:
         type=service.name,
         parameters=service.parameters,
         operations=service.sentinel_operations if has_sentinel else service.operations,
-        utilization=service.utilization,
     )
     # With interleave, an instance depends only on the other clone's instance on the same node. Otherwise restarting one
     # Galera instance could restart Keystone on every node.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.network.carrier import Carrier, attribute_name
-from quorate.cib.generate.model import Expression, Location, Primitive, Rule
+from quorate.cib.generate.model import Expression, Location, OrderKind, Primitive, Rule
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.model import Placement, Resource
 from quorate.cib.topology.services import read_operations
@@ -36,7 +36,7 @@ def carrier_check(addresses: list[Resource], placement: Placement) -> Resource:
         clone=Carrier.meta,
         placement=Placement(placement.on),
         after=(),
-        ordering="Optional",
+        ordering=OrderKind.OPTIONAL,
         colocated_with=(),
     )
 

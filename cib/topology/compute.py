@@ -12,7 +12,7 @@ from quorate.agents.compute.setting import MONITOR_INTERVAL, HostSetting
 from quorate.agents.compute.sriov_vfs import SriovVfs
 from quorate.cib.formats import duration
 from quorate.cib.formats.yaml_source import Entry
-from quorate.cib.generate.model import Operation, Pairs, Primitive
+from quorate.cib.generate.model import Operation, OrderKind, Pairs, Primitive
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology import compute_keys as keys
@@ -146,7 +146,9 @@ def _read_passthrough(alias: str, entry: Entry, count: int) -> Passthrough:
         flavors.append((_label(item, flavor), wanted))
     vendor, product = (keys.PCI_ID.check(items[key]).lower() for key in ("vendor_id", "product_id"))
     network = keys.LABEL.check(items["physical_network"]) if "physical_network" in items else ""
-    return Passthrough(alias, vendor, product, network, tuple(flavors))
+    return Passthrough(
+        alias=alias, vendor_id=vendor, product_id=product, physical_network=network, flavors=tuple(flavors)
+    )
 
 
 def _read_mlx4_ports(entry: Entry) -> tuple[str, ...]:
@@ -158,7 +160,8 @@ def _read_mlx4_ports(entry: Entry) -> tuple[str, ...]:
 
 def _conflict(first: ComputeSetting, second: ComputeSetting) -> str:
     """Return why two settings cannot be on the same host, or ""."""
-    one, other = dict(first.parameters), dict(second.parameters)
+    one = dict(first.parameters)
+    other = dict(second.parameters)
     if first.agent is second.agent is SriovVfs:
         if one["device"] == other["device"]:
             return f"both manage {one['device']}"
@@ -182,7 +185,15 @@ def _clone(setting: ComputeSetting, interval: int) -> Resource:
         for action in setting.agent.actions
         if action.name in ("start", "stop", "monitor")
     )
-    primitive = Primitive(setting.id, "ocf", QUORATE_PROVIDER, setting.agent.name, setting.parameters, (), operations)
+    primitive = Primitive(
+        id=setting.id,
+        standard="ocf",
+        provider=QUORATE_PROVIDER,
+        type=setting.agent.name,
+        parameters=setting.parameters,
+        meta=(),
+        operations=operations,
+    )
     return Resource(
         name=setting.id,
         primitives=(primitive,),
@@ -191,6 +202,6 @@ def _clone(setting: ComputeSetting, interval: int) -> Resource:
         clone=(("interleave", "true"),),
         placement=setting.placement,
         after=(),
-        ordering="Optional",
+        ordering=OrderKind.OPTIONAL,
         colocated_with=(),
     )

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from quorate.agents.network.dns_alias import KEY_FILE, DnsAlias, parse_address
 from quorate.agents.registry import BY_NAME
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Pairs, Primitive
+from quorate.cib.generate.model import OrderKind, Pairs, Primitive
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology import keys
@@ -70,7 +70,12 @@ def read_dns(
         first = [resource.name for resource in floating] + ([] if service == server.name else [service])
         identifier = f"dns-{name.removesuffix('.' + common['zone'])}"
         aliases[name] = _clone(
-            identifier, tuple(sorted(parameters.items())), server, service, tuple(first), has_sentinel
+            identifier,
+            parameters=tuple(sorted(parameters.items())),
+            server=server,
+            service=service,
+            first=tuple(first),
+            has_sentinel=has_sentinel,
         )
     if not aliases:
         raise items["aliases"].place.problem("must list at least one alias")
@@ -136,10 +141,17 @@ def _addresses(entry: Entry, server: _Target, nodes: Nodes, floating: tuple[Reso
 
 
 def _clone(
-    identifier: str, parameters: Pairs, server: _Target, service: str, first: tuple[str, ...], has_sentinel: bool
+    identifier: str, *, parameters: Pairs, server: _Target, service: str, first: tuple[str, ...], has_sentinel: bool
 ) -> Resource:
     operations = read_operations(DnsAlias, None, with_sentinel=has_sentinel)
-    primitive = Primitive(identifier, "ocf", QUORATE_PROVIDER, DnsAlias.name, parameters, operations=operations)
+    primitive = Primitive(
+        id=identifier,
+        standard="ocf",
+        provider=QUORATE_PROVIDER,
+        type=DnsAlias.name,
+        parameters=parameters,
+        operations=operations,
+    )
     needs = ((server.name, ""),)
     return Resource(
         name=identifier,
@@ -149,7 +161,7 @@ def _clone(
         clone=options.merge({"interleave": "true"}, DnsAlias.meta),
         placement=Placement(server.placement.on),
         after=needs,
-        ordering="Mandatory",
+        ordering=OrderKind.MANDATORY,
         colocated_with=needs,
         waits_for=first,
         alias_of=service,

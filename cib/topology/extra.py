@@ -113,6 +113,6 @@ def _validate_elements(root: etree._Element, place: Place) -> tuple[str, ...]:
                 raise place.problem(f"duplicate id {identifier!r} in one element")
             ids.append(identifier)
         for name, value in secret.named_values(element):
-            if objection := secret.objection(name, value):
-                raise place.problem(f"{root.get('id')}: {objection}")
+            if refusal := secret.refusal_reason(name, value):
+                raise place.problem(f"{root.get('id')}: {refusal}")
     return tuple(ids)

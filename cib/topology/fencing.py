@@ -152,7 +152,7 @@ def _read_devices(
     else:
         nodes = _read_targets(items["nodes"], node_order) if "nodes" in items else tuple(node_order)
     parameters = options.merge(dict(preset.parameters), given)
-    return [FencingDevice(name, agent, nodes, parameters, meta, operations)]
+    return [FencingDevice(name=name, agent=agent, nodes=nodes, parameters=parameters, meta=meta, operations=operations)]
 
 
 def _check_device_id(entry: Entry, name: str) -> str:
@@ -210,8 +210,10 @@ def _read_operations(entry: Entry | None) -> tuple[Operation, ...]:
 
 def _read_operation(name: str, entry: Entry | None) -> Operation:
     default_interval, min_timeout = _OPERATIONS[name]
-    given = entry.mapping(("interval", "timeout") if default_interval else ("timeout",)) if entry else {}
-    interval, timeout = default_interval * 1000, _DEFAULT_TIMEOUT * 1000
+    allowed = ("interval", "timeout") if default_interval else ("timeout",)
+    given = entry.mapping(allowed) if entry else {}
+    interval = default_interval * 1000
+    timeout = _DEFAULT_TIMEOUT * 1000
     if "interval" in given:
         interval = duration.milliseconds(options.TIME.check(given["interval"])) or 0
         if interval < 1000:

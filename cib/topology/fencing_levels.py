@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Level
+from quorate.cib.generate.model import Level, TargetKind
 from quorate.cib.topology import keys
 from quorate.cib.topology.fencing import Fencing
 from quorate.cib.topology.fencing_templates import WATCHDOG
@@ -21,7 +21,7 @@ _PATTERN = re.compile(r"[!#-&(-\[\]-~]+")
 def read_levels(entry: Entry, nodes: tuple[str, ...], fencing: Fencing) -> tuple[Level, ...]:
     """Return the fencing levels. Each device must exist and, if the target is a named node, be able to fence it."""
     levels: list[Level] = []
-    seen: set[tuple[str, str, str]] = set()
+    seen: set[tuple[TargetKind, str, str]] = set()
     for element in entry.sequence("a list of targets with their devices"):
         items = keys.LEVEL.read(element)
         for kind, attribute, target, source in _read_targets(element, items, nodes):
@@ -29,13 +29,13 @@ def read_levels(entry: Entry, nodes: tuple[str, ...], fencing: Fencing) -> tuple
                 raise source.place.problem(f"fencing levels for {target!r} are defined twice")
             seen.add((kind, attribute, target))
             for index, devices in enumerate(_read_device_lists(items["devices"], kind, target, fencing), start=1):
-                levels.append(Level(kind, target, index, devices, attribute))
+                levels.append(Level(kind=kind, target=target, index=index, devices=devices, attribute=attribute))
     return tuple(levels)
 
 
 def _read_targets(
     element: Entry, items: dict[str, Entry], nodes: tuple[str, ...]
-) -> Iterator[tuple[str, str, str, Entry]]:
+) -> Iterator[tuple[TargetKind, str, str, Entry]]:
     """Yield (kind, attribute name, target, source entry) for each target. The default is every node."""
     given = [key for key in ("nodes", "pattern", "attribute") if key in items]
     if len(given) > 1:
@@ -43,18 +43,18 @@ def _read_targets(
     if ("attribute" in items) != ("value" in items):
         raise element.place.problem("the keys 'attribute' and 'value' must be used together")
     if "pattern" in items:
-        yield "pattern", "", _read_pattern(items["pattern"]), items["pattern"]
+        yield TargetKind.PATTERN, "", _read_pattern(items["pattern"]), items["pattern"]
     elif "attribute" in items:
-        yield "attribute", _read_plain(items["attribute"]), _read_plain(items["value"]), items["attribute"]
+        yield TargetKind.ATTRIBUTE, _read_plain(items["attribute"]), _read_plain(items["value"]), items["attribute"]
     elif "nodes" in items:
         for item in items["nodes"].sequence("a list of node names"):
             for name in expand(item):
                 if name not in nodes:
                     raise item.place.problem(f"unknown node {name!r}{suggest(name, nodes)}")
-                yield "node", "", name, item
+                yield TargetKind.NODE, "", name, item
     else:
         for name in nodes:
-            yield "node", "", name, element
+            yield TargetKind.NODE, "", name, element
 
 
 def _read_pattern(entry: Entry) -> str:
@@ -75,7 +75,7 @@ def _read_plain(entry: Entry) -> str:
     return text
 
 
-def _read_device_lists(entry: Entry, kind: str, target: str, fencing: Fencing) -> Iterator[tuple[str, ...]]:
+def _read_device_lists(entry: Entry, kind: TargetKind, target: str, fencing: Fencing) -> Iterator[tuple[str, ...]]:
     targets_by_device = {device.name: frozenset(device.nodes) for device in fencing.devices}
     levels = entry.sequence("a list of levels, each a list of devices")
     if not levels:
@@ -83,13 +83,15 @@ def _read_device_lists(entry: Entry, kind: str, target: str, fencing: Fencing) -
     for element in levels:
         names = []
         for item in element.sequence("a list of devices"):
-            name = item.string("the name of a device").replace("{node}", target if kind == "node" else "{node}")
+            name = item.string("the name of a device").replace(
+                "{node}", target if kind == TargetKind.NODE else "{node}"
+            )
             if name == WATCHDOG and fencing.watchdog:
                 names.append(name)
                 continue
             if name not in targets_by_device:
                 raise item.place.problem(f"unknown fencing device {name!r}{suggest(name, targets_by_device)}")
-            if kind == "node" and target not in targets_by_device[name]:
+            if kind == TargetKind.NODE and target not in targets_by_device[name]:
                 raise item.place.problem(f"{name} cannot fence {target}")
             if name in names:
                 raise item.place.problem(f"{name!r} is listed twice")

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 from quorate.agents.registry import BY_NAME
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Operation, Pairs, Primitive
+from quorate.cib.generate.model import Operation, OrderKind, Pairs, Primitive
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import query_metadata
 from quorate.cib.topology import keys
@@ -57,7 +57,20 @@ def read_frontend(
     if proxy is not None:
         clients = tuple(name for name in services if hasattr(BY_NAME[name], "project"))
         meta = (("interleave", "true"),)
-        resources.append(Resource(HAPROXY, (proxy,), False, (), meta, placement, (), "Optional", (), before=clients))
+        resources.append(
+            Resource(
+                name=HAPROXY,
+                primitives=(proxy,),
+                grouped=False,
+                meta=(),
+                clone=meta,
+                placement=placement,
+                after=(),
+                ordering=OrderKind.OPTIONAL,
+                colocated_with=(),
+                before=clients,
+            )
+        )
     if addresses:
         resources.append(carrier_check(list(addresses.values()), placement))
     names = items["names"].sequence("a list of DNS names") if "names" in items else ()
@@ -136,7 +149,7 @@ def _address_resources(
             placement=Placement(placement.on, home),
             after=needs,
             # Restarting an instance on another node must not restart the address.
-            ordering="Optional",
+            ordering=OrderKind.OPTIONAL,
             colocated_with=needs,
             fails_back=bool(home),
             starts_at_once=not home,

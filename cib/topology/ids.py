@@ -16,8 +16,8 @@ def check_unique_ids(topology: Topology, file: str) -> None:
     seen: set[str] = set()
     for element in generated.iter():
         identifier = element.get("id")
-        # Node ids have their own namespace, and the id of an obj_ref is a reference.
-        if identifier is None or element.tag in ("node", "obj_ref"):
+        # Node ids have their own namespace.
+        if identifier is None or element.tag == "node":
             continue
         if identifier in seen:
             raise Problem(f"{file}: the id {identifier!r} would be generated twice; rename the resource it is based on")

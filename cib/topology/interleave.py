@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from quorate.cib.formats.yaml_source import Entry
+from quorate.cib.generate.model import OrderKind
 from quorate.cib.topology.model import Resource, Service
 from quorate.cib.topology.placement import Nodes, allowed_nodes
 
@@ -31,8 +32,8 @@ def check_interleaved_orders(
 def _mandatory_orders(services: tuple[Service, ...], resources: tuple[Resource, ...]) -> Iterator[tuple[str, str, str]]:
     """Yield (topology section, dependent, prerequisite) for each mandatory order of an interleaved clone."""
     for service in services:
-        if service.ordering == "Mandatory":
+        if service.ordering == OrderKind.MANDATORY:
             yield from (("services", service.name, first) for first in service.after)
     for resource in resources:
-        if resource.ordering == "Mandatory" and ("interleave", "true") in (resource.clone or ()):
+        if resource.ordering == OrderKind.MANDATORY and ("interleave", "true") in (resource.clone or ()):
             yield from (("resources", resource.name, first) for first, _ in resource.after)

@@ -8,7 +8,7 @@ from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.options import Kind
 from quorate.cib.topology.compute_keys import COMPUTE
-from quorate.cib.topology.model import TLS_MODES
+from quorate.cib.topology.model import TlsMode
 from quorate.cib.topology.shape import TEXT, VALUE, Either, Key, Record, Scalar, Sequence, Shape, Table
 from quorate.cib.topology.workers import WORKERS
 from quorate.lib.ocf.agent import Agent
@@ -24,6 +24,22 @@ def _options_record(kinds: Mapping[str, Kind], label: str) -> Record:
     """Return the record for a table of Pacemaker options."""
     return Record({name: Key(kind) for name, kind in kinds.items()}, label)
 
+
+def _set_by_operator(*, crmsh: str, pcs: str) -> str:
+    """Return the error message for a removed key, whose settings are made with these subcommands instead."""
+    return (
+        f"is no longer a topology key; delete it, and use `crm {crmsh}` or `pcs {pcs}` instead. "
+        "`quorate deploy` keeps what the cluster already has"
+    )
+
+
+_REMOVED_FROM_NODES = {"utilization": _set_by_operator(crmsh="node utilization", pcs="node utilization")}
+_REMOVED_FROM_RESOURCES = {"utilization": _set_by_operator(crmsh="resource utilization", pcs="resource utilization")}
+_REMOVED_SECTIONS = {
+    "tags": _set_by_operator(crmsh="configure tag", pcs="tag"),
+    "alerts": _set_by_operator(crmsh="configure alert", pcs="alert"),
+    "defaults": _set_by_operator(crmsh="configure rsc_defaults|op_defaults", pcs="resource [op] defaults"),
+}
 
 RESOURCE_META = _options_record(options.RESOURCE_META, "meta attribute")
 CLONE_META = _options_record(options.CLONE_META, "meta attribute")
@@ -44,7 +60,6 @@ CLUSTER = Record(
 _NODE_PROPERTIES = {
     "roles": Key(_NAMES, "Labels that services and resources select with `on: [role]`."),
     "attributes": Key(Table(VALUE), "Permanent node attributes."),
-    "utilization": Key(Table(_COUNT), "Capacity of the node, used by placement-strategy."),
 }
 NODE = Record(
     {
@@ -52,7 +67,8 @@ NODE = Record(
         "address": Key(TEXT, "The node's IP address.", required=True),
         "ring1-address": Key(TEXT, "Its IP address on a second network, for a redundant Corosync link."),
         **_NODE_PROPERTIES,
-    }
+    },
+    removed=_REMOVED_FROM_NODES,
 )
 _TIMING = Record(
     {"interval": Key(options.TIME, "Monitor interval."), "timeout": Key(options.TIME)},
@@ -66,7 +82,8 @@ REMOTE = Record(
         "operations": Key(Record({name: Key(_TIMING) for name in ("monitor", "start", "stop")}, "operation")),
         "meta": Key(RESOURCE_META),
         **_NODE_PROPERTIES,
-    }
+    },
+    removed=_REMOVED_FROM_NODES,
 )
 
 TEMPLATES = ("ipmi", "redfish", "sbd", "watchdog", "libvirt", "external")
@@ -106,7 +123,6 @@ _ORDERING = Scalar(choices=("optional", "mandatory"))
 _PLACEMENT = {
     "on": Key(_NAMES, "Nodes it may run on: roles, `members` or `remotes`. Default: members."),
     "prefers": Key(Table(options.SCORE), "Location scores by node name."),
-    "utilization": Key(Table(_COUNT), "Capacity that each instance requires."),
     "after": Key(_NAMES, "Services or resources that start before this one."),
     "ordering": Key(_ORDERING, "Kind of the order constraints created by `after`."),
 }
@@ -120,7 +136,8 @@ SERVICE = Record(
         ),
         "meta": Key(CLONE_META, "Meta attributes of the clone."),
         **_PLACEMENT,
-    }
+    },
+    removed=_REMOVED_FROM_RESOURCES,
 )
 _AGENT = Scalar(pattern="(ocf:[^:]+|systemd|service|lsb):[^:]+")
 RESOURCE_OPERATION = _options_record(
@@ -132,9 +149,10 @@ _PRIMITIVE = {
     "parameters": Key(Table(VALUE), "Agent parameters. Validated if the agent is installed locally."),
     "operations": Key(_OPERATIONS, "Operations by name. Name additional monitors monitor-SUFFIX."),
     "meta": Key(RESOURCE_META),
-    "utilization": _PLACEMENT["utilization"],
 }
-GROUP_MEMBER = Record({"name": Key(_ID, "The primitive's id.", required=True), **_PRIMITIVE})
+GROUP_MEMBER = Record(
+    {"name": Key(_ID, "The primitive's id.", required=True), **_PRIMITIVE}, removed=_REMOVED_FROM_RESOURCES
+)
 RESOURCE = Record(
     {
         **_PRIMITIVE,
@@ -143,7 +161,8 @@ RESOURCE = Record(
         "promotable": Key(Either((_FLAG, PROMOTABLE_META)), "A clone whose instances can be promoted."),
         **_PLACEMENT,
         "with": Key(_NAMES, "Services or resources to colocate with. NAME:promoted selects the promoted instance."),
-    }
+    },
+    removed=_REMOVED_FROM_RESOURCES,
 )
 
 PROXY = Record({key: _PRIMITIVE[key] for key in ("agent", "parameters", "operations")})
@@ -227,47 +246,6 @@ CONFIG = Record(
     }
 )
 
-CALENDAR = Record(
-    {
-        name: Key(options.RANGE)
-        for name in ("hours", "monthdays", "weekdays", "yeardays", "months", "weeks", "years", "weekyears")
-    }
-)
-WHEN = Record(
-    {
-        "calendar": Key(CALENDAR, "Local time: hours: 9-16, weekdays: 1-5 (1 is Monday)."),
-        "from": Key(TEXT, "Start of the period, in ISO 8601 local time."),
-        "until": Key(TEXT, "End of the period, in ISO 8601 local time."),
-        "agent": Key(TEXT, "Match resources that use this agent, such as ocf:heartbeat:IPaddr2."),
-        "operation": Key(TEXT, "Match operations with this name."),
-        "interval": Key(options.TIME, "With `operation`: match only this interval."),
-    }
-)
-DEFAULTS = Record(
-    {
-        "name": Key(_ID, "Id of the set.", required=True),
-        "for": Key(Scalar(choices=("resources", "operations")), required=True),
-        "when": Key(WHEN, "Conditions that must all be true.", required=True),
-        "values": Key(
-            Either((RESOURCE_META, OPERATION)), "Meta attributes, or attributes of operations.", required=True
-        ),
-    }
-)
-RECIPIENT = Record({"value": Key(VALUE, required=True), "attributes": Key(Table(VALUE))})
-ALERT = Record(
-    {
-        "name": Key(_ID, "Id of the alert.", required=True),
-        "path": Key(Scalar(pattern="/.+"), "Absolute path of the alert agent on every node.", required=True),
-        "parameters": Key(Table(VALUE), "Environment variables for the alert agent."),
-        "meta": Key(_options_record(options.ALERT_META, "meta attribute")),
-        "events": Key(
-            Sequence(Scalar(choices=("nodes", "fencing", "resources", "attributes"))),
-            "Event types to report. Default: all except attributes.",
-        ),
-        "attributes": Key(_NAMES, "Report changes of these node attributes only."),
-        "recipients": Key(Sequence(Either((VALUE, RECIPIENT)))),
-    }
-)
 INVARIANTS = Record(
     {
         "active": Key(Table(_COUNT), "Minimum active instances after a fault, by service name or `default`."),
@@ -318,16 +296,14 @@ TOPOLOGY = Record(
         "resources": Key(Table(RESOURCE), "Resources managed by other agents."),
         "frontend": Key(FRONTEND, "Client-facing IP addresses and HAProxy."),
         "compute": Key(COMPUTE, "Settings to keep in place on the hypervisors."),
-        "tls": Key(Scalar(choices=TLS_MODES), "Which connections use TLS. Default: sst."),
+        "tls": Key(Scalar(choices=tuple(map(str, TlsMode))), "Which connections use TLS. Default: sst."),
         "workers": Key(WORKERS, "Processes on each node, for all services or by service. Default: by the node's size."),
         "config": Key(CONFIG, "Settings for `quorate config render`. They do not affect the CIB."),
-        "defaults": Key(Sequence(DEFAULTS), "Rule-based resource and operation defaults."),
-        "tags": Key(Table(Sequence(TEXT, min_items=1)), "Pacemaker tags: named lists of resource ids."),
-        "alerts": Key(Sequence(ALERT), "Pacemaker alert agents."),
         "invariants": Key(INVARIANTS, "Properties that `quorate cib prove` checks."),
         "extra": Key(
             Record({"resources": Key(Scalar()), "constraints": Key(Scalar())}, "section"),
             "Raw XML to copy into the CIB.",
         ),
-    }
+    },
+    removed=_REMOVED_SECTIONS,
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from enum import StrEnum
 from typing import NamedTuple
 
 from quorate.agents.compute.setting import HostSetting
@@ -11,7 +12,7 @@ from quorate.agents.registry import SERVICE_AGENTS
 from quorate.agents.sentinel.agent import Sentinel
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.formats.yaml_source import suggest
-from quorate.cib.generate.model import Alert, Defaults, Level, Operation, Pairs, Primitive, Tag
+from quorate.cib.generate.model import Level, Operation, OrderKind, Pairs, Primitive
 from quorate.cib.pacemaker.quorum import two_node
 from quorate.cib.topology.extra import Fragment
 from quorate.cib.topology.fencing_templates import WATCHDOG_TIMEOUT
@@ -23,13 +24,17 @@ SENTINEL = Sentinel.name
 PROXY_PORTS = {"galera": 3307, "ndb-sql": 3307, "rabbitmq": 572, "keystone": 5001, "nova-api": 8773, "dashboard": 8080}
 """HAProxy's default ports. The services' own ports are taken, because Debian's units listen on every address."""
 
-TLS_MODES = ("sst", "replication", "all", "transition", "none")
-"""The values of the key ``tls``, with the default first. See docs/guides/tls.md."""
-GALERA_TLS_MODES = ("replication", "all", "transition")
-"""Those that turn on Galera's own TLS, which can damage files: https://github.com/percona/galera/pull/273."""
 
 _PROXY_PORT_OFFSET = 10_000
 """Added to the port of a service that is not in :data:`PROXY_PORTS`."""
+
+
+class TlsMode(StrEnum):
+    """The values of the key ``tls``. See docs/guides/tls.md."""
+
+    SST = "sst"
+    ALL = "all"
+    NONE = "none"
 
 
 def in_registry_order(names: Iterable[str]) -> tuple[str, ...]:
@@ -45,7 +50,6 @@ class Node:
     address: str
     roles: tuple[str, ...] = ()
     attributes: Pairs = ()
-    utilization: Pairs = ()
     ring1_address: str = ""
 
 
@@ -57,7 +61,6 @@ class Remote:
     address: str
     roles: tuple[str, ...] = ()
     attributes: Pairs = ()
-    utilization: Pairs = ()
     parameters: Pairs = ()
     operations: tuple[Operation, ...] = ()
     meta: Pairs = ()
@@ -111,7 +114,7 @@ class Resource:
     clone: Pairs | None
     placement: Placement
     after: tuple[tuple[str, str], ...]
-    ordering: str
+    ordering: OrderKind
     colocated_with: tuple[tuple[str, str], ...]
     before: tuple[str, ...] = ()
     fails_back: bool = False
@@ -276,10 +279,9 @@ class Service:
     sentinel_operations: tuple[Operation, ...]
     meta: Pairs
     after: tuple[str, ...]
-    ordering: str
+    ordering: OrderKind
     notify: bool
     placement: Placement = Placement()
-    utilization: Pairs = ()
 
 
 @dataclass(frozen=True)
@@ -290,7 +292,7 @@ class Topology:
     empty; the watchdog timeout is then in *options*.
 
     *options* includes Quorate's defaults. *resource_defaults* holds only the file's values, because Quorate's depend on
-    whether the sentinel is included. *defaults* holds the rule-based sets, each with its CIB section.
+    whether the sentinel is included.
     *implied* names the generated properties, resource defaults and order constraints that the file does not state.
     """
 
@@ -305,14 +307,11 @@ class Topology:
     remotes: tuple[Remote, ...] = ()
     levels: tuple[Level, ...] = ()
     resources: tuple[Resource, ...] = ()
-    defaults: tuple[tuple[str, Defaults], ...] = ()
-    tags: tuple[Tag, ...] = ()
-    alerts: tuple[Alert, ...] = ()
     invariants: Invariants = Invariants()
     frontend: Frontend = Frontend()
     config: Config = Config()
     compute: Compute = Compute()
-    tls: str = TLS_MODES[0]
+    tls: TlsMode = TlsMode.SST
     workers: tuple[tuple[str, int], ...] = ()
     fencing_enabled: bool = True
     implied: frozenset[str] = field(default=frozenset(), compare=False)
@@ -333,9 +332,8 @@ class Topology:
     def only(self, names: Iterable[str]) -> Topology:
         """Return a copy that contains only the services in *names*.
 
-        Indirect start order is preserved: removing B from "A, then B, then C" leaves "A, then C". Constraints, tag
-        members, DNS aliases and invariants that refer to a removed service are dropped. Raises :class:`Problem` for an
-        unknown name.
+        Indirect start order is preserved: removing B from "A, then B, then C" leaves "A, then C". Constraints, DNS
+        aliases and invariants that refer to a removed service are dropped. Raises :class:`Problem` for an unknown name.
         """
         selected = tuple(names)
         present = [service.name for service in self.services]
@@ -360,31 +358,24 @@ class Topology:
             if resource.alias_of in present and resource.alias_of not in selected
         ]
         removed_ids.update(identifier for orphan in orphans for identifier in (orphan.name, orphan.top_id))
-        present += [orphan.name for orphan in orphans]
+        removed = {*present, *(orphan.name for orphan in orphans)} - set(selected)
         resources = tuple(
             replace(
                 resource,
                 before=tuple(name for name in resource.before if name in selected),
-                after=tuple(pair for pair in resource.after if pair[0] in selected or pair[0] not in present),
-                colocated_with=tuple(
-                    pair for pair in resource.colocated_with if pair[0] in selected or pair[0] not in present
-                ),
+                after=tuple((name, role) for name, role in resource.after if name not in removed),
+                colocated_with=tuple((name, role) for name, role in resource.colocated_with if name not in removed),
             )
             for resource in self.resources
             if resource not in orphans
-        )
-        tags = tuple(
-            replace(tag, resources=tuple(resource for resource in tag.resources if resource not in removed_ids))
-            for tag in self.tags
         )
         return replace(
             self,
             services=kept,
             resources=resources,
-            tags=tuple(tag for tag in tags if tag.resources),
             extra=tuple(fragment for fragment in self.extra if not removed_ids.intersection(fragment.refers_to)),
             invariants=replace(
                 self.invariants,
-                active=tuple(pair for pair in self.invariants.active if pair[0] in selected or pair[0] not in present),
+                active=tuple((name, count) for name, count in self.invariants.active if name not in removed),
             ),
         )

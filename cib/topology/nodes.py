@@ -42,9 +42,15 @@ def read_nodes(entry: Entry) -> tuple[Node, ...]:
     lines: dict[str, int] = {}
     for element in entry.sequence("a list of nodes"):
         items = keys.NODE.read(element)
-        roles, attributes, utilization = _read_node_properties(items)
+        roles, attributes = _read_node_properties(items)
         ring1 = _read_address(items["ring1-address"]) if "ring1-address" in items else ""
-        node = Node(node_name(items["name"]), _read_address(items["address"]), roles, attributes, utilization, ring1)
+        node = Node(
+            name=node_name(items["name"]),
+            address=_read_address(items["address"]),
+            roles=roles,
+            attributes=attributes,
+            ring1_address=ring1,
+        )
         if nodes and bool(ring1) != bool(nodes[0].ring1_address):
             raise element.place.problem("'ring1-address' must be set on all nodes or on none")
         for key, value in (("name", node.name), ("address", node.address), ("ring1-address", ring1)):
@@ -69,7 +75,7 @@ def read_remotes(entry: Entry, nodes: tuple[Node, ...]) -> tuple[Remote, ...]:
         items = keys.REMOTE.read(element)
         names = [_remote_name(items["name"], name) for name in expand(items["name"])]
         addresses = _expand_addresses(items["address"], len(names)) if "address" in items else [""] * len(names)
-        roles, attributes, utilization = _read_node_properties(items)
+        roles, attributes = _read_node_properties(items)
         parameters = _read_remote_parameters(items.get("parameters"))
         operations = _read_remote_operations(items.get("operations"))
         meta = options.merge(dict(REMOTE_META), options.read_options(items.get("meta"), options.RESOURCE_META))
@@ -79,7 +85,16 @@ def read_remotes(entry: Entry, nodes: tuple[Node, ...]) -> tuple[Remote, ...]:
                     raise items[key].place.problem(f"duplicate node {key} {value!r}")
                 if value:
                     taken.add(value)
-            remotes.append(Remote(name, address, roles, attributes, utilization, parameters, operations, meta))
+            remote = Remote(
+                name=name,
+                address=address,
+                roles=roles,
+                attributes=attributes,
+                parameters=parameters,
+                operations=operations,
+                meta=meta,
+            )
+            remotes.append(remote)
         if len(remotes) > MAX_REMOTES:
             raise items["name"].place.problem(f"exceeds the limit of {MAX_REMOTES} remote nodes")
     return tuple(remotes)
@@ -110,7 +125,8 @@ def _expand_range(entry: Entry, text: str) -> list[str]:
         match = _PART.fullmatch(part.strip())
         if match is None:
             raise entry.place.problem(f"[{text}] is not a range such as [001-300] or [1-3,7]")
-        first, last = match[1], match[2] or match[1]
+        first = match[1]
+        last = match[2] or match[1]
         if int(last) < int(first):
             raise entry.place.problem(f"the range [{text}] must be ascending")
         if int(last) - int(first) >= MAX_REMOTES:
@@ -124,7 +140,7 @@ def _expand_addresses(entry: Entry, count: int) -> list[str]:
     text = entry.scalar("an address")
     span = _SPAN.fullmatch(text)
     if span:
-        first, last = (_parse_ip(entry, bound) for bound in (span[1], span[2]))
+        first, last = (_parse_ip(entry, bound) for bound in span.groups())
         if first.version != last.version or int(last) - int(first) + 1 != count:
             raise entry.place.problem(f"the range {text} must contain exactly {count} address(es), one per node")
         return [str(first + step) for step in range(count)]
@@ -186,14 +202,14 @@ def read_roles(items: dict[str, Entry]) -> tuple[str, ...]:
     return tuple(sorted(roles))
 
 
-def _read_node_properties(items: dict[str, Entry]) -> tuple[tuple[str, ...], Pairs, Pairs]:
-    """Return the roles, attributes and utilization of a node."""
+def _read_node_properties(items: dict[str, Entry]) -> tuple[tuple[str, ...], Pairs]:
+    """Return the roles and attributes of a node."""
     roles = read_roles(items)
     attributes = attribute_pairs(items.get("attributes"))
     for name, _ in attributes:
         if name.endswith("-role") and name.removesuffix("-role") in roles:
             raise items["attributes"].items[name].place.problem("is generated from 'roles'; remove it")
-    return roles, attributes, utilization_pairs(items.get("utilization"))
+    return roles, attributes
 
 
 def attribute_pairs(entry: Entry | None) -> Pairs:
@@ -201,17 +217,11 @@ def attribute_pairs(entry: Entry | None) -> Pairs:
     pairs = []
     for key, item in sorted((entry.mapping() if entry else {}).items()):
         value = plain_value(item)
-        objection = secret.objection(parameter_name(item, key), value)
-        if objection:
-            raise item.place.problem(objection)
+        refusal = secret.refusal_reason(parameter_name(item, key), value)
+        if refusal:
+            raise item.place.problem(refusal)
         pairs.append((key, value))
     return tuple(pairs)
-
-
-def utilization_pairs(entry: Entry | None) -> Pairs:
-    """Read a mapping of non-negative integers as sorted (name, value) pairs."""
-    given = entry.mapping() if entry else {}
-    return tuple((parameter_name(item, key), options.COUNT.check(item)) for key, item in sorted(given.items()))
 
 
 def _read_remote_parameters(entry: Entry | None) -> Pairs:
@@ -227,7 +237,8 @@ def _read_remote_operations(entry: Entry | None) -> tuple[Operation, ...]:
     given = entry.mapping(_OPERATIONS, "remote node operation") if entry else {}
     operations = []
     for name, (interval, timeout) in _OPERATIONS.items():
-        times = given[name].mapping(("interval", "timeout") if interval else ("timeout",)) if name in given else {}
+        allowed = ("interval", "timeout") if interval else ("timeout",)
+        times = given[name].mapping(allowed) if name in given else {}
         milliseconds = {"interval": interval * 1000, "timeout": timeout * 1000}
         for key, item in times.items():
             milliseconds[key] = duration.milliseconds(options.TIME.check(item)) or 0

@@ -16,7 +16,7 @@ from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.lib.errors import Problem
 
 BASE = "base"
-_NAMED_LISTS = ("nodes", "remotes", "fencing", "defaults", "alerts")
+_NAMED_LISTS = ("nodes", "remotes", "fencing")
 """The top-level lists whose elements have names."""
 
 

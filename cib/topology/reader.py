@@ -7,15 +7,13 @@ from pathlib import Path
 
 from quorate.cib.formats import secret, yaml_source
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Pairs
+from quorate.cib.generate.model import OrderKind, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.quorum import VOTING_SERVICES, no_majority_message
 from quorate.cib.topology import keys, overlay
 from quorate.cib.topology.addresses import check_addresses
-from quorate.cib.topology.alerts import read_alerts, read_tags
 from quorate.cib.topology.compute import read_compute
 from quorate.cib.topology.config import read_config
-from quorate.cib.topology.defaults import read_defaults
 from quorate.cib.topology.dns import read_dns
 from quorate.cib.topology.extra import Fragment, read_extra
 from quorate.cib.topology.fencing import NO_FENCING_WARNING, Fencing, read_fencing
@@ -25,7 +23,7 @@ from quorate.cib.topology.frontend import read_frontend
 from quorate.cib.topology.ids import check_unique_ids
 from quorate.cib.topology.interleave import check_interleaved_orders
 from quorate.cib.topology.invariants import read_invariants
-from quorate.cib.topology.model import Compute, Config, Frontend, Invariants, Node, Resource, Service, Topology
+from quorate.cib.topology.model import Compute, Config, Frontend, Invariants, Node, Resource, Service, TlsMode, Topology
 from quorate.cib.topology.names import identifier
 from quorate.cib.topology.nodes import read_nodes, read_remotes
 from quorate.cib.topology.placement import Nodes, allowed_nodes
@@ -48,7 +46,7 @@ def parse_topology(text: str, file: str = "topology") -> Topology:
 
 
 def _read_root(root: Entry) -> Topology:
-    items = root.mapping(keys.TOPOLOGY)
+    items = keys.TOPOLOGY.read_partial(root)
     for key, item in items.items():
         if key != "extra":  # XML, which is checked after parsing
             secret.refuse_embedded(item, key)
@@ -66,11 +64,11 @@ def _read_root(root: Entry) -> Topology:
     nodes: Nodes = (*members, *remotes)
     member_names, remote_names = (tuple(node.name for node in group) for group in (members, remotes))
     fencing = read_fencing(items["fencing"], member_names, remote_names)
-    ordering = read_ordering(items["ordering"]) if "ordering" in items else "Optional"
+    ordering = read_ordering(items["ordering"]) if "ordering" in items else OrderKind.OPTIONAL
     defaults = options.read_options(cluster.get("resource-defaults"), options.RESOURCE_META)
     tls = read_tls(items.get("tls"))
     services = read_services(items["services"], nodes, ordering, dict(defaults))
-    if tls == "all":
+    if tls == TlsMode.ALL:
         services = services_with_tls(services)
     frontend, resources, resource_warnings = _read_all_resources(items, nodes, services, ordering)
     if "frontend" in items and "dns" in items["frontend"].items:
@@ -97,9 +95,6 @@ def _read_root(root: Entry) -> Topology:
         remotes=remotes,
         levels=read_levels(items["levels"], (*member_names, *remote_names), fencing) if "levels" in items else (),
         resources=resources,
-        defaults=read_defaults(items["defaults"]) if "defaults" in items else (),
-        tags=read_tags(items["tags"], known) if "tags" in items else (),
-        alerts=read_alerts(items["alerts"]) if "alerts" in items else (),
         invariants=_invariants(items.get("invariants"), nodes, services, resources),
         frontend=frontend,
         config=read_config(items["config"]) if "config" in items else Config(),
@@ -120,7 +115,7 @@ def _read_root(root: Entry) -> Topology:
 
 
 def _read_all_resources(
-    items: dict[str, Entry], nodes: Nodes, services: tuple[Service, ...], ordering: str
+    items: dict[str, Entry], nodes: Nodes, services: tuple[Service, ...], ordering: OrderKind
 ) -> tuple[Frontend, tuple[Resource, ...], tuple[str, ...]]:
     """Return the front end, the resources of ``frontend`` and ``resources`` in that order, and their warnings."""
     names = tuple(service.name for service in services)
@@ -217,7 +212,7 @@ def _resource_ids(
     remotes: tuple[str, ...],
     extra: tuple[Fragment, ...],
 ) -> dict[str, None]:
-    """Return the ids that a constraint or tag may refer to, as an ordered set."""
+    """Return the ids that a constraint may refer to, as an ordered set."""
     known = [identifier for service in services for identifier in (service.id, service.clone_id)]
     known += [device.name for device in fencing.devices]
     known += [

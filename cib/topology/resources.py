@@ -8,14 +8,14 @@ from collections.abc import Collection
 from quorate.agents import registry
 from quorate.cib.formats import duration
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Operation, Pairs, Primitive
+from quorate.cib.generate.model import Operation, OrderKind, Pairs, Primitive
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import Metadata, query_metadata
 from quorate.cib.query.values import boolean
 from quorate.cib.topology import keys, order
 from quorate.cib.topology.model import SENTINEL, Resource
 from quorate.cib.topology.names import identifier
-from quorate.cib.topology.nodes import attribute_pairs, utilization_pairs
+from quorate.cib.topology.nodes import attribute_pairs
 from quorate.cib.topology.placement import Nodes, read_placement
 from quorate.cib.topology.services import read_operations, read_ordering, read_parameters
 
@@ -23,7 +23,10 @@ ADDRESS_AGENT = "ocf:heartbeat:IPaddr2"
 
 _DECLARED = ("ocf:quorate:haproxy", "ocf:quorate:memcached")
 """The agents whose parameters and operations come from their declarations, like those of a service."""
-_AGENT = re.compile(r"(ocf):([A-Za-z0-9_.-]+):([A-Za-z0-9_.-]+)|(systemd|service|lsb):([A-Za-z0-9_.@\\-]+)")
+_AGENT = re.compile(
+    r"(?P<ocf>ocf):(?P<provider>[A-Za-z0-9_.-]+):(?P<type>[A-Za-z0-9_.-]+)"
+    r"|(?P<standard>systemd|service|lsb):(?P<unit>[A-Za-z0-9_.@\\-]+)"
+)
 _OPERATION = re.compile(r"(monitor)(?:-[A-Za-z0-9_]+)?|[a-z][a-z_-]*")
 _DEFAULT_MONITOR_INTERVAL = "10s"
 _DEFAULT_TIMEOUTS = {"start": 60_000, "stop": 60_000}
@@ -39,7 +42,7 @@ _UNIT_TIMEOUTS = dict.fromkeys(("start", "stop", "monitor"), 100_000)
 
 
 def read_resources(
-    entry: Entry, nodes: Nodes, services: Collection[str], ordering: str
+    entry: Entry, nodes: Nodes, services: Collection[str], ordering: OrderKind
 ) -> tuple[tuple[Resource, ...], tuple[str, ...]]:
     """Return the resources sorted by name, and warnings about missing agents and short timeouts."""
     items = entry.mapping()
@@ -48,40 +51,42 @@ def read_resources(
         if name in services:
             raise items[name].place.problem(f"the name {name!r} is already used by a service")
     warnings: list[str] = []
-    resources = tuple(
-        _read_resource(name, items[name], nodes, (*services, *names), ordering, warnings) for name in names
-    )
+    present = (*services, *names)
+    resources: list[Resource] = []
+    for name in names:
+        resource = _read_resource(name, items[name], nodes=nodes, present=present, ordering=ordering, warnings=warnings)
+        resources.append(resource)
     _check_promoted_references(items, resources)
     cycle = order.find_cycle({resource.name: tuple(other for other, _ in resource.after) for resource in resources})
     if cycle:
         place = items[cycle[0]].items["after"].place
         raise place.problem(f"the start order is circular: {' after '.join((*cycle, cycle[0]))}")
-    return resources, tuple(warnings)
+    return tuple(resources), tuple(warnings)
 
 
 def _read_resource(
-    name: str, entry: Entry, nodes: Nodes, present: Collection[str], ordering: str, warnings: list[str]
+    name: str, entry: Entry, *, nodes: Nodes, present: Collection[str], ordering: OrderKind, warnings: list[str]
 ) -> Resource:
     items = keys.RESOURCE.read(entry)
     identifier(Entry(entry.place, "str", text=name))
     if ("agent" in items) == ("group" in items):
         raise entry.place.problem("must have either the key 'agent' or the key 'group'")
     if "group" in items:
-        for key in ("parameters", "operations", "utilization"):
+        for key in ("parameters", "operations"):
             if key in items:
                 raise items[key].place.problem("must be set on the group's members, not on the group")
-        primitives = tuple(
-            _read_group_member(element, warnings) for element in items["group"].sequence("a list of primitives")
-        )
+        primitives = []
+        for element in items["group"].sequence("a list of primitives"):
+            primitives.append(_read_group_member(element, warnings))
         if not primitives:
             raise items["group"].place.problem("must list at least one primitive")
     else:
-        primitives = (read_primitive(name, items, entry, warnings),)
+        primitives = [read_primitive(name, items, entry, warnings)]
     clone = _read_clone_meta(items)
     meta = options.read_options(items.get("meta"), options.RESOURCE_META) if "group" in items else ()
     return Resource(
         name=name,
-        primitives=primitives,
+        primitives=tuple(primitives),
         grouped="group" in items,
         meta=meta,
         clone=clone,
@@ -92,7 +97,7 @@ def _read_resource(
     )
 
 
-def _check_promoted_references(items: dict[str, Entry], resources: tuple[Resource, ...]) -> None:
+def _check_promoted_references(items: dict[str, Entry], resources: Collection[Resource]) -> None:
     promotable = {
         resource.name for resource in resources if resource.clone and ("promotable", "true") in resource.clone
     }
@@ -118,28 +123,29 @@ def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: l
         raise items["agent"].place.problem(
             f"invalid agent {text!r}; use ocf:PROVIDER:TYPE, systemd:UNIT, service:NAME or lsb:NAME"
         )
+    standard = match["ocf"] or match["standard"]
+    agent_type = match["type"] or match["unit"]
     if text in _DECLARED:
-        agent = registry.load(match[3])
+        agent = registry.load(agent_type)
         parameters = read_parameters(agent, entry, items.get("parameters"), ())
         operations = read_operations(agent, items.get("operations"), with_sentinel=False)
     else:
         # Only OCF agents have metadata of their own. Pacemaker generates it for the other classes.
-        metadata = query_metadata(text) if match[1] else None
-        if not match[1] and "parameters" in items and items["parameters"].mapping():
-            warnings.append(f"{items['parameters'].place}: ignored, because {match[4]} resources take no parameters")
-        if match[1] and metadata is None:
+        metadata = query_metadata(text) if standard == "ocf" else None
+        if standard != "ocf" and "parameters" in items and items["parameters"].mapping():
+            warnings.append(f"{items['parameters'].place}: ignored, because {standard} resources take no parameters")
+        if standard == "ocf" and metadata is None:
             warnings.append(f"{items['agent'].place}: {text} is not installed here, so its parameters are not checked")
         parameters = with_address_defaults(text, _read_parameters(text, items, entry, metadata))
         operations = _read_operations(items["agent"], items.get("operations"), metadata, warnings)
     return Primitive(
         id=name,
-        standard=match[1] or match[4],
-        provider=match[2] or "",
-        type=match[3] or match[5],
+        standard=standard,
+        provider=match["provider"] or "",
+        type=agent_type,
         parameters=parameters,
         meta=options.read_options(items.get("meta"), options.RESOURCE_META),
         operations=operations,
-        utilization=utilization_pairs(items.get("utilization")),
     )
 
 
@@ -240,11 +246,11 @@ def _read_operation(agent: str, key: str, entry: Entry, advised: dict[str, int])
             f"{items['timeout'].text} is shorter than the {duration.canonical(minimum)} that {agent} advises for {name}"
         )
     return Operation(
-        name,
-        duration.canonical(times["interval"]),
-        duration.canonical(times["timeout"]),
-        tuple(sorted(attributes.items())),
-        parameters,
+        name=name,
+        interval=duration.canonical(times["interval"]),
+        timeout=duration.canonical(times["timeout"]),
+        attributes=tuple(sorted(attributes.items())),
+        parameters=parameters,
     )
 
 

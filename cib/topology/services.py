@@ -8,30 +8,23 @@ from collections.abc import Collection
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.formats import duration, secret
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Operation, Pairs
+from quorate.cib.generate.model import Operation, OrderKind, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.topology import keys, order
 from quorate.cib.topology.model import SENTINEL, Service, in_registry_order
 from quorate.cib.topology.names import identifier, plain_value
-from quorate.cib.topology.nodes import utilization_pairs
 from quorate.cib.topology.placement import Nodes, allowed_nodes, read_placement
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import Action, Parameter
 from quorate.lib.ocf.params import parse_time
 
-ORDERINGS = {"optional": "Optional", "mandatory": "Mandatory"}
+ORDERINGS = {"optional": OrderKind.OPTIONAL, "mandatory": OrderKind.MANDATORY}
 
 # Agent actions that are not configured as resource operations.
 _NOT_OPERATIONS = ("meta-data", "validate-all")
 
-_REMOVED_PARAMETERS = {
-    "absent_node_timeout": "quorate-recover starts a service without its absent nodes",
-    "definitions": "RabbitMQ imports definitions itself",
-}
-"""What replaces each parameter that version 0.2.0 had. A similar name would be the wrong suggestion."""
 
-
-def read_services(entry: Entry, nodes: Nodes, ordering: str, defaults: Collection[str]) -> tuple[Service, ...]:
+def read_services(entry: Entry, nodes: Nodes, ordering: OrderKind, defaults: Collection[str]) -> tuple[Service, ...]:
     """Return the services in the order of the agent registry.
 
     *ordering* is the default kind of order constraint. *defaults* are the names set in ``cluster.resource-defaults``.
@@ -43,13 +36,15 @@ def read_services(entry: Entry, nodes: Nodes, ordering: str, defaults: Collectio
                 raise item.items[key].place.problem(f"is not allowed for {SENTINEL}, which starts independently")
     after = _start_order(items)
     return tuple(
-        _read_service(agent, items[agent.name], nodes, ordering, after[agent.name], defaults)
+        _read_service(
+            agent, items[agent.name], nodes=nodes, ordering=ordering, after=after[agent.name], defaults=defaults
+        )
         for agent in SERVICE_AGENTS
         if agent.name in items
     )
 
 
-def read_ordering(entry: Entry) -> str:
+def read_ordering(entry: Entry) -> OrderKind:
     """Read ``optional`` or ``mandatory`` and return it as the ``kind`` of an order constraint."""
     text = entry.scalar("optional or mandatory")
     if text not in ORDERINGS:
@@ -60,8 +55,9 @@ def read_ordering(entry: Entry) -> str:
 def _read_service(
     agent: type[Agent],
     entry: Entry,
+    *,
     nodes: Nodes,
-    ordering: str,
+    ordering: OrderKind,
     after: tuple[str, ...],
     defaults: Collection[str],
 ) -> Service:
@@ -81,7 +77,6 @@ def _read_service(
         ordering=read_ordering(items["ordering"]) if "ordering" in items else ordering,
         notify=notify,
         placement=placement,
-        utilization=utilization_pairs(items.get("utilization")),
     )
 
 
@@ -90,13 +85,9 @@ def read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, nod
     declared = {parameter.name: parameter for parameter in agent.parameters}
     given = entry.mapping() if entry else {}
     for key, item in given.items():
-        objection = secret.objection(key, item.text)
-        if objection:
-            raise item.place.problem(objection)
-        if key in _REMOVED_PARAMETERS:
-            raise item.place.problem(
-                f"delete the parameter {key!r}, which no longer exists: {_REMOVED_PARAMETERS[key]}"
-            )
+        refusal = secret.refusal_reason(key, item.text)
+        if refusal:
+            raise item.place.problem(refusal)
         if key not in declared:
             raise item.place.problem(f"{agent.name} has no parameter {key!r}{suggest(key, declared)}")
     pairs = []

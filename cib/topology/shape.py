@@ -88,17 +88,31 @@ class Key:
 
 @dataclass(frozen=True)
 class Record:
-    """A mapping with a fixed set of keys. Error messages call a key *label*."""
+    """A mapping with a fixed set of keys.
+
+    Attributes:
+        keys: The keys by name.
+        label: What error messages call a key.
+        removed: The error message for each key that earlier versions accepted.
+    """
 
     keys: Mapping[str, Key] = field(default_factory=dict)
     label: str = "key"
+    removed: Mapping[str, str] = field(default_factory=dict)
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.keys)
 
+    def read_partial(self, entry: Entry) -> dict[str, Entry]:
+        """Return the items of *entry*, which may lack required keys. Raises Problem for an unknown or removed key."""
+        for name, item in entry.mapping().items():
+            if name in self.removed:
+                raise item.place.problem(self.removed[name])
+        return entry.mapping(self, self.label)
+
     def read(self, entry: Entry) -> dict[str, Entry]:
-        """Return the items of *entry*. Raises Problem for an unknown key or a missing required one."""
-        items = entry.mapping(self, self.label)
+        """Return the items of *entry*. Raises Problem for an unknown or removed key, or a missing required one."""
+        items = self.read_partial(entry)
         for name, key in self.keys.items():
             if key.required and name not in items:
                 raise entry.place.problem(f"the key {name!r} is missing")

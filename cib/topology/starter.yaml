@@ -73,7 +73,7 @@ frontend:
 # Properties that `quorate cib prove` checks after each simulated fault.
 # invariants: {active: {default: 1, galera: 2}}
 
-# Further keys: levels (fencing topology), defaults (rule-based), tags, alerts, roles, utilization, base (overlays).
+# Further keys: levels (fencing topology), roles, base (overlays).
 
 # Raw XML for anything else. It is checked for well-formedness, duplicate ids and unknown references.
 # extra:

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from quorate.agents.registry import BY_NAME
 from quorate.cib.formats.yaml_source import Entry
-from quorate.cib.topology.model import TLS_MODES, Service
+from quorate.cib.topology.model import Service, TlsMode
 from quorate.lib.ocf.agent import Agent
 
 CA_FILE = "/etc/quorate/tls/ca.pem"
@@ -16,6 +16,7 @@ MYSQL_DIRECTORY = "/etc/mysql/quorate-tls"
 WITHOUT_TLS = ("glance-api",)
 """Debian's default server for these has no TLS. Glance removed it in Ussuri."""
 
+_REMOVED_MODES = ("replication", "transition")
 _SERVER_PARAMETERS = ("binary", "unit", "ini", "apache_config", "envvars")
 _SQL_OPTIONS = " ".join(
     f"--ssl-{option}={MYSQL_DIRECTORY}/{file}"
@@ -23,14 +24,20 @@ _SQL_OPTIONS = " ".join(
 )
 
 
-def read_tls(entry: Entry | None) -> str:
-    """Return one of :data:`TLS_MODES`. Raises Problem."""
+def read_tls(entry: Entry | None) -> TlsMode:
+    """Return the mode in *entry*, or the default. Raises Problem."""
     if entry is None:
-        return TLS_MODES[0]
-    expected = f"one of {', '.join(TLS_MODES)}"
-    if entry.scalar(expected) not in TLS_MODES:
+        return TlsMode.SST
+    expected = f"one of {', '.join(TlsMode)}"
+    mode = entry.scalar(expected)
+    if mode in _REMOVED_MODES:
+        raise entry.place.problem(
+            f"{mode!r} no longer exists; write 'all' to keep Galera's replication encrypted, or else 'sst'. "
+            "To switch a running cluster, run `quorate deploy` with --allow-outage"
+        )
+    if mode not in tuple(TlsMode):
         raise entry.type_error(expected)
-    return entry.text
+    return TlsMode(mode)
 
 
 def has_default_http_server(agent: type[Agent], given: Mapping[str, str]) -> bool:

@@ -47,6 +47,7 @@ _SEVERITIES = [severity.value for severity in Severity]
 @click.pass_context
 def lint_command(
     context: click.Context,
+    *,
     source: str | None,
     access: Access,
     output_format: str,
@@ -82,8 +83,9 @@ def lint_command(
     catalogue = InstalledCatalogue() if agents else BuiltinCatalogue()
     document = access.document(source)
     findings = lint(document, rules, catalogue, Severity(severity))
-    for message in skipped_checks(document, rules, catalogue) if agents else ():
-        echo(f"{document.name}: {message}", err=True)
+    if agents:
+        for message in skipped_checks(document, rules, catalogue):
+            echo(f"{document.name}: {message}", err=True)
     as_text = report.as_grouped_text if group else report.as_text
     if output_format == "json":
         click.echo(report.as_json(document, findings))

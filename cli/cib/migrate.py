@@ -13,8 +13,7 @@ from quorate.cib.migrate.switch import migrate
 from quorate.cib.plan.apply import SettleTimeout
 from quorate.cib.sources.document import LIVE, document_of, load_document
 from quorate.cli.access import Access, cluster_options
-from quorate.cli.cib.generate import ALLOW
-from quorate.cli.cib.plan import TIMEOUT
+from quorate.cli.cib.options import ALLOW, TIMEOUT
 from quorate.cli.output import echo, echo_data
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Problem
@@ -50,7 +49,8 @@ def import_command(source: str, output: str | None, addresses: tuple[str, ...], 
     if output and output != "-" and Path(output).is_file():
         raise Problem(f"{output} exists and may have your edits: remove it, or choose another file")
     cluster = access.gateway_for(source)
-    known = dict(address.partition("=")[::2] for address in addresses)
+    pairs = (argument.partition("=") for argument in addresses)
+    known = {node: address for node, _, address in pairs}
     imported = import_cib(load_document(source, cluster).root, known, lambda host: _resolve(host, cluster))
     if output is None or output == "-":
         echo_data(imported.text)

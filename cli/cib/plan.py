@@ -13,26 +13,19 @@ from quorate.cib.formats.yaml_source import read_text
 from quorate.cib.lint.check import check_change
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply, roll_back
-from quorate.cib.plan.diff import REMOVED, Change, annotate_leftovers, differences
+from quorate.cib.plan.diff import REMOVED, Change, Side, annotate_leftovers, differences
 from quorate.cib.plan.merge import merge_configuration
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.reloading import builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.update import Update, update
 from quorate.cib.sources.document import LIVE, document_of, parse_document
 from quorate.cli.access import Access, cluster_options
-from quorate.cli.cib.generate import ALLOW
+from quorate.cli.cib.options import ALLOW, TIMEOUT
 from quorate.cli.cib.plan_text import change_lines, plan_lines
-from quorate.cli.output import echo
+from quorate.cli.output import echo, print_warnings
 from quorate.lib.untrusted import printable
 
 JSON = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
-TIMEOUT = click.option(
-    "--timeout",
-    type=click.FloatRange(min=1),
-    default=300.0,
-    show_default=True,
-    help="Seconds to wait for the cluster to settle.",
-)
 
 
 @click.command("diff")
@@ -79,7 +72,7 @@ def drift_command(topology: str, current: str, access: Access, as_json: bool) ->
     \b
     Exit codes: 0 no drift; 1 drift found; 2 invalid input; 3 cluster unavailable.
     """
-    changes = annotate_leftovers(_differences(topology, current, access), "new")
+    changes = annotate_leftovers(_differences(topology, current, access), Side.NEW)
     _print_changes(changes, as_json)
     if not as_json:
         leftover_count = sum(bool(change.note) for change in changes)
@@ -106,7 +99,7 @@ def drift_command(topology: str, current: str, access: Access, as_json: bool) ->
 @cluster_options
 @JSON
 def plan_command(
-    new: str, against: str, file: str | None, prune: bool, allowed: tuple[str, ...], access: Access, as_json: bool
+    *, new: str, against: str, file: str | None, prune: bool, allowed: tuple[str, ...], access: Access, as_json: bool
 ) -> None:
     """Show what loading NEW (a topology or CIB) would change, and which actions Pacemaker would take.
 
@@ -125,24 +118,22 @@ def plan_command(
     3 tool or cluster unavailable.
     """
     cluster = access.gateway_for(against, new)
-    current, stated = document_of(against, cluster), document_of(new, cluster)
+    current = document_of(against, cluster)
+    stated = document_of(new, cluster)
     reloadable = read_reloadable_parameters(access.gateway) if against == LIVE else builtin_reloadable_parameters
     updated = Update(stated.root, ()) if prune else update(current.root, stated.root, stated.implied)
     checked = check_change(current.root, merge_configuration(current.root, updated.cib), allowed)
     plan = make_plan(current.root, updated.cib, reloadable)
-    for warning in (*updated.warnings, *checked):
-        echo(f"warning: {warning}", err=True)
+    print_warnings([*updated.warnings, *checked])
     if file is not None:
         save(plan, file)
     if as_json:
         click.echo(json.dumps(plan.as_json(), indent=2))
         return
     _print_lines(plan_lines(plan))
-    if kept := [
-        difference
-        for difference in differences(normalize(updated.cib), normalize(stated.root))
-        if difference.action == REMOVED
-    ]:
+    remaining = differences(normalize(updated.cib), normalize(stated.root))
+    kept = [change for change in remaining if change.action == REMOVED]
+    if kept:
         echo(f"Not in {stated.name}, and kept unless you add --prune:")
         for change in kept:
             echo(f"  {change.label}")
@@ -231,7 +222,7 @@ def _print_outcome(outcome: Outcome, success: str, as_json: bool) -> None:
         for line in outcome.differences:
             echo(f"verification failed: {line}", colour="red")
         if not outcome.differences:
-            echo(f"{success}{f' ({outcome.seconds:.0f} s)' if outcome.backup else ''}")
+            echo(f"{success} ({outcome.seconds:.0f} s)" if outcome.backup else success)
         if backup is not None:
             echo(f"CIB backup: {backup}")
     sys.exit(1 if outcome.differences else 0)

@@ -18,7 +18,8 @@ def change_lines(changes: Iterable[Change]) -> Iterator[str]:
     """Yield a line starting with ``+``, ``-`` or ``~`` for each change, followed by its details and note."""
     for change in changes:
         mark, colour = _MARKS.get(change.action, ("~", "yellow"))
-        yield click.style(f"{mark} {change.label}{change.values and ': '}{change.values}", fg=colour)
+        values = f": {change.values}" if change.values else ""
+        yield click.style(f"{mark} {change.label}{values}", fg=colour)
         yield from (click.style(f"    {detail}", fg=colour) for detail in change.details)
         if change.note:
             yield f"    ({change.note})"
@@ -74,13 +75,19 @@ def _effect_lines(effects: Iterable[Effect], placeholder: str) -> Iterator[str]:
 
 def _placement_changes(before: Iterable[Instance], after: Iterable[Instance]) -> list[str]:
     """Return a line such as ``api: n1 n2 → n1`` for each resource whose placement changes."""
-    placement: dict[str, tuple[list[str], list[str]]] = {}
-    for side, instances in enumerate((before, after)):
-        for instance in instances:
-            label = instance.node if instance.role == "Started" else f"{instance.node}({instance.role})"
-            placement.setdefault(instance.resource, ([], []))[side].append(label)
+    old = _placement(before)
+    new = _placement(after)
     return [
-        f"{resource}: {' '.join(old) or 'nowhere'} → {' '.join(new) or 'nowhere'}"
-        for resource, (old, new) in sorted(placement.items())
-        if old != new
+        f"{resource}: {old.get(resource, 'nowhere')} → {new.get(resource, 'nowhere')}"
+        for resource in sorted(old | new)
+        if old.get(resource) != new.get(resource)
     ]
+
+
+def _placement(instances: Iterable[Instance]) -> dict[str, str]:
+    """Return a text such as ``n1(Promoted) n2`` for each resource."""
+    labels: dict[str, list[str]] = {}
+    for instance in instances:
+        label = instance.node if instance.role == "Started" else f"{instance.node}({instance.role})"
+        labels.setdefault(instance.resource, []).append(label)
+    return {resource: " ".join(nodes) for resource, nodes in labels.items()}

@@ -67,6 +67,7 @@ _MAX_ACTIONS_SHOWN = 12
 @click.option("-q", "--quiet", is_flag=True, help="Omit the progress bar, the assumptions and what was not checked.")
 @cluster_options
 def prove_command(
+    *,
     file: str,
     access: Access,
     active: int | None,
@@ -105,8 +106,17 @@ def prove_command(
     refuse_overwriting(html, file)
     document = access.document(file)
     declared = from_topology(document.topology) if document.topology else Invariants()
-    invariants = _apply_overrides(declared, active, services, without, even_split)
-    options = Options(depth, samples, seed, jobs or 0, limit, time_limit, only=only, symmetry=not no_symmetry)
+    invariants = _apply_overrides(declared, active=active, services=services, without=without, even_split=even_split)
+    options = Options(
+        depth=depth,
+        samples=samples,
+        seed=seed,
+        jobs=jobs or 0,
+        limit=limit,
+        time_limit=time_limit,
+        only=only,
+        symmetry=not no_symmetry,
+    )
     with Progress(
         TextColumn("{task.description}"),
         BarColumn(),
@@ -173,11 +183,13 @@ def _print(proof: Proof, *, table: bool, quiet: bool) -> None:
         _print_example(console, example)
     if not table and (failed := [str(result.case) for result in proof.results if result.verdict == INVALID]):
         _print_line(console, f"failed cases: {'; '.join(failed)}", style="red")
-    _print_line(
-        console,
-        f"{proof.name}: {report.summary(proof)}",
-        style="red" if proof.counterexamples else "green" if proof.proven else "yellow",
-    )
+    if proof.counterexamples:
+        style = "red"
+    elif proof.proven:
+        style = "green"
+    else:
+        style = "yellow"
+    _print_line(console, f"{proof.name}: {report.summary(proof)}", style=style)
 
 
 def _print_line(console: Console, text: str, style: str | None = None) -> None:
@@ -203,9 +215,8 @@ def matrix(proof: Proof) -> Table:
     grid.add_column("case", overflow="fold")
     grid.add_column("covers", justify="right")
     # Show only services that lose instances in some case, and at most eight so that the table fits a terminal.
-    shown = [name for name in proof.services if any(_lost_instances(proof, result, name) for result in proof.results)][
-        :8
-    ]
+    reduced = [name for name in proof.services if any(_lost_instances(proof, result, name) for result in proof.results)]
+    shown = reduced[:8]
     for name in shown:
         grid.add_column(f"{escape(printable(name.removesuffix('-clone')))}\n({proof.services[name]})", justify="right")
     for name in ("violated", "fenced", "verdict"):

@@ -15,6 +15,7 @@ from quorate.lab import layout, paths
 from quorate.lab.cluster import catalog, cloud
 from quorate.lab.docker import bringup, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
+from quorate.lab.docker.terminal import interactive
 from quorate.lab.images import apt
 from quorate.lab.services import PROFILES
 
@@ -77,6 +78,7 @@ def setup() -> int:
     help="Boot systemd, or let the agents supervise the services directly.  [default: systemd if Docker can run it]",
 )
 def up(
+    *,
     name: str,
     topology: Path | None,
     db: str,
@@ -99,7 +101,7 @@ def up(
     apt.suite_of(release)
     source = topology or paths.default_topology(release, db)
     text = layout.topology_text(source, subnet, profile)
-    opened = open_lab(name, engine.connect(), source, subnet, profile)
+    opened = open_lab(name, engine.connect(), source, subnet=subnet, profile=profile)
     with state.exclusive_lock(name):
         fresh = bringup.up(opened, release, text, ConsoleProgress(Console()), bare=bare, with_systemd=systemd)
     click.echo(f"lab {name!r} is up{'' if fresh else ' (already existed)'}: {', '.join(_node_addresses(opened))}")
@@ -156,8 +158,6 @@ def shell(name: str, node: str) -> None:
     Examples:
       quorate lab shell n2
     """
-    from quorate.lab.docker.terminal import interactive
-
     opened = _open(name)
     sys.exit(interactive(opened, node or opened.nodes[0], ["bash", "-l"]))
 

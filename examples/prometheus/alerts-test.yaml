@@ -13,44 +13,44 @@ tests:
             exp_annotations: {summary: "n1 or its sentinel is down. Run quorate-status."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_sentinel_watched{instance="n1",exported_instance="galera",state="suppressed"}', values: '_x5 1x9'}
+      - {series: 'quorate_sentinel_watched{instance="n1",resource="galera",state="suppressed"}', values: '_x5 1x9'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateInstanceFailing}
       - eval_time: 10m
         alertname: QuorateInstanceFailing
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, exported_instance: galera}
+          - exp_labels: {severity: warning, instance: n1, resource: galera}
             exp_annotations: {summary: "galera on n1 fails its checks and has not been recovered."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_sentinel_watched{instance="n1",exported_instance="galera",state="alive"}', values: '1x20'}
-      - {series: 'quorate_sentinel_watched{instance="n2",exported_instance="galera",state="alive"}', values: '1x5 stale'}
+      - {series: 'quorate_sentinel_watched{instance="n1",resource="galera",state="alive"}', values: '1x20'}
+      - {series: 'quorate_sentinel_watched{instance="n2",resource="galera",state="alive"}', values: '1x5 stale'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateRedundancyLost}
       - eval_time: 15m
         alertname: QuorateRedundancyLost
         exp_alerts:
-          - exp_labels: {severity: warning, exported_instance: galera}
+          - exp_labels: {severity: warning, resource: galera}
             exp_annotations: {summary: "galera runs on fewer nodes than before."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_sentinel_watched{instance="n1",exported_instance="galera",state="alive"}', values: '1x5 stale'}
+      - {series: 'quorate_sentinel_watched{instance="n1",resource="galera",state="alive"}', values: '1x5 stale'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateServiceDown}
       - eval_time: 10m
         alertname: QuorateServiceDown
         exp_alerts:
-          - exp_labels: {severity: critical, exported_instance: galera}
+          - exp_labels: {severity: critical, resource: galera}
             exp_annotations: {summary: "galera is not running on any node."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_sentinel_reports_total{instance="n1",exported_instance="galera"}', values: '0x5 1+1x5'}
+      - {series: 'quorate_sentinel_reports_total{instance="n1",resource="galera"}', values: '0x5 1+1x5'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateRepeatedFailures}
       - eval_time: 10m
         alertname: QuorateRepeatedFailures
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, exported_instance: galera}
+          - exp_labels: {severity: warning, instance: n1, resource: galera}
             exp_annotations: {summary: "galera on n1 keeps failing. Read its exit reasons."}
   - interval: 1m
     input_series:
@@ -66,7 +66,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'up{job="quorate-sentinel",instance="n1"}', values: '1x5 0x9'}
-      - {series: 'quorate_sentinel_watched{instance="n1",exported_instance="galera",state="alive"}', values: '1x5 stale'}
+      - {series: 'quorate_sentinel_watched{instance="n1",resource="galera",state="alive"}', values: '1x5 stale'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateClusterUnreachable}
       - {eval_time: 10m, alertname: QuorateServiceDown}
@@ -77,85 +77,85 @@ tests:
             exp_annotations: {summary: "No sentinel answers: the cluster is down, or Prometheus cannot reach it."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_sentinel_readiness{instance="n1",exported_instance="keystone",state="not ready"}', values: '_x5 1x40'}
+      - {series: 'quorate_sentinel_readiness{instance="n1",resource="keystone",state="not ready"}', values: '_x5 1x40'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateInstanceNotReady}
       - eval_time: 20m
         alertname: QuorateInstanceNotReady
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, exported_instance: keystone}
+          - exp_labels: {severity: warning, instance: n1, resource: keystone}
             exp_annotations: {summary: "keystone on n1 cannot serve clients. Run quorate-status."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_sentinel_withdrawn{instance="n1",exported_instance="keystone"}', values: '0x5 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1'}
+      - {series: 'quorate_sentinel_withdrawn{instance="n1",resource="keystone"}', values: '0x5 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateInstanceWithdrawn}
       - eval_time: 20m
         alertname: QuorateInstanceWithdrawn
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, exported_instance: keystone}
+          - exp_labels: {severity: warning, instance: n1, resource: keystone}
             exp_annotations: {summary: "keystone on n1 is being taken out of service. Run quorate-sentinel status."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_sentinel_readiness{instance="n1",exported_instance="keystone",state="not ready"}', values: '1x40'}
-      - {series: 'quorate_sentinel_readiness{instance="n2",exported_instance="keystone",state="ready"}', values: '1x5 stale'}
+      - {series: 'quorate_sentinel_readiness{instance="n1",resource="keystone",state="not ready"}', values: '1x40'}
+      - {series: 'quorate_sentinel_readiness{instance="n2",resource="keystone",state="ready"}', values: '1x5 stale'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateServiceNotReady}
       - eval_time: 20m
         alertname: QuorateServiceNotReady
         exp_alerts:
-          - exp_labels: {severity: critical, exported_instance: keystone}
+          - exp_labels: {severity: critical, resource: keystone}
             exp_annotations: {summary: "keystone cannot serve clients on any node. Run quorate-status."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_sentinel_readiness{instance="n1",exported_instance="galera",state="unknown"}', values: '1x40'}
+      - {series: 'quorate_sentinel_readiness{instance="n1",resource="galera",state="unknown"}', values: '1x40'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateReadinessUnknown}
       - eval_time: 20m
         alertname: QuorateReadinessUnknown
         exp_alerts:
-          - exp_labels: {severity: info, instance: n1, exported_instance: galera}
+          - exp_labels: {severity: info, instance: n1, resource: galera}
             exp_annotations: {summary: "galera on n1 is not being verified. Run quorate-sentinel status."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_galera_local_state{instance="n1",exported_instance="galera"}', values: '4x5 2x40'}
+      - {series: 'quorate_galera_local_state{instance="n1",resource="galera"}', values: '4x5 2x40'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateGaleraNotSynced}
       - eval_time: 20m
         alertname: QuorateGaleraNotSynced
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, exported_instance: galera}
+          - exp_labels: {severity: warning, instance: n1, resource: galera}
             exp_annotations: {summary: "galera on n1 is not a Synced member of a primary component."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_galera_cluster_size{instance="n1",exported_instance="galera"}', values: '3x5 2x40'}
+      - {series: 'quorate_galera_cluster_size{instance="n1",resource="galera"}', values: '3x5 2x40'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateGaleraShrunk}
       - eval_time: 20m
         alertname: QuorateGaleraShrunk
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, exported_instance: galera}
+          - exp_labels: {severity: warning, instance: n1, resource: galera}
             exp_annotations: {summary: "galera on n1 sees fewer members than before."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_rabbitmq_members{instance="n1",exported_instance="rabbitmq"}', values: '3x40'}
-      - {series: 'quorate_rabbitmq_connected_members{instance="n1",exported_instance="rabbitmq"}', values: '3x5 2x40'}
+      - {series: 'quorate_rabbitmq_members{instance="n1",resource="rabbitmq"}', values: '3x40'}
+      - {series: 'quorate_rabbitmq_connected_members{instance="n1",resource="rabbitmq"}', values: '3x5 2x40'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateBrokerMemberMissing}
       - eval_time: 20m
         alertname: QuorateBrokerMemberMissing
         exp_alerts:
-          - exp_labels: {severity: warning, instance: n1, exported_instance: rabbitmq}
+          - exp_labels: {severity: warning, instance: n1, resource: rabbitmq}
             exp_annotations: {summary: "rabbitmq on n1 is not connected to all other brokers."}
   - interval: 1m
     input_series:
-      - {series: 'quorate_rabbitmq_alarm{instance="n1",exported_instance="rabbitmq"}', values: '0x5 1x40'}
+      - {series: 'quorate_rabbitmq_alarm{instance="n1",resource="rabbitmq"}', values: '0x5 1x40'}
     alert_rule_test:
       - {eval_time: 4m, alertname: QuorateBrokerAlarm}
       - eval_time: 20m
         alertname: QuorateBrokerAlarm
         exp_alerts:
-          - exp_labels: {severity: critical, exported_instance: rabbitmq}
+          - exp_labels: {severity: critical, resource: rabbitmq}
             exp_annotations: {summary: "rabbitmq blocks publishers because of a memory or disk alarm. Run rabbitmq-diagnostics alarms."}
   - interval: 1m
     input_series:

@@ -1,7 +1,6 @@
 # Alert rules for the sentinel's metrics (parameter metrics_port). Check them with: promtool test rules alerts-test.yaml
 #
-# Scrape every controller as job "quorate-sentinel". Prometheus uses the label "instance" for the target, and renames the
-# sentinel's label of that name, the resource id, to "exported_instance". Leave honor_labels off.
+# Scrape every controller as job "quorate-sentinel". The label "instance" is the target, and "resource" is the resource id.
 groups:
   - name: quorate
     rules:
@@ -20,38 +19,38 @@ groups:
           summary: "No sentinel answers: the cluster is down, or Prometheus cannot reach it."
 
       - alert: QuorateInstanceFailing
-        expr: max by (instance, exported_instance) (quorate_sentinel_watched{state!="alive"}) > 0
+        expr: max by (instance, resource) (quorate_sentinel_watched{state!="alive"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} fails its checks and has not been recovered."
+          summary: "{{ $labels.resource }} on {{ $labels.instance }} fails its checks and has not been recovered."
 
       # A stopped resource is no longer watched, and looks like one that was removed on purpose. So the next two rules
       # compare with the last day, and resolve after that day even if the resource is still stopped.
       - alert: QuorateRedundancyLost
         expr: |
-          count by (exported_instance) (quorate_sentinel_watched{state="alive"})
-            < max_over_time((count by (exported_instance) (quorate_sentinel_watched{state="alive"}))[1d:1m])
+          count by (resource) (quorate_sentinel_watched{state="alive"})
+            < max_over_time((count by (resource) (quorate_sentinel_watched{state="alive"}))[1d:1m])
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.exported_instance }} runs on fewer nodes than before."
+          summary: "{{ $labels.resource }} runs on fewer nodes than before."
 
       - alert: QuorateServiceDown
         expr: |
-          count by (exported_instance) (last_over_time(quorate_sentinel_watched{state="alive"}[1d]))
-            unless count by (exported_instance) (quorate_sentinel_watched{state="alive"})
+          count by (resource) (last_over_time(quorate_sentinel_watched{state="alive"}[1d]))
+            unless count by (resource) (quorate_sentinel_watched{state="alive"})
             unless on () max(up{job="quorate-sentinel"}) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.exported_instance }} is not running on any node."
+          summary: "{{ $labels.resource }} is not running on any node."
 
       - alert: QuorateRepeatedFailures
         expr: increase(quorate_sentinel_reports_total[30m]) >= 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} keeps failing. Read its exit reasons."
+          summary: "{{ $labels.resource }} on {{ $labels.instance }} keeps failing. Read its exit reasons."
 
       - alert: QuorateHostStalls
         expr: increase(quorate_sentinel_stalls_total[30m]) >= 3
@@ -60,35 +59,35 @@ groups:
           summary: "{{ $labels.instance }} stalls, so it may be fenced. Check its CPU, memory and disks."
 
       - alert: QuorateInstanceNotReady
-        expr: max by (instance, exported_instance) (quorate_sentinel_readiness{state="not ready"}) > 0
+        expr: max by (instance, resource) (quorate_sentinel_readiness{state="not ready"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} cannot serve clients. Run quorate-status."
+          summary: "{{ $labels.resource }} on {{ $labels.instance }} cannot serve clients. Run quorate-status."
 
       # An instance that keeps leaving and returning would never satisfy a plain "for".
       - alert: QuorateInstanceWithdrawn
         expr: avg_over_time(quorate_sentinel_withdrawn[10m]) > 0.2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} is being taken out of service. Run quorate-sentinel status."
+          summary: "{{ $labels.resource }} on {{ $labels.instance }} is being taken out of service. Run quorate-sentinel status."
 
       - alert: QuorateServiceNotReady
         expr: |
-          count by (exported_instance) (quorate_sentinel_readiness{state="not ready"})
-            unless count by (exported_instance) (quorate_sentinel_readiness{state="ready"})
+          count by (resource) (quorate_sentinel_readiness{state="not ready"})
+            unless count by (resource) (quorate_sentinel_readiness{state="ready"})
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.exported_instance }} cannot serve clients on any node. Run quorate-status."
+          summary: "{{ $labels.resource }} cannot serve clients on any node. Run quorate-status."
 
       # This is expected during maintenance. Otherwise the check's account is usually missing.
       - alert: QuorateReadinessUnknown
-        expr: max by (instance, exported_instance) (quorate_sentinel_readiness{state="unknown"}) > 0
+        expr: max by (instance, resource) (quorate_sentinel_readiness{state="unknown"}) > 0
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} is not being verified. Run quorate-sentinel status."
+          summary: "{{ $labels.resource }} on {{ $labels.instance }} is not being verified. Run quorate-sentinel status."
 
       # State 4 is Synced. A donor (2) is not Synced either, so allow for the length of your SST.
       - alert: QuorateGaleraNotSynced
@@ -96,7 +95,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} is not a Synced member of a primary component."
+          summary: "{{ $labels.resource }} on {{ $labels.instance }} is not a Synced member of a primary component."
 
       # Like QuorateRedundancyLost, this compares with the last day. A node outside a primary component reports 0.
       - alert: QuorateGaleraShrunk
@@ -104,22 +103,22 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} sees fewer members than before."
+          summary: "{{ $labels.resource }} on {{ $labels.instance }} sees fewer members than before."
 
       - alert: QuorateBrokerMemberMissing
         expr: quorate_rabbitmq_connected_members < quorate_rabbitmq_members
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.exported_instance }} on {{ $labels.instance }} is not connected to all other brokers."
+          summary: "{{ $labels.resource }} on {{ $labels.instance }} is not connected to all other brokers."
 
       # An alarm on one broker blocks the publishers on all of them.
       - alert: QuorateBrokerAlarm
-        expr: max by (exported_instance) (quorate_rabbitmq_alarm) > 0
+        expr: max by (resource) (quorate_rabbitmq_alarm) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.exported_instance }} blocks publishers because of a memory or disk alarm. Run rabbitmq-diagnostics alarms."
+          summary: "{{ $labels.resource }} blocks publishers because of a memory or disk alarm. Run rabbitmq-diagnostics alarms."
 
       - alert: QuorateCertificateExpiresSoon
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 30 * 86400

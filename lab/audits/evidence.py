@@ -87,7 +87,9 @@ class Assessment:
 
     @property
     def value(self) -> str:
-        return INVALID if self.problems else UNKNOWN if self.unknowns else VALID
+        if self.problems:
+            return INVALID
+        return UNKNOWN if self.unknowns else VALID
 
     @property
     def detail(self) -> str:
@@ -116,15 +118,22 @@ def gather(
     machine_problems = cluster.machines.problems() if cluster.machines else None
     distinct = list(dict.fromkeys(queries))
     with ThreadPoolExecutor(_CONCURRENCY) as pool:
+        pending = {}
         # Start the slowest queries first to shorten the total time.
-        pending = [
-            (query, [pool.submit(_run_on_first_node, cluster, power, query)])
-            if query.once
-            else (query, [pool.submit(_run_on_node, cluster, power, query, node) for node in cluster.nodes])
-            for query in sorted(distinct, key=lambda query: -query.timeout)
-        ]
-        responses = {query.name: tuple(future.result() for future in futures) for query, futures in pending}
-    return Evidence(cluster.nodes, services, power, responses, earlier, machine_problems)
+        for query in sorted(distinct, key=lambda query: -query.timeout):
+            if query.once:
+                pending[query] = [pool.submit(_run_on_first_node, cluster, power, query)]
+            else:
+                pending[query] = [pool.submit(_run_on_node, cluster, power, query, node) for node in cluster.nodes]
+        responses = {query.name: tuple(future.result() for future in futures) for query, futures in pending.items()}
+    return Evidence(
+        nodes=cluster.nodes,
+        services=services,
+        power=power,
+        responses=responses,
+        earlier=earlier,
+        machine_problems=machine_problems,
+    )
 
 
 def _run_on_first_node(cluster: ClusterUnderTest, power: Mapping[str, str], query: Query) -> Response:

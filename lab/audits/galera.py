@@ -75,7 +75,8 @@ def status_problems(status: Mapping[str, str], nodes: int) -> list[str]:
 
 def data(evidence: Evidence) -> Assessment:
     """Check that all nodes have committed the same transactions and have the same table checksums."""
-    responses, unknowns = evidence.responses_to(STATE), list(evidence.errors_for(STATE))
+    responses = evidence.responses_to(STATE)
+    unknowns = list(evidence.errors_for(STATE))
     unknowns += [
         f"the tables of {response.node} could not be checksummed: {response.error_summary}"
         for response in responses
@@ -95,7 +96,7 @@ def data(evidence: Evidence) -> Assessment:
         problems = [*lagging_nodes(states, before), *lasting.values()]
         # The readiness checks always advance the seqno, so equal checksums must be enough. OpenStack's services write
         # heartbeats all the time, so their tables may never be equal in the same round.
-        if changing := sorted(different.keys() - lasting.keys() - _once_identical(evidence.earlier)):
+        if changing := sorted(different.keys() - lasting.keys() - _previously_identical_tables(evidence.earlier)):
             unknowns.append(f"cannot compare the tables that are being written to: {', '.join(changing)}")
     tables = max((len(state.tables) for state in states.values()), default=0)
     summary = f"{tables} identical tables on {len(states)} nodes at seqno {max(positions, default=0)}"
@@ -125,11 +126,12 @@ def lagging_nodes(states: Mapping[str, State], earlier: Mapping[str, State]) -> 
     ]
 
 
-def _once_identical(evidence: Evidence | None) -> set[str]:
+def _previously_identical_tables(evidence: Evidence | None) -> set[str]:
     """Return the tables that had the same checksum on every node, in this round or in any before it."""
     if evidence is None:
         return set()
-    identical, states = _once_identical(evidence.earlier), _states(evidence)
+    identical = _previously_identical_tables(evidence.earlier)
+    states = _states(evidence)
     if len(states) == len(evidence.nodes):
         identical |= {name for state in states.values() for name in state.tables} - diverging_tables(states).keys()
     return identical

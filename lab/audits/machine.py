@@ -104,8 +104,9 @@ def strays(service: Service, processes: Sequence[Process], record: tuple[int, in
         and not process.exited
         and not _is_transient(process, by_pid)
     ]
-    main = by_pid.get(record[0]) if record else None
-    if record and main and main.start == record[1] and not main.exited:
+    main_pid, main_start = record or (None, None)
+    main = None if main_pid is None else by_pid.get(main_pid)
+    if main and main.start == main_start and not main.exited:
         return [
             f"{process} of {service.name} is not part of the instance with pid {main.pid}"
             for process in candidates
@@ -188,11 +189,14 @@ def rules(saved: str) -> list[str]:
             continue
         elif line.startswith("-A"):
             leftovers.append(f"leftover rule {line}")
-        elif line.startswith(":") and fields[0][1:] not in ("DOCKER_OUTPUT", "DOCKER_POSTROUTING"):
-            if fields[1] == "-":
-                leftovers.append(f"leftover chain {fields[0][1:]} in table {table}")
-            elif fields[1] != "ACCEPT":
-                leftovers.append(f"the policy of {fields[0][1:]} is {fields[1]}")
+        elif line.startswith(":"):
+            chain, policy, *_ = line.removeprefix(":").split()
+            if chain in ("DOCKER_OUTPUT", "DOCKER_POSTROUTING"):
+                continue
+            if policy == "-":
+                leftovers.append(f"leftover chain {chain} in table {table}")
+            elif policy != "ACCEPT":
+                leftovers.append(f"the policy of {chain} is {policy}")
     return leftovers
 
 

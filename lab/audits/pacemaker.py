@@ -207,7 +207,8 @@ def cib_consistency(evidence: Evidence) -> Assessment:
     noted: when partitions merge, the new DC can have a lower value than its peers, which then reject its copy until the
     next change (Pacemaker 2.1.5).
     """
-    responses, unknowns = evidence.responses_to(CIB), list(evidence.errors_for(CIB))
+    responses = evidence.responses_to(CIB)
+    unknowns = list(evidence.errors_for(CIB))
     problems = [
         f"{response.node} did not return its CIB: {response.error_summary}" for response in responses if response.rc
     ]
@@ -263,7 +264,8 @@ def unchanged(before: str) -> Audit:
 
 def changes(before: str, after: str) -> list[str]:
     """Compare the configurations of two CIBs, and return a message for each differing element that has an id."""
-    old, new = dict(_elements(before)), dict(_elements(after))
+    old = dict(_elements(before))
+    new = dict(_elements(after))
     removed = [f"{name} was removed" for name in old if name not in new]
     added = [f"{name} was added" for name in new if name not in old]
     modified = [f"{name} was {old[name]}, is {new[name]}" for name in old if name in new and old[name] != new[name]]

@@ -69,7 +69,8 @@ def queues(evidence: Evidence) -> Assessment:
 
 def queue_problems(queue: dict[str, Any], nodes: Sequence[str]) -> list[str]:
     """Describe the problems of *queue*, a row of ``list_queues``, in which inapplicable fields are empty strings."""
-    name, problems = f"queue {queue['name']!r}", []
+    name = f"queue {queue['name']!r}"
+    problems = []
     if str(queue.get("state")) in _DOWN:
         problems.append(f"{name} is {queue['state']}")
     if queue.get("type") == "quorum":
@@ -77,7 +78,8 @@ def queue_problems(queue: dict[str, Any], nodes: Sequence[str]) -> list[str]:
         if online != set(nodes):
             problems.append(f"{name} has members online on {_list(online)} only")
     elif isinstance(queue.get("slave_pids"), list):
-        mirrors, synchronised = len(queue["slave_pids"]), len(queue.get("synchronised_slave_pids") or ())
+        mirrors = len(queue["slave_pids"])
+        synchronised = len(queue.get("synchronised_slave_pids") or ())
         if synchronised < len(nodes) - 1:
             problems.append(f"{name} has {synchronised} synchronised mirrors of {mirrors}, not {len(nodes) - 1}")
     return problems

@@ -58,7 +58,8 @@ def audit(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = SETT
     applicable = [check for check in audits if check.service in services or not check.service]
     if reason:
         # Run only the service-independent audits, and do not retry: waiting will not help.
-        applicable, timeout = [check for check in audits if not check.service], 0.0
+        applicable = [check for check in audits if not check.service]
+        timeout = 0.0
     findings = {finding.name: finding for finding in _findings(cluster, applicable, services, timeout)}
     for check in audits:
         if check.name in findings:
@@ -76,7 +77,9 @@ def _findings(
     queries reach the nodes seconds apart, so it cannot tell transient problems from lasting ones.
     """
     findings: dict[str, Finding] = {}
-    remaining, earlier, deadline = list(audits), None, None
+    remaining = list(audits)
+    earlier = None
+    deadline = None
     while True:
         try:
             evidence = gather(cluster, [query for check in remaining for query in check.queries], services, earlier)

@@ -10,12 +10,13 @@ from quorate.lab import faults
 from quorate.lab.chaos.scenario import MIRRORED, Scenario, failover
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.disk import HungDisk
-from quorate.lab.faults.helpers import WRITER
-from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.process import Signal
+from quorate.lab.faults.power import PowerAction, PowerFault
+from quorate.lab.faults.process import Signal, SignalName
+from quorate.lab.faults.roles import Role
+from quorate.lab.faults.selection import NodesAt
 from quorate.lab.faults.unready import READ_LOCK
 
-_WRITER_NODE = (WRITER,)
+_WRITER_NODE = NodesAt(Role.WRITER)
 _EVERYTHING = ("sql-set", MIRRORED, "nova-api")
 """Without ``sql-proxy``, whose clients stand for services on the nodes, and would lose their power too."""
 
@@ -23,15 +24,23 @@ _EVERYTHING = ("sql-set", MIRRORED, "nova-api")
 def _scenario(
     name: str, fault: Fault, workloads: tuple[str, ...] = (), *, hold: float = 0, audit: bool = False
 ) -> Scenario:
-    return Scenario(f"compare-{name}", fault.description, fault, workloads, hold, recovery=300.0, audit=audit)
+    return Scenario(
+        name=f"compare-{name}",
+        description=fault.description,
+        fault=fault,
+        workloads=workloads,
+        hold=hold,
+        recovery=300.0,
+        audit=audit,
+    )
 
 
 COMPARISON = (
     # An audited scenario first repairs what the total outage of the previous round has damaged.
-    failover(_scenario("database-crash", Signal("KILL", "galera", _WRITER_NODE), audit=True)),
+    failover(_scenario("database-crash", Signal(SignalName.KILL, "galera", _WRITER_NODE), audit=True)),
     failover(_scenario("locking-backup", READ_LOCK, hold=45)),
     failover(_scenario("hung-disk", HungDisk("galera", _WRITER_NODE), hold=45)),
-    failover(_scenario("broker-crash", Signal("KILL", "rabbitmq", _WRITER_NODE), (MIRRORED,))),
-    failover(_scenario("power-off", PowerFault("power-off", _WRITER_NODE), (MIRRORED,), hold=60)),
+    failover(_scenario("broker-crash", Signal(SignalName.KILL, "rabbitmq", _WRITER_NODE), (MIRRORED,))),
+    failover(_scenario("power-off", PowerFault(PowerAction.POWER_OFF, _WRITER_NODE), (MIRRORED,), hold=60)),
     _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, hold=5),
 )

@@ -16,8 +16,10 @@ from pathlib import Path
 from quorate.lib.errors import Problem
 
 _STAT = Path("/proc/stat")
-_SATURATED, _MUCH_OTHER_WORK = 0.9, 0.2
-"""Shares of all CPU time. A recovery alone can use all CPUs, and a failure is then still the cluster's own."""
+_SATURATED = 0.9
+"""The share of all CPU time that a saturated host uses."""
+_MUCH_OTHER_WORK = 0.2
+"""The share used outside the lab. A recovery alone can use all CPUs, and a failure is then still the cluster's own."""
 _WINDOW = 15.0
 """Seconds of saturation that can make requests miss their deadline, however idle the rest of a run is."""
 
@@ -41,8 +43,8 @@ def parse_ticks(stat: str) -> Ticks:
     Guest time is already included in user time. Nice time is busy, because nice has no effect between cgroups.
     """
     numbers = [int(column) for column in stat.splitlines()[0].split()[1:9]]
-    free = numbers[3] + numbers[4]
-    return Ticks(sum(numbers) - free, sum(numbers))
+    _user, _nice, _system, idle, iowait, *_ = numbers
+    return Ticks(sum(numbers) - idle - iowait, sum(numbers))
 
 
 def cpu_utilization(seconds: float) -> float:

@@ -180,7 +180,8 @@ class Recorder:
                     running.done.wait()
                     assert running.op is not None, "done is only set after the operation has been recorded"
                     if running.op.outcome == OK:
-                        call, deadline = final.send(running.op), time.monotonic() + timeout
+                        call = final.send(running.op)
+                        deadline = time.monotonic() + timeout
                         continue
                     if not running.abandoned:
                         self._thread(self._close, session, name="close")
@@ -204,7 +205,7 @@ class Recorder:
         """Register *call* as in flight. The caller must hold the lock."""
         turn = self._turns[call.f]
         self._turns[call.f] += 1
-        running = _Running(worker, turn, call, session, final, since=time.monotonic())
+        running = _Running(worker=worker, turn=turn, call=call, session=session, final=final, since=time.monotonic())
         self._running.add(running)
         return running
 
@@ -224,23 +225,24 @@ class Recorder:
         outcome, node, result, error = completion
         self._log.complete(running.index, outcome, node, result, error, direct_to=running.direct_to)
         running.op = op = Op(
-            running.index,
-            self.workload.name,
-            running.worker,
-            running.call.f,
-            running.call.value,
-            running.began,
-            self._log.now(),
-            outcome,
-            node,
-            result,
-            error,
+            index=running.index,
+            workload=self.workload.name,
+            worker=running.worker,
+            f=running.call.f,
+            value=running.call.value,
+            began=running.began,
+            ended=self._log.now(),
+            outcome=outcome,
+            node=node,
+            result=result,
+            error=error,
             final=running.final,
             direct_to=running.direct_to,
         )
         self.ops.append(op)
         if outcome != OK:
-            self._last_error, self.last_error_at = error, time.monotonic()
+            self._last_error = error
+            self.last_error_at = time.monotonic()
         if self._follower is not None:
             with self._lock:
                 self._follower.ended(op)
@@ -252,7 +254,8 @@ class Recorder:
 
     def _invoke(self, running: _Running) -> _Result:
         """Try the nodes in turn until one accepts the call."""
-        call, deadline = running.call, running.since + self.profile.timeout
+        call = running.call
+        deadline = running.since + self.profile.timeout
         refusals = []
         endpoints = self._order(running.turn, call)
         names_a_node = any(endpoint.node == call.node for endpoint in self._endpoints)
@@ -274,7 +277,12 @@ class Recorder:
             except Exception as error:
                 message = self._error_text(running, f"{type(error).__name__}: {error}")
                 return _Result(self._outcome_after_error(call), endpoint.node, None, message)
-        return _Result(FAIL, "", None, f"no node accepted the request: {'; '.join(refusals) or 'no address'}"[:300])
+        return _Result(
+            FAIL,
+            node="",
+            result=None,
+            error=f"no node accepted the request: {'; '.join(refusals) or 'no address'}"[:300],
+        )
 
     def _error_text(self, running: _Running, message: str) -> str:
         return f"{self._timeout_text()}: {message}"[:200] if running.interrupted else message[:200]
@@ -306,8 +314,10 @@ class Recorder:
         with self._recording_bugs():
             while not self._stopping.wait(max(0.0, due - time.monotonic())):
                 rate = self.profile.rate
-                if self._slots.acquire(timeout=0 if rate else _WATCHDOG_INTERVAL):
-                    if not self._start_next():
+                has_slot = self._slots.acquire(timeout=0 if rate else _WATCHDOG_INTERVAL)
+                if has_slot:
+                    started = self._start_next()
+                    if not started:
                         return
                 elif rate:
                     self._log.mark(MISSED, workload=self.workload.name)
@@ -329,7 +339,8 @@ class Recorder:
     def _work(self, client: _Client, running: _Running) -> None:
         with self._recording_bugs():
             # If the watchdog has abandoned the operation, it has also freed its slot.
-            if self._finish(running, self._record(running)):
+            finished = self._finish(running, self._record(running))
+            if finished:
                 self._make_idle(client)
                 self._slots.release()
                 return
@@ -359,7 +370,8 @@ class Recorder:
             self._log.mark(HARNESS_ERROR, message=f"{self.workload.name}: {self._last_error}")
 
     def _read(self, running: _Running) -> None:
-        if not self._finish(running, self._record(running)):
+        finished = self._finish(running, self._record(running))
+        if not finished:
             self._close(running.session)
 
     @staticmethod
@@ -404,5 +416,6 @@ class Recorder:
                 running.abandoned = True
                 # Always `info`, even for a pure call: a blocked consumer may still acknowledge a message.
                 late = _Result(INFO, running.node, None, self._timeout_text())
-                if self._finish(running, late) and not running.final:
+                finished = self._finish(running, late)
+                if finished and not running.final:
                     self._slots.release()

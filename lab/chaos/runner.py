@@ -70,8 +70,10 @@ BETWEEN_ACTIONS = 15.0
 """Longest pause in seconds between two Pacemaker actions of a recovery that is still progressing."""
 _GOOD_REQUESTS_TIMEOUT = 60.0
 """Seconds for which the load continues after the recovery while requests are still bad."""
-FINAL_READ_TIMEOUT, UNHEALTHY_FINAL_READ_TIMEOUT = 60.0, 15.0
-"""Seconds to retry each final read, in a healthy and in an unhealthy cluster."""
+FINAL_READ_TIMEOUT = 60.0
+"""Seconds to retry each final read in a healthy cluster."""
+UNHEALTHY_FINAL_READ_TIMEOUT = 15.0
+"""Seconds to retry each final read in an unhealthy cluster."""
 
 
 @dataclass(frozen=True)
@@ -146,14 +148,20 @@ class _Run:
         """Start the clients' machines while the other workloads are prepared, and keep the order of *loads*."""
         if not self.cluster.disposable:
             # On a real cluster, the first workload that needs an account creates it.
-            return [self._prepare(workload, hosts) for workload in loads]
+            recorders = []
+            for workload in loads:
+                recorders.append(self._prepare(workload, hosts))
+            return recorders
         # One thread, because concurrent logins or changes of a schema would make a node look unready.
         pool = ThreadPoolExecutor(1)
         try:
             local = {
                 load.name: pool.submit(self._prepare, load, hosts) for load in loads if not isinstance(load, Hosted)
             }
-            hosted = {load.name: self._prepare(load, hosts) for load in loads if isinstance(load, Hosted)}
+            hosted = {}
+            for load in loads:
+                if isinstance(load, Hosted):
+                    hosted[load.name] = self._prepare(load, hosts)
             return [hosted.get(load.name) or local[load.name].result() for load in loads]
         finally:
             pool.shutdown(cancel_futures=True)
@@ -166,7 +174,12 @@ class _Run:
         endpoints = self.cluster.endpoints(workload.service)
         is_front_end = service(workload.service).is_http
         return Recorder(
-            self.log, workload, endpoints, profile, self._resolver(workload.service), is_front_end=is_front_end
+            self.log,
+            workload,
+            endpoints,
+            profile=profile,
+            resolver=self._resolver(workload.service),
+            is_front_end=is_front_end,
         )
 
     def _load_and_verify(self) -> None:
@@ -177,7 +190,7 @@ class _Run:
                     recorder.start()
                 self._warm_up()
                 self._measure_baseline()
-            with self._watching_the_host():
+            with self._monitoring_host_cpu():
                 self._inject_and_recover()
                 with self.progress.step("load after the recovery"):
                     time.sleep(self.scenario.steady_load)
@@ -211,7 +224,7 @@ class _Run:
         return all(op.outcome == OK and op.seconds <= self.scenario.deadline for op in latest)
 
     @contextmanager
-    def _watching_the_host(self) -> Iterator[None]:
+    def _monitoring_host_cpu(self) -> Iterator[None]:
         """Record if other work saturates a lab's host during the block. A real cluster has CPUs of its own."""
         if (machines := self.cluster.machines) is None:
             yield
@@ -233,7 +246,8 @@ class _Run:
             self._restore_amqp_user()
         with self.progress.step("final reads"):
             for recorder in self.recorders:
-                if not recorder.run_final_reads(timeout):
+                completed = recorder.run_final_reads(timeout)
+                if not completed:
                     self.log.mark(history.HARNESS_ERROR, message=f"{recorder.workload.name}: a final read timed out")
         if not self.scenario.audit:
             return
@@ -249,7 +263,8 @@ class _Run:
     def _restore_amqp_user(self) -> None:
         """Record the loss of the AMQP user and recreate it, so that the final reads can check for lost messages."""
         try:
-            if ensure_amqp_user(self.cluster, self.cluster.nodes[0]):
+            was_missing = ensure_amqp_user(self.cluster, self.cluster.nodes[0])
+            if was_missing:
                 message = "the AMQP user of the services was missing after the recovery, so clients could not log in"
                 self.log.mark(history.AUDIT, name="rabbitmq users", value=INVALID, message=message)
         except Failed as failure:
@@ -272,7 +287,8 @@ class _Run:
     def _measure_baseline(self) -> None:
         """Run the load without a fault, lowering the rates until enough CPU is free for a recovery."""
         while (utilization := cpu_load.cpu_utilization(self.scenario.steady_load)) > MAX_CPU:
-            if not self._halve_rates(f"CPU utilization is {utilization:.0%}"):
+            slowed_down = self._halve_rates(f"CPU utilization is {utilization:.0%}")
+            if not slowed_down:
                 return
 
     def _halve_rates(self, reason: str) -> bool:
@@ -432,13 +448,14 @@ def run(
         scenario = adapt_to_topology(scenario, cluster.topology)
     loads = [workloads.make(name) for name in scenario.workloads]
     with cluster.exclusive_lock():
-        return _run(scenario, cluster, folder, seed, loads, progress)
+        return _run(scenario, cluster, folder, seed=seed, loads=loads, progress=progress)
 
 
 def _run(
     scenario: Scenario,
     cluster: ClusterUnderTest,
     folder: Path,
+    *,
     seed: int,
     loads: Sequence[Workload],
     progress: Progress,
@@ -463,11 +480,15 @@ def _run(
         "nodes": list(cluster.nodes),
         "lab": cluster.name,
     }
-    error, began = "", time.time()
+    error = ""
+    began = time.time()
     path = folder / "history.jsonl"
     with interrupts() as caught, HistoryLog(path, header) as log:
         try:
-            _Run(cluster, scenario, seed, log, progress, caught, cib).execute(loads)
+            execution = _Run(
+                cluster, scenario, seed=seed, log=log, progress=progress, interrupts=caught, cib_before=cib
+            )
+            execution.execute(loads)
         except Interrupted as signal:
             error = f"interrupted by {with_notes(signal)}"
         except (Failed, OSError, Unavailable) as failure:
@@ -477,14 +498,23 @@ def _run(
         if error := cluster.masked(error):
             log.mark(history.HARNESS_ERROR, message=error)
         with caught.deferred():
-            _collect_evidence(cluster, log, folder, log_offsets, began, progress)
+            _collect_evidence(cluster, log, folder, log_offsets=log_offsets, began=began, progress=progress)
         log.mark(history.END)
     recorded = read_history(path)
     verdicts = tuple(run_checker(checker, recorded) for checker in checkers(scenario, loads))
     # A signal during log collection did not abort this scenario, but it must still end the suite.
     interrupted = bool(caught.received)
     is_own_lab = cluster.disposable and bool(cluster.topology.services)
-    return Outcome(scenario, seed, folder, recorded, verdicts, error, interrupted, is_own_lab=is_own_lab)
+    return Outcome(
+        scenario=scenario,
+        seed=seed,
+        folder=folder,
+        history=recorded,
+        verdicts=verdicts,
+        error=error,
+        interrupted=interrupted,
+        is_own_lab=is_own_lab,
+    )
 
 
 def _save_cib(cluster: ClusterUnderTest, path: Path, cib: str) -> None:
@@ -510,6 +540,7 @@ def _collect_evidence(
     cluster: ClusterUnderTest,
     log: HistoryLog,
     folder: Path,
+    *,
     log_offsets: Mapping[str, Mapping[str, int]],
     began: float,
     progress: Progress,

@@ -8,7 +8,7 @@ cores. Hold and recovery times are in seconds.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import combinations
 
 from quorate.cib.formats.yaml_source import suggest
@@ -20,7 +20,7 @@ from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario, failover
 from quorate.lab.chaos.sick import SICK, SICK_BY_ROLE, SICK_EXTRA
 from quorate.lab.chaos.smoke import SMOKE
 from quorate.lab.checkers.base import VALID
-from quorate.lab.faults import helpers, incidents, partitions
+from quorate.lab.faults import incidents, partitions
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.disk import DiskFull, SlowDisk
@@ -28,10 +28,11 @@ from quorate.lab.faults.lossy_node import LossyNode
 from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.operations import Ban, Move
-from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.process import Signal
+from quorate.lab.faults.power import PowerAction, PowerFault
+from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.schedule import Schedule, Step
+from quorate.lab.faults.selection import NodesAt
 from quorate.lab.faults.sick import HungNode
 from quorate.lab.services import BASE_SERVICES, SERVICES
 from quorate.lab.workloads.rpc import STOCK_RPC
@@ -86,7 +87,15 @@ def _scenario(
 def _for_fault(
     fault: Fault, workloads: tuple[str, ...], hold: float, recovery: float = _SHORT_RECOVERY, expect: str = VALID
 ) -> Scenario:
-    scenario = Scenario(fault.name, fault.description, fault, workloads, hold, recovery, expect)
+    scenario = Scenario(
+        name=fault.name,
+        description=fault.description,
+        fault=fault,
+        workloads=workloads,
+        hold=hold,
+        recovery=recovery,
+        expect=expect,
+    )
     return failover(scenario) if _hits_one_node(fault) else scenario
 
 
@@ -94,11 +103,11 @@ def _hits_one_node(fault: Fault) -> bool:
     if isinstance(fault, Partition):
         return fault.shape in (partitions.ISOLATE, partitions.HALVES, partitions.INBOUND, partitions.OUTBOUND)
     if isinstance(fault, incidents.Incident):
-        return not fault.is_shared and (fault.crash is None or helpers.is_one_node(fault.crash))
+        return not fault.is_shared and (fault.crash is None or fault.crash.is_one_node)
     if isinstance(fault, KillDaemon | Move | DiskFull | SlowDisk | OomKill | LossyNode | HungNode):
         return True
     which = getattr(fault, "which", None)
-    return which is not None and helpers.is_one_node(which)
+    return which is not None and which.is_one_node
 
 
 SCENARIOS: tuple[Scenario, ...] = (
@@ -240,7 +249,8 @@ LOADS = {"rabbitmq": _QUEUES, "galera": _SQL, "ndb-data": _SQL}
 """The stateful services, and the workloads that detect data loss in them."""
 
 PLUGS = tuple(
-    _for_fault(PowerFault("pull-plug", (node,)), (STOCK_RPC,), _PLUG_HOLD, _LONG_RECOVERY) for node in _NODE_NUMBERS
+    _for_fault(PowerFault(PowerAction.PULL_PLUG, NodesAt(node)), (STOCK_RPC,), _PLUG_HOLD, _LONG_RECOVERY)
+    for node in _NODE_NUMBERS
 )
 
 
@@ -250,18 +260,18 @@ def subsets(service: str) -> tuple[Scenario, ...]:
     This covers the leader, the followers and every combination of them. *service* is a key of :data:`LOADS`.
     """
     chosen = (combination for size in _NODE_NUMBERS for combination in combinations(_NODE_NUMBERS, size))
-    return tuple(scenario for nodes in chosen for scenario in _scenarios_on(nodes, service))
+    return tuple(scenario for nodes in chosen for scenario in _scenarios_on(NodesAt(*nodes), service))
 
 
-def _scenarios_on(nodes: tuple[int, ...], service: str) -> Iterator[Scenario]:
+def _scenarios_on(nodes: NodesAt, service: str) -> Iterator[Scenario]:
     load = LOADS[service]
-    yield _for_fault(Signal("KILL", service, nodes), load, _NO_HOLD, _LONG_RECOVERY)
-    yield _for_fault(Signal("STOP", service, nodes), load, _HANG_HOLD, _LONG_RECOVERY)
+    yield _for_fault(Signal(SignalName.KILL, service, nodes), load, _NO_HOLD, _LONG_RECOVERY)
+    yield _for_fault(Signal(SignalName.STOP, service, nodes), load, _HANG_HOLD, _LONG_RECOVERY)
     # A power-off affects all services, so this scenario is identical in every group.
     yield _for_fault(
-        PowerFault("power-off", nodes),
+        PowerFault(PowerAction.POWER_OFF, nodes),
         (*_QUEUES, *_SQL),
-        _OUTAGE_HOLD if nodes == _NODE_NUMBERS else _FENCING_HOLD,
+        _OUTAGE_HOLD if nodes.positions == _NODE_NUMBERS else _FENCING_HOLD,
         _LONG_RECOVERY,
     )
     yield _for_fault(Ban(service, nodes), load, _DETECTION_HOLD, _LONG_RECOVERY)
@@ -286,7 +296,7 @@ REGRESSIONS = (
     ),
     # The third node got an incomplete IST from the second, and its start then blocked Pacemaker for five minutes.
     replace(
-        _scenario("kill-galera-on-all", _SQL, _NO_HOLD, 60.0),
+        _scenario("kill-galera-on-all", _SQL, _NO_HOLD, recovery=60.0),
         name="kill-galera-on-all-without-stall",
         description="kill-galera-on-all; no start may run into its timeout",
     ),
@@ -301,10 +311,13 @@ REGRESSIONS = (
         _for_fault(
             # This seed cuts the link between n2 and n3. The queues' leader is n1. The broker that exits is
             # started again while the link is still down.
-            Schedule("partition-between-mirrors", (Step(0, faults.find("partition-bridge-tcp-25672"), 70, 1),)),
+            Schedule(
+                "partition-between-mirrors",
+                (Step(at=0, fault=faults.find("partition-bridge-tcp-25672"), hold=70, seed=1),),
+            ),
             _QUEUES,
-            70.0,
-            _LONG_RECOVERY,
+            hold=70.0,
+            recovery=_LONG_RECOVERY,
         ),
         description="cut the link between two brokers, while both still reach the one that leads the queues",
     ),
@@ -313,11 +326,14 @@ REGRESSIONS = (
         _for_fault(
             Schedule(
                 "partition-with-hung-pause",
-                (Step(0, incidents.HUNG_PAUSE, 35, 0), Step(2, incidents.ISOLATED_MIRROR, 33, 0)),
+                (
+                    Step(at=0, fault=incidents.HUNG_PAUSE, hold=35, seed=0),
+                    Step(at=2, fault=incidents.ISOLATED_MIRROR, hold=33, seed=0),
+                ),
             ),
             _QUEUES,
-            35.0,
-            _LONG_RECOVERY,
+            hold=35.0,
+            recovery=_LONG_RECOVERY,
         ),
         description="cut all links between the brokers, and restore them while the queues' leader hangs in its pause",
     ),
@@ -334,35 +350,48 @@ REGRESSIONS = (
             Schedule(
                 "partition-during-broker-recovery",
                 (
-                    Step(0, Signal("KILL", "rabbitmq", (1, 2)), 0, 0),
+                    Step(at=0, fault=Signal(SignalName.KILL, "rabbitmq", NodesAt(1, 2)), hold=0, seed=0),
                     # This seed cuts the link between those two nodes.
-                    Step(18, faults.find("partition-bridge"), 20, 1475216845),
+                    Step(at=18, fault=faults.find("partition-bridge"), hold=20, seed=1475216845),
                 ),
             ),
             _QUEUES,
-            40.0,
-            _LONG_RECOVERY,
+            hold=40.0,
+            recovery=_LONG_RECOVERY,
         ),
         description="kill two brokers, and partition their nodes while they start",
     ),
 )
 """The bugs that ``chaos run random`` has found."""
 
-GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
-    "all": ("every scenario above", SCENARIOS),
-    "smoke": ("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
-    "drill": (
+
+@dataclass(frozen=True)
+class Group:
+    """Scenarios that can be run under one name."""
+
+    description: str
+    scenarios: tuple[Scenario, ...]
+
+
+GROUPS: Mapping[str, Group] = {
+    "all": Group("every scenario above", SCENARIOS),
+    "smoke": Group("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
+    "drill": Group(
         "about 15 minutes, one node at a time; the default for your own cluster",
         tuple(scenario for name in _DRILL for scenario in SCENARIOS if scenario.name == name),
     ),
-    "plugs": ("pull the plug of each node in turn, and compare our RPC clients with stock ones", PLUGS),
-    "sick": ("one controller stays in the cluster, but is cut off, hung, slow or blocked", SICK),
-    "sick-by-role": ("each of those on the holder of the address, the writer, the DC and another node", SICK_BY_ROLE),
-    "sick-extra": ("a sick controller with a blocked log, with a dead fence device, and for ten minutes", SICK_EXTRA),
-    "harmless": ("load, stalls and routine work, for which nothing may be stopped or evicted", HARMLESS),
-    "comparison": ("six faults for any set of agents, judged by what the clients see", COMPARISON),
-    "cloud": ("boot servers while controllers fail; needs --profile cloud", CLOUD),
-    "services": (
+    "plugs": Group("pull the plug of each node in turn, and compare our RPC clients with stock ones", PLUGS),
+    "sick": Group("one controller stays in the cluster, but is cut off, hung, slow or blocked", SICK),
+    "sick-by-role": Group(
+        "each of those on the holder of the address, the writer, the DC and another node", SICK_BY_ROLE
+    ),
+    "sick-extra": Group(
+        "a sick controller with a blocked log, with a dead fence device, and for ten minutes", SICK_EXTRA
+    ),
+    "harmless": Group("load, stalls and routine work, for which nothing may be stopped or evicted", HARMLESS),
+    "comparison": Group("six faults for any set of agents, judged by what the clients see", COMPARISON),
+    "cloud": Group("boot servers while controllers fail; needs --profile cloud", CLOUD),
+    "services": Group(
         "kill, terminate and hang each service of the profiles cloud and full",
         tuple(
             replace(_scenario(f"{verb}-{service.name}", ("servers",), hold), audit=verb == "hang")
@@ -371,35 +400,34 @@ GROUPS: Mapping[str, tuple[str, tuple[Scenario, ...]]] = {
             for verb, hold in (("kill", _NO_HOLD), ("term", _NO_HOLD), ("hang", _HANG_HOLD))
         ),
     ),
-    "incidents": (
+    "incidents": Group(
         "configuration mistakes, overload and a slow SST",
         tuple(map(_incident, incidents.INCIDENTS)),
     ),
-    "health": ("one instance runs but cannot work; clients must recover, and the status must say why", HEALTH),
-    "damaged-files": (
+    "health": Group("one instance runs but cannot work; clients must recover, and the status must say why", HEALTH),
+    "damaged-files": Group(
         "truncate, zero and delete each kind of state file on one node",
         tuple(map(_incident, incidents.DAMAGED_FILES)),
     ),
-    "regressions": ("the bugs that random faults have found", REGRESSIONS),
-    "subset": (
+    "regressions": Group("the bugs that random faults have found", REGRESSIONS),
+    "subset": Group(
         "one scenario per kind of fault",
         tuple(scenario for name in SUBSET for scenario in SCENARIOS if scenario.name == name),
     ),
     **{
-        f"{name}-subsets": (f"kill, hang, power off and ban {name} on each subset of three nodes", subsets(name))
+        f"{name}-subsets": Group(f"kill, hang, power off and ban {name} on each subset of three nodes", subsets(name))
         for name in LOADS
     },
 }
-"""Group name to ``(description, scenarios)``."""
 
 
 def find(name: str) -> Scenario:
     """Return the scenario called *name*. Raises :class:`Problem` if there is none."""
-    for _, group in GROUPS.values():
-        for scenario in group:
+    for group in GROUPS.values():
+        for scenario in group.scenarios:
             if scenario.name == name:
                 return scenario
-    known = [*GROUPS, *(scenario.name for _, group in GROUPS.values() for scenario in group)]
+    known = [*GROUPS, *(scenario.name for group in GROUPS.values() for scenario in group.scenarios)]
     raise Problem(f"there is no scenario {name!r}: `quorate chaos list [GROUP]` shows them{suggest(name, known)}")
 
 
@@ -409,4 +437,4 @@ def select(names: Sequence[str]) -> list[Scenario]:
 
 
 def _named(name: str) -> tuple[Scenario, ...]:
-    return GROUPS[name][1] if name in GROUPS else (find(name),)
+    return GROUPS[name].scenarios if name in GROUPS else (find(name),)

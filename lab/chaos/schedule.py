@@ -13,7 +13,7 @@ from quorate.lab.faults.disk import HungDisk, SlowDisk
 from quorate.lab.faults.incidents import Incident
 from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Partition
-from quorate.lab.faults.power import PowerFault
+from quorate.lab.faults.power import PowerAction, PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.faults.schedule import Schedule, Step
 
@@ -30,7 +30,7 @@ QUIET_STATUS_INTERVAL = 15.0
 def is_eligible(fault: Fault) -> bool:
     """Return whether *fault* may overlap with others. Operator actions and power losses assume a stable cluster."""
     if isinstance(fault, PowerFault):
-        return fault.kind in ("power-off", "pause", "reset") and not fault.apart
+        return fault.kind in (PowerAction.POWER_OFF, PowerAction.PAUSE, PowerAction.RESET) and not fault.apart
     if isinstance(fault, Incident):
         return fault.ends_with_boot
     return isinstance(fault, (Signal, Partition, HungDisk, SlowDisk, OomKill))

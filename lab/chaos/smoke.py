@@ -11,15 +11,16 @@ from dataclasses import replace
 
 from quorate.lab.chaos.scenario import MIRRORED, Scenario, failover
 from quorate.lab.faults.base import Fault
-from quorate.lab.faults.helpers import WRITER
-from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.process import Signal
+from quorate.lab.faults.power import PowerAction, PowerFault
+from quorate.lab.faults.process import Signal, SignalName
+from quorate.lab.faults.roles import Role
+from quorate.lab.faults.selection import NodesAt
 from quorate.lab.services import BASE_SERVICES
 from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.rpc import RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 
-_WRITER_NODE = (WRITER,)
+_WRITER_NODE = NodesAt(Role.WRITER)
 """The worst case, because the database's load balancer prefers this node."""
 _API_READS = ("ping-keystone", "ping-nova-api", "ping-dashboard")
 _API_WRITES = ("keystone", "nova-api")
@@ -48,14 +49,16 @@ def _scenario(name: str, fault: Fault, writes: tuple[str, ...], hold: float = 0.
 
 
 def _kill(service: str) -> Scenario:
-    scenario = _scenario(f"kill-{service}", Signal("KILL", service, _WRITER_NODE), _OWN_WRITES.get(service, ()))
+    scenario = _scenario(
+        f"kill-{service}", Signal(SignalName.KILL, service, _WRITER_NODE), _OWN_WRITES.get(service, ())
+    )
     return replace(scenario, audit=False, uninterrupted=_API_READS)
 
 
 SMOKE = (
     *(_kill(service.name) for service in BASE_SERVICES),
     replace(
-        _scenario("power-off", PowerFault("power-off", _WRITER_NODE), (*_API_WRITES, *_QUEUES), hold=20.0),
+        _scenario("power-off", PowerFault(PowerAction.POWER_OFF, _WRITER_NODE), (*_API_WRITES, *_QUEUES), hold=20.0),
         requires_fencing=True,
     ),
 )

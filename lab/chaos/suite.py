@@ -23,11 +23,14 @@ from quorate.lab.faults.sick import BrokenCable, HungNode, Part, Slow
 from quorate.lab.faults.unfenced import UnfencedHang
 from quorate.lib.errors import Problem
 
-OVERHEAD, AUDIT = 35.0, 15.0
-"""Seconds on two cores. Every scenario has the first: health checks, preparation, warm-up, final reads, log collection,
-checkers and the report."""
-SERVICE_RECOVERY, NODE_RECOVERY = 20.0, 120.0
-"""Typical seconds to recover from the failure of a service and of a node, on two cores."""
+OVERHEAD = 35.0
+"""Seconds per scenario on two cores: health checks, preparation, warm-up, final reads, logs, checkers and report."""
+AUDIT = 15.0
+"""Seconds for the audits, on two cores."""
+SERVICE_RECOVERY = 20.0
+"""Typical seconds to recover from the failure of a service, on two cores."""
+NODE_RECOVERY = 120.0
+"""Typical seconds to recover from the failure of a node, on two cores."""
 CLOUD_SLOWDOWN = 2.2
 """How many times longer a scenario takes in a lab that can boot servers, whose services saturate two cores."""
 
@@ -36,16 +39,19 @@ class Restorer(Protocol):
     """Decides what may be done to a cluster between scenarios. The Docker lab is recreated if it does not recover."""
 
     def restore(self, cib_before: str = "", *, audited: bool = False) -> str:
-        """Make the cluster serve and, unless it is *audited*, pass the audits against the CIB *cib_before*.
+        """Make the cluster serve, and pass the audits against the CIB *cib_before*.
 
         Return why it had to be recreated, or an empty string. Raises Failed if it stays unhealthy.
+
+        Args:
+            audited: Skip the audits.
         """
 
     def settle(self) -> None:
         """Make the cluster serve, but leave audit findings in place for inspection. Raises like :meth:`restore`."""
 
 
-class Aim:
+class TargetSelector:
     """Chooses the node that a scenario hits. This one leaves that to the fault.
 
     Attributes:
@@ -55,13 +61,13 @@ class Aim:
     def __init__(self) -> None:
         self.covered: set[str] = set()
 
-    def at_target(self, scenario: Scenario) -> Scenario:
+    def with_target(self, scenario: Scenario) -> Scenario:
         """Return *scenario* as it is to run now, on the healthy cluster. Raises Failed."""
         return scenario
 
 
 def estimate(scenarios: Sequence[Scenario], nodes: int = 3) -> float:
-    """Return the approximate duration of *scenarios* in seconds, on a cluster of so many *nodes*."""
+    """Return the approximate duration of *scenarios* in seconds, given the number of *nodes*."""
     total = 0.0
     for scenario in scenarios:
         seconds = OVERHEAD + (AUDIT if scenario.audit else 0) + 2 * scenario.steady_load + scenario.hold
@@ -92,7 +98,7 @@ def run_all(
     *,
     seed: int | None = None,
     progress: Progress | None = None,
-    aim: Aim | None = None,
+    selector: TargetSelector | None = None,
 ) -> Iterator[Outcome]:
     """Run *scenarios*, each in its own subdirectory of *folder*, and yield the outcomes. Stop after an interrupt.
 
@@ -102,17 +108,21 @@ def run_all(
     Scenarios that the cluster does not support are skipped. If the only one is unsupported, raises :class:`Problem`.
     """
     progress = progress or Progress()
-    aim = aim or Aim()
+    selector = selector or TargetSelector()
     unsupported = skipped(scenarios, cluster)
     if len(scenarios) == 1 and unsupported:
         raise Problem("; ".join(f"scenario {name}: {reason}" for name, reason in unsupported.items()))
-    cib_before, skip_audit, reason_prefix = "", False, ""
+    cib_before = ""
+    skip_audit = False
+    reason_prefix = ""
     for scenario in scenarios:
-        if scenario.name in unsupported or scenario.name in aim.covered:
+        if scenario.name in unsupported or scenario.name in selector.covered:
             continue
         with cluster.exclusive_lock():
             reason = restorer.restore(cib_before, audited=skip_audit or not scenario.audit)
-        outcome = runner.run(aim.at_target(scenario), cluster, folder / scenario.name, seed=seed, progress=progress)
+        outcome = runner.run(
+            selector.with_target(scenario), cluster, folder / scenario.name, seed=seed, progress=progress
+        )
         yield replace(outcome, lab_rebuilt_reason=f"{reason_prefix}{reason}" if reason else "")
         if outcome.interrupted:
             return
@@ -128,7 +138,7 @@ def run_all(
 def without_other_database(
     scenarios: Sequence[Scenario], cluster: ClusterUnderTest, named: Collection[str]
 ) -> list[Scenario]:
-    """Drop NDB's scenarios for a cluster without NDB, and otherwise Galera's. Those that the user has *named* stay."""
+    """Drop NDB's scenarios for a cluster without NDB, and otherwise Galera's. Keep those whose name is in *named*."""
     other = "galera" if cluster.on_ndb else "ndb-"
     kept = [
         scenario

@@ -21,4 +21,6 @@ class Audits:
         violations = tuple(f"{audit['name']}: {audit['message']}" for audit in audits if audit["value"] != VALID)
         message = "; ".join(violations) if violations else f"{len(audits)} audits passed"
         metrics = {"audits": len(audits), "not valid": len(violations)}
-        return Verdict(self.name, worst([str(audit["value"]) for audit in audits]), message, metrics, violations)
+        return Verdict(
+            self.name, worst([str(audit["value"]) for audit in audits]), message, metrics=metrics, offending=violations
+        )

@@ -14,8 +14,9 @@ from quorate.lab.checkers.violations import low_traffic_reason
 from quorate.lab.history import FAULT, INFO, INJECTED, OK, RECOVERED, History, Op
 
 PERCENTILES = (50, 95, 99)
-FAILOVER_TIME, RETURN_TIME = "failover time (s)", "return time (s)"
-"""The names of two metrics. Each is None if the requests did not become good again."""
+# The names of two metrics. Each is None if the requests did not become good again.
+FAILOVER_TIME = "failover time (s)"
+RETURN_TIME = "return time (s)"
 
 
 @dataclass(frozen=True)
@@ -56,7 +57,9 @@ class Availability:
         )
 
     def check(self, history: History) -> Verdict:
-        fault, period, clients = history.mark(FAULT), failover.fault_period(history), self.requests(history)
+        fault = history.mark(FAULT)
+        period = failover.fault_period(history)
+        clients = self.requests(history)
         if fault is None or period is None:
             return Verdict(self.name, UNKNOWN, "there was no fault")
         if not any(clients.values()):
@@ -110,9 +113,9 @@ class Availability:
         if not any(request.start > fault.t for request in judged):
             reason = reason or "no operation began after the fault"
         if reason:
-            return Verdict(self.name, UNKNOWN, reason, metrics, offending)
+            return Verdict(self.name, UNKNOWN, reason, metrics=metrics, offending=offending)
         times = f"failover time {_seconds(failover_time)}, return time {_seconds(return_time)}"
-        return Verdict(self.name, VALID, f"{times}; {counts}", metrics, offending)
+        return Verdict(self.name, VALID, f"{times}; {counts}", metrics=metrics, offending=offending)
 
     def _failover_time(self, measurement: Measurement, period: FaultPeriod) -> float:
         """Return infinity if the client had to fail over, but it was the healing that helped."""

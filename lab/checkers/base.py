@@ -8,7 +8,9 @@ from typing import Any, Protocol
 
 from quorate.lab.history import SATURATED, History, Op
 
-VALID, INVALID, UNKNOWN = "valid", "invalid", "unknown"
+VALID = "valid"
+INVALID = "invalid"
+UNKNOWN = "unknown"
 _SEVERITY = (VALID, UNKNOWN, INVALID)
 MAX_QUOTED = 20
 """Maximum number of offending operations quoted in a verdict."""

@@ -11,6 +11,11 @@ from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.violations import Violations, conclude, index_by_value, low_traffic_reason, no_success_reason
 from quorate.lab.history import FAIL, INFO, OK, History, Op
 
+# The operations in the history.
+CREATE = "create"
+DELETE = "delete"
+LIST = "list"
+
 
 @dataclass(frozen=True)
 class CatalogueChecker:
@@ -51,10 +56,13 @@ class CatalogueChecker:
         created = deleted = recovered = unread = stale = 0
         lists: list[Op] = []
         for kind in self.kinds:
-            of_kind = [op for op in ops if op.f == f"list-{kind}s" and op.outcome == OK]
+            of_kind = [op for op in ops if op.f == f"{LIST}-{kind}s" and op.outcome == OK]
             counts = self._check_kind(kind, ops, sorted(of_kind, key=lambda op: op.began), violations)
-            created, deleted = created + counts.created, deleted + counts.deleted
-            recovered, unread, stale = recovered + counts.recovered, unread + counts.unread, stale + counts.stale
+            created += counts.created
+            deleted += counts.deleted
+            recovered += counts.recovered
+            unread += counts.unread
+            stale += counts.stale
             lists += of_kind
         metrics = {
             "created": created,
@@ -73,11 +81,11 @@ class CatalogueChecker:
         return conclude(self.name, violations, inconclusive, success_message, metrics)
 
     def _check_kind(self, kind: str, ops: Sequence[Op], lists: Sequence[Op], violations: Violations) -> _Counts:
-        creates: dict[str, Op] = index_by_value(op for op in ops if op.f == f"create-{kind}")
+        creates: dict[str, Op] = index_by_value(op for op in ops if op.f == f"{CREATE}-{kind}")
         delete_started: dict[str, float] = {}
         absent_since: dict[str, float] = {}
         for op in ops:
-            if op.f == f"delete-{kind}" and op.outcome != FAIL:
+            if op.f == f"{DELETE}-{kind}" and op.outcome != FAIL:
                 delete_started[op.value] = min(op.began, delete_started.get(op.value, math.inf))
                 if op.outcome == OK:
                     absent_since[op.value] = min(op.ended, absent_since.get(op.value, math.inf))

@@ -20,7 +20,8 @@ class NamesCause:
     name: str = "cause in the status"
 
     def check(self, history: History) -> Verdict:
-        fault, samples = history.mark(FAULT), history.all(STATUS)
+        fault = history.mark(FAULT)
+        samples = history.all(STATUS)
         if fault is None or not samples:
             return Verdict(self.name, UNKNOWN, "the status was not sampled")
         shown = [(mark.t, problem) for mark in samples for problem in mark.detail["problems"]]
@@ -29,7 +30,12 @@ class NamesCause:
             matches = [(t, problem) for t, problem in shown if re.search(cause, problem, re.IGNORECASE)]
             if not matches:
                 distinct = tuple(dict.fromkeys(problem for _, problem in shown))
-                return Verdict(self.name, INVALID, f"none of {len(samples)} samples matches {cause!r}", {}, distinct)
+                return Verdict(
+                    self.name,
+                    INVALID,
+                    f"none of {len(samples)} samples matches {cause!r}",
+                    offending=distinct,
+                )
             first_matches.append(matches[0])
         seconds = max(t for t, _ in first_matches) - fault.t
         message = f"after {seconds:.0f} s: {'; '.join(problem for _, problem in first_matches)}"
@@ -47,5 +53,10 @@ class GivesVerdict:
         if not samples:
             return Verdict(self.name, UNKNOWN, "the status was not sampled")
         if unknown := tuple(mark.detail["summary"] for mark in samples if mark.detail["verdict"] == "UNKNOWN"):
-            return Verdict(self.name, INVALID, f"{len(unknown)} of {len(samples)} samples have no verdict", {}, unknown)
+            return Verdict(
+                self.name,
+                INVALID,
+                f"{len(unknown)} of {len(samples)} samples have no verdict",
+                offending=unknown,
+            )
         return Verdict(self.name, VALID, f"all {len(samples)} samples have a verdict")

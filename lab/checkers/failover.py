@@ -21,10 +21,13 @@ DEADLINE = 5.0
 SLOW = 1.0
 """Seconds above which a request that meets its deadline is shown as slow. It still counts as good."""
 
-_QUIET_SECONDS, QUIET_REQUESTS = 5.0, 10
-"""An outage has ended after this long and this many good requests in a row. So one error in ten never ends it."""
-_STRAY_SECONDS, _STRAY_SHARE = 1.0, 0.01
-"""Stray errors hit only one moment. They may be this share of a client's requests, rounded up.
+# An outage has ended after this long and this many good requests in a row. So one error in ten never ends it.
+_QUIET_SECONDS = 5.0
+QUIET_REQUESTS = 10
+_STRAY_SECONDS = 1.0
+"""Stray errors all occur within this time."""
+_STRAY_SHARE = 0.01
+"""Stray errors may be this share of a client's requests, rounded up.
 
 That applies separately to the time of the fault and to that of the return.
 """
@@ -182,10 +185,10 @@ def measure(requests: Sequence[Request], fault: FaultPeriod) -> Measurement:
     outages = list(_outages(since_fault))
     during = sum(fault.covers(request) for request in since_fault)
     failover, early_strays = _without_strays(
-        [outage for outage in outages if _is_of_the_fault(outage, fault)], requests=during, fault=fault
+        [outage for outage in outages if _belongs_to_fault(outage, fault)], requests=during, fault=fault
     )
     returning, late_strays = _without_strays(
-        [outage for outage in outages if not _is_of_the_fault(outage, fault)],
+        [outage for outage in outages if not _belongs_to_fault(outage, fault)],
         requests=len(since_fault) - during,
         fault=fault,
     )
@@ -217,7 +220,7 @@ def _outages(requests: Sequence[Request]) -> Iterator[Outage]:
         yield Outage(tuple(bad), good[0].start if len(good) >= QUIET_REQUESTS else math.inf)
 
 
-def _is_of_the_fault(outage: Outage, fault: FaultPeriod) -> bool:
+def _belongs_to_fault(outage: Outage, fault: FaultPeriod) -> bool:
     """Return whether *outage* began while the fault lasted, and not only with a stray error before the return."""
     early = [request for request in outage.bad if fault.covers(request)]
     if not early:

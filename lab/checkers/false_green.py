@@ -50,7 +50,7 @@ class FalseGreen:
         if seconds > self.limit:
             nodes = ", ".join(sorted({op.node or "no node" for op in failures}))
             message = f"the status was OK while {failures[0].workload} failed at {nodes} for {seconds:.0f} s"
-            return Verdict(self.name, INVALID, message, metrics, quote(failures))
+            return Verdict(self.name, INVALID, message, metrics=metrics, offending=quote(failures))
         return Verdict(self.name, VALID, f"no false OK in {len(samples)} samples", metrics)
 
 

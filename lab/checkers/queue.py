@@ -5,10 +5,23 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW, Violations, conclude, index_by_value, low_traffic_reason
 from quorate.lab.history import FAIL, INFO, OK, History, Op
+
+# The operations in the history.
+PUBLISH = "publish"
+CONSUME = "consume"
+DRAIN = "drain"
+
+
+class _Consumer(NamedTuple):
+    """A consume or drain that may have taken *max_unrecorded* messages, published until the time *until*."""
+
+    until: float
+    max_unrecorded: float
 
 
 @dataclass(frozen=True)
@@ -37,8 +50,8 @@ class QueueChecker:
 
     def check(self, history: History) -> Verdict:
         ops = history.of(self.workload)
-        published: dict[int, Op] = index_by_value(op for op in ops if op.f == "publish")
-        receives = [op for op in ops if op.f in ("consume", "drain")]
+        published: dict[int, Op] = index_by_value(op for op in ops if op.f == PUBLISH)
+        receives = [op for op in ops if op.f in (CONSUME, DRAIN)]
         delivered: dict[int, list[Op]] = {}
         for op in receives:
             for n in _numbers(op):
@@ -63,8 +76,8 @@ class QueueChecker:
         metrics = {
             "published": len(published),
             "confirmed": len(confirmed),
-            "consumed": sum(op.f == "consume" and bool(_numbers(op)) for op in receives),
-            "drained": sum(len(_numbers(op)) for op in receives if op.f == "drain"),
+            "consumed": sum(op.f == CONSUME and bool(_numbers(op)) for op in receives),
+            "drained": sum(len(_numbers(op)) for op in receives if op.f == DRAIN),
             "uncertain": len(missing) - len(lost),
             "recovered": sum(published[n].outcome == INFO for n in delivered if n in published),
             "redelivered": sum(redelivered for redelivered, _ in repeats),
@@ -88,13 +101,16 @@ class QueueChecker:
 
         A consumer can explain any message published before its late-effect window closed.
         """
-        consumers = sorted(((op.ended + self.late_effect_window, _max_unrecorded(op)) for op in receives), reverse=True)
+        consumers = sorted(
+            (_Consumer(op.ended + self.late_effect_window, _max_unrecorded(op)) for op in receives), reverse=True
+        )
         lost: list[Op] = []
-        spare, position = 0.0, 0
+        spare = 0.0
+        position = 0
         # Match greedily, newest first: every candidate consumer of a message is also a candidate for older ones.
         for op in sorted(missing, key=lambda op: op.began, reverse=True):
-            while position < len(consumers) and consumers[position][0] >= op.began:
-                spare += consumers[position][1]
+            while position < len(consumers) and consumers[position].until >= op.began:
+                spare += consumers[position].max_unrecorded
                 position += 1
             if spare >= 1:
                 spare -= 1
@@ -107,25 +123,25 @@ def _numbers(op: Op) -> Sequence[int]:
     """Return the messages that *op* received, even if their acknowledgement is indeterminate."""
     if op.outcome == FAIL or op.result is None:
         return ()
-    return op.result if op.f == "drain" else (op.result,)
+    return op.result if op.f == DRAIN else (op.result,)
 
 
 def _max_unrecorded(op: Op) -> float:
     """Return how many messages *op* may have removed without recording them."""
     if op.outcome != INFO or op.result is not None:
         return 0
-    if op.f == "consume":
+    if op.f == CONSUME:
         return 1
     return op.value if isinstance(op.value, int) else math.inf
 
 
 def _drained(ops: Sequence[Op]) -> bool:
     """Return whether the last drain came after all other operations and found the queue empty."""
-    drains = [op for op in ops if op.f == "drain" and op.outcome == OK]
+    drains = [op for op in ops if op.f == DRAIN and op.outcome == OK]
     if not drains:
         return False
     last = max(drains, key=lambda op: op.began)
-    confirmed = max((op.ended for op in ops if op.f == "publish" and op.outcome == OK), default=0.0)
+    confirmed = max((op.ended for op in ops if op.f == PUBLISH and op.outcome == OK), default=0.0)
     return last.result == [] and confirmed <= last.began and all(op.began <= last.began for op in ops)
 
 

@@ -39,10 +39,12 @@ class Recovery:
         error = "; ".join(
             str(mark.detail.get("message")) for mark in ([gave_up] if gave_up else history.all(HARNESS_ERROR))
         )
-        fault, injected = history.mark(FAULT), history.mark(INJECTED)
+        fault = history.mark(FAULT)
+        injected = history.mark(INJECTED)
         if fault is None or injected is None:
             return Verdict(self.name, UNKNOWN, f"the fault was not injected: {error or 'no reason is recorded'}")
-        healed, recovered = history.mark(HEALED), history.mark(RECOVERED)
+        healed = history.mark(HEALED)
+        recovered = history.mark(RECOVERED)
         metrics = {"injection (s)": round(injected.t - fault.t, 3)}
         phrases = []
         events = [mark for mark in history.all(EVENT) if mark.t >= fault.t]
@@ -80,7 +82,8 @@ class Fencing:
     name: str = "fencing"
 
     def check(self, history: History) -> Verdict:
-        injected, events = history.mark(INJECTED), history.all(EVENT)
+        injected = history.mark(INJECTED)
+        events = history.all(EVENT)
         if injected is None or not events:
             return Verdict(self.name, UNKNOWN, "no fault or no cluster events were recorded")
         nodes = injected.detail["nodes"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -18,6 +18,10 @@ from quorate.lab.checkers.violations import (
     nodes_to_read,
 )
 from quorate.lab.history import FAIL, INFO, OK, History, Op
+
+# The operations in the history.
+READ = "read"
+WRITE = "write"
 
 _UNWRITTEN = float("-inf")
 """The value of a key before its first write."""
@@ -51,9 +55,9 @@ class RegisterChecker:
         writes: dict[Any, list[Op]] = defaultdict(list)
         reads: dict[Any, list[Op]] = defaultdict(list)
         for op in ops:
-            if op.f == "write":
+            if op.f == WRITE:
                 writes[op.value[0]].append(op)
-            elif op.f == "read" and op.outcome == OK:
+            elif op.f == READ and op.outcome == OK:
                 reads[op.value].append(op)
         violations = Violations(
             {
@@ -94,16 +98,22 @@ class RegisterChecker:
 
     def _check_key(self, writes: Sequence[Op], reads: Sequence[Op], violations: Violations) -> bool:
         """Record the violations of one key. Return whether its final reads differ, possibly due to a late write."""
-        by_number = {op.value[1]: op for op in writes}
+        by_number = {_written_number(op): op for op in writes}
         if len(by_number) != len(writes):
             raise ValueError(f"a number was written twice to {writes[0].value[0]!r}")
-        plausible = [op for op in reads if _check_origin(op, by_number, violations)]
-        written = _HighWaterMark((op.ended, op.value[1], op) for op in writes if op.outcome == OK)
-        read = _HighWaterMark((op.ended, _value(op), op) for op in plausible)
+        plausible = []
+        for op in reads:
+            has_origin = _check_origin(op, by_number, violations)
+            if has_origin:
+                plausible.append(op)
+        written = _HighWaterMark((op for op in writes if op.outcome == OK), _written_number)
+        read = _HighWaterMark(plausible, _value)
         for op in plausible:
             least, cause = written.before(op.began)
             if cause is not None and _value(op) < least:
-                violations.add("lost" if op.final else "stale", f"{op.result} after {cause.value[1]}", cause, op)
+                violations.add(
+                    "lost" if op.final else "stale", f"{op.result} after {_written_number(cause)}", cause, op
+                )
                 continue
             least, cause = read.before(op.began)
             if cause is not None and _value(op) < least:
@@ -125,12 +135,15 @@ class RegisterChecker:
 class _HighWaterMark:
     """Finds the highest value observed before a given time, and the operation that observed it."""
 
-    def __init__(self, observations: Iterable[tuple[float, float, Op]]) -> None:
+    def __init__(self, ops: Iterable[Op], value_of: Callable[[Op], float]) -> None:
         self._ended: list[float] = []
         self._best: list[tuple[float, Op]] = []
-        for ended, value, op in sorted(observations, key=lambda item: item[0]):
-            self._ended.append(ended)
-            self._best.append(max(self._best[-1], (value, op), key=lambda item: item[0]) if self._best else (value, op))
+        highest: Op | None = None
+        for op in sorted(ops, key=lambda op: op.ended):
+            if highest is None or value_of(op) > value_of(highest):
+                highest = op
+            self._ended.append(op.ended)
+            self._best.append((value_of(highest), highest))
 
     def before(self, moment: float) -> tuple[float, Op | None]:
         count = bisect_left(self._ended, moment)
@@ -151,6 +164,12 @@ def _check_origin(read: Op, writes: Mapping[Any, Op], violations: Violations) ->
     else:
         return True
     return False
+
+
+def _written_number(write: Op) -> int:
+    number: int
+    _key, number = write.value
+    return number
 
 
 def _value(read: Op) -> float:

@@ -9,7 +9,8 @@ from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.violations import Violations, conclude, low_traffic_reason
 from quorate.lab.history import INJECTED, OK, RECOVERED, History
 
-EXCHANGE, RECEIVED = "exchange", "received"
+EXCHANGE = "exchange"
+RECEIVED = "received"
 _KINDS = {"lost": "confirmed casts are lost", "unsubscribed": "fanouts did not arrive after the recovery"}
 
 
@@ -36,12 +37,14 @@ class RpcChecker:
         casts = {host: set(read["cast"]) for host, read in reads.items()}
         fanouts = {host: set(read["fanout"]) for host, read in reads.items()}
         exchanges = [op for op in ops if op.f == EXCHANGE and op.result]
-        injected, recovered = history.mark(INJECTED), history.mark(RECOVERED)
+        injected = history.mark(INJECTED)
+        recovered = history.mark(RECOVERED)
         recovered_at = recovered.t if recovered else math.inf
         violations = Violations(_KINDS)
         confirmed = missed = 0
         for op in exchanges:
-            peer, done = op.result["peer"], op.result["done"]
+            peer = op.result["peer"]
+            done = op.result["done"]
             if "cast" in done and peer in casts:
                 confirmed += 1
                 if op.value not in casts[peer]:

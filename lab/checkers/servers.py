@@ -12,8 +12,17 @@ from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.violations import Violations, conclude, low_traffic_reason
 from quorate.lab.history import FAIL, FAULT, HEALING, INJECTED, OK, History, Op
 
-CREATE, DELETE, LIST, ALLOCATIONS = "create", "delete", "list", "allocations"
-ACTIVE, BUILD, DELETED, ERROR = "ACTIVE", "BUILD", "DELETED", "ERROR"
+# The operations in the history.
+CREATE = "create"
+DELETE = "delete"
+LIST = "list"
+ALLOCATIONS = "allocations"
+
+# A server's status in Nova.
+ACTIVE = "ACTIVE"
+BUILD = "BUILD"
+DELETED = "DELETED"
+ERROR = "ERROR"
 _KINDS = {
     "missing": "accepted servers are missing",
     "duplicated": "servers were created twice",
@@ -70,7 +79,8 @@ class ServerChecker:
         violations = Violations(_KINDS)
         if LIST not in final or ALLOCATIONS not in final:
             return conclude(self.name, violations, ["the final reads did not succeed"], "", {})
-        fault, injected = history.mark(FAULT), history.mark(INJECTED)
+        fault = history.mark(FAULT)
+        injected = history.mark(INJECTED)
         began, confirmed = (fault.t, (injected or fault).t) if fault else (math.inf, math.inf)
         servers = _Servers(ops, lists)
         in_flight = 0
@@ -100,6 +110,15 @@ class ServerChecker:
         return conclude(self.name, violations, inconclusive, message, metrics)
 
 
+class _Problem(NamedTuple):
+    """What is wrong with a server, the *request* that went wrong, and the time at which that was seen to end."""
+
+    kind: str
+    server_id: str
+    request: Op | None
+    finished: float
+
+
 class _Servers:
     """What a history shows about each server, by id. Times are those of the first list that showed the change."""
 
@@ -125,18 +144,18 @@ class _Servers:
         create = self._creates.get(self.seen[identifier].name)
         return create.began if create else -math.inf
 
-    def problems(self, listed: Op, allocations: Op) -> Iterator[tuple[str, str, Op | None, float]]:
-        """Yield each problem's kind, the server's id, the request that went wrong, and when that was seen to end."""
+    def problems(self, listed: Op, allocations: Op) -> Iterator[_Problem]:
+        """Yield the problems that the final reads *listed* and *allocations* show."""
         present = {server.id: server for server in map(Server._make, listed.result)}
         for identifier in self.accepted.keys() - present.keys() - self._deletes.keys():
-            yield "missing", identifier, self.accepted[identifier], self.active_at.get(identifier, math.inf)
+            yield _Problem("missing", identifier, self.accepted[identifier], self.active_at.get(identifier, math.inf))
         for identifier, server in present.items():
             if delete := self._deletes.get(identifier):
                 if delete.outcome == OK or server.task:
-                    yield "undeleted", identifier, delete, math.inf
+                    yield _Problem("undeleted", identifier, delete, math.inf)
             elif server.status != ACTIVE:
                 finished = min(self._failed_at.get(identifier, math.inf), self.active_at.get(identifier, math.inf))
-                yield (
+                yield _Problem(
                     "error" if server.status == ERROR else "stuck",
                     identifier,
                     self._creates.get(server.name),
@@ -144,4 +163,4 @@ class _Servers:
                 )
         for identifier in set(allocations.result) - present.keys():
             request = self._deletes.get(identifier) or self.accepted.get(identifier)
-            yield "leaked", identifier, request, self._gone_at.get(identifier, math.inf)
+            yield _Problem("leaked", identifier, request, self._gone_at.get(identifier, math.inf))

@@ -65,7 +65,8 @@ class SetChecker:
             }
         )
         lost: set[int] = set()
-        kept, only_kept = self._kept(history, adds), set()
+        kept = self._kept(history, adds)
+        only_kept = set()
         present: dict[int, list[Op]] = {}
         absent: dict[int, list[Op]] = {}
         covered: dict[str, set[int]] = {}
@@ -86,9 +87,7 @@ class SetChecker:
                 elif op.outcome == INFO:
                     (present if n in elements else absent).setdefault(n, []).append(read)
                 covered.setdefault(read.node, set()).add(n)
-        late = [
-            n for n in present if n in absent and self._check_disagreement(adds[n], present[n], absent[n], violations)
-        ]
+        late = self._check_disagreements(adds, present, absent, violations)
         nodes = nodes_to_read(history, reads)
         acknowledged = [n for n, op in adds.items() if op.outcome == OK]
         candidates = [n for n, op in adds.items() if op.outcome != FAIL]
@@ -115,12 +114,25 @@ class SetChecker:
 
     def _kept(self, history: History, adds: dict[int, Op]) -> set[int]:
         """Return the elements that may be missing because a node diverged: in its copy, and added around that time."""
-        fault, injected = history.mark(FAULT), history.mark(INJECTED)
+        fault = history.mark(FAULT)
+        injected = history.mark(INJECTED)
         if fault is None or injected is None:
             return set()
         copies = (mark.detail for mark in history.all(SET_ASIDE) if mark.detail["workload"] == self.workload)
         elements = {n for copy in copies for n in copy["elements"]}
         return {n for n in elements if n in adds and fault.t < adds[n].ended < injected.t + DETECTION}
+
+    def _check_disagreements(
+        self, adds: dict[int, Op], present: dict[int, list[Op]], absent: dict[int, list[Op]], violations: Violations
+    ) -> list[int]:
+        """Of the elements that only some reads have, return those that a late add explains, and record the others."""
+        late = []
+        for element, reads in present.items():
+            if element in absent:
+                is_late = self._check_disagreement(adds[element], reads, absent[element], violations)
+                if is_late:
+                    late.append(element)
+        return late
 
     def _check_disagreement(self, op: Op, present: Sequence[Op], absent: Sequence[Op], violations: Violations) -> bool:
         """Return True if a late add can explain why only some reads have the element. Else record divergence."""

@@ -10,7 +10,14 @@ from quorate.lab.checkers.base import Verdict
 from quorate.lab.checkers.violations import Violations, conclude, index_by_value, low_traffic_reason, no_success_reason
 from quorate.lab.history import FAIL, OK, History, Op
 
-VALIDATED, GONE = "valid", "gone"
+# The operations in the history.
+ISSUE = "issue"
+VALIDATE = "validate"
+REVOKE = "revoke"
+
+# The results of a validation.
+VALIDATED = "valid"
+GONE = "gone"
 
 
 @dataclass(frozen=True)
@@ -35,12 +42,12 @@ class TokenChecker:
 
     def check(self, history: History) -> Verdict:
         ops = history.of(self.workload)
-        issues: dict[str, Op] = index_by_value(op for op in ops if op.f == "issue")
+        issues: dict[str, Op] = index_by_value(op for op in ops if op.f == ISSUE)
         revokes: dict[str, list[Op]] = defaultdict(list)
         for op in ops:
-            if op.f == "revoke" and op.outcome != FAIL:
+            if op.f == REVOKE and op.outcome != FAIL:
                 revokes[op.value].append(op)
-        validations = [op for op in ops if op.f == "validate" and op.outcome == OK]
+        validations = [op for op in ops if op.f == VALIDATE and op.outcome == OK]
         violations = Violations(
             {
                 "lost": "tokens were refused without being revoked",

@@ -64,7 +64,9 @@ def conclude(
     metrics = {**metrics, **violations.counts}
     inconclusive = [reason for reason in inconclusive if reason]
     if len(violations):
-        return Verdict(name, INVALID, "; ".join([violations.message, *inconclusive]), metrics, violations.quotes)
+        return Verdict(
+            name, INVALID, "; ".join([violations.message, *inconclusive]), metrics=metrics, offending=violations.quotes
+        )
     if inconclusive:
         return Verdict(name, UNKNOWN, "; ".join(inconclusive), metrics)
     return Verdict(name, VALID, success_message, metrics)
@@ -91,8 +93,9 @@ def index_by_value(ops: Iterable[Op]) -> dict[Any, Op]:
     """Map each operation's value to the operation. Raises :class:`ValueError` if values are not unique."""
     by_value: dict[Any, Op] = {}
     for op in ops:
-        if by_value.setdefault(op.value, op) is not op:
-            raise ValueError(f"{op.f} {op.value!r} was tried twice: #{by_value[op.value].index} and #{op.index}")
+        first = by_value.setdefault(op.value, op)
+        if first is not op:
+            raise ValueError(f"{op.f} {op.value!r} was tried twice: #{first.index} and #{op.index}")
     return by_value
 
 

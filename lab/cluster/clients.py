@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import NamedTuple, Protocol
 
 from quorate.lib.system.host import Result
@@ -64,6 +65,14 @@ class RpcHost(NamedTuple):
     config: str
     run: Callable[..., Result]
     reach: Callable[[int], Endpoint]
+
+
+class ApiRole(StrEnum):
+    """The kinds of Keystone account that the workloads use."""
+
+    USER = "user"
+    ADMIN = "admin"
+    SERVICE = "service"
 
 
 @dataclass(frozen=True)

@@ -23,7 +23,9 @@ from quorate.lib.errors import Failed
 if TYPE_CHECKING:
     from openstack.connection import Connection
 
-IMAGE, FLAVOR, NETWORK = "empty", "m1.tiny", "private"
+IMAGE = "empty"
+FLAVOR = "m1.tiny"
+NETWORK = "private"
 _REQUEST_TIMEOUT = 60.0
 _HYPERVISOR_TIMEOUT = 180.0
 """Seconds for nova-compute and the Open vSwitch agent to register."""
@@ -32,11 +34,14 @@ _HYPERVISOR_TIMEOUT = 180.0
 def cloud_settings(cluster: ClusterUnderTest, *, admin: bool = False, aliases: bool = False) -> dict[str, Any]:
     """Return an entry of ``clouds.yaml``, with the password.
 
-    Only the lab's containers can resolve its *aliases*. Without them, addresses replace the URLs in the catalog.
+    Args:
+        admin: Log in as the administrator instead of the demo user.
+        aliases: Use the catalog's DNS aliases instead of addresses. Only the lab's containers can resolve them.
     """
     user, project = ("admin", "admin") if admin else (DEMO_USER, DEMO_PROJECT)
     urls = {entry.type: entry.public if aliases else entry.numeric for entry in catalog.entries(cluster.topology)}
     overrides = {f"{kind.replace('-', '_')}_endpoint_override": url for kind, url in urls.items() if "%" not in url}
+    ca_file = CA_FILE if aliases else cluster.ca_file
     return {
         "auth": {
             "auth_url": urls["identity"],
@@ -47,7 +52,7 @@ def cloud_settings(cluster: ClusterUnderTest, *, admin: bool = False, aliases: b
             "project_domain_id": "default",
         },
         "region_name": REGION,
-        **({"cacert": CA_FILE if aliases else cluster.ca_file} if cluster.ca_file else {}),
+        **({"cacert": ca_file} if cluster.ca_file else {}),
         **({} if aliases else overrides),
     }
 
@@ -69,9 +74,9 @@ def write_clouds_yaml(cluster: ClusterUnderTest) -> Path:
 @contextmanager
 def connection(cluster: ClusterUnderTest, *, admin: bool = False) -> Iterator[Connection]:
     """Yield an openstacksdk connection. Its errors are raised as Failed."""
-    import keystoneauth1.exceptions
-    import openstack
-    import openstack.exceptions
+    import keystoneauth1.exceptions  # noqa: PLC0415 (slow to import, and rarely needed)
+    import openstack  # noqa: PLC0415 (slow to import, and rarely needed)
+    import openstack.exceptions  # noqa: PLC0415 (slow to import, and rarely needed)
 
     settings = cloud_settings(cluster, admin=admin)
     opened = openstack.connect(load_yaml_config=False, load_envvars=False, api_timeout=_REQUEST_TIMEOUT, **settings)

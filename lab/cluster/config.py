@@ -26,7 +26,10 @@ _WORKERS = (("default", 1), ("keystone", 2), ("nova-api", 2))
 
 def host_files(rendered: Rendered, host: str) -> tuple[File, ...]:
     """Return the files of *host* in the form in which they are copied into a container."""
-    return tuple(File(file.path, file.content, file.owner, file.group, file.mode) for file in rendered.files[host])
+    return tuple(
+        File(file.path, file.content, owner=file.owner, group=file.group, mode=file.mode)
+        for file in rendered.files[host]
+    )
 
 
 def server_files(topology: Topology, rendered: Rendered, name: str) -> tuple[File, ...]:
@@ -39,7 +42,7 @@ def server_files(topology: Topology, rendered: Rendered, name: str) -> tuple[Fil
     files = {file.path: file for node in topology.nodes for file in rendered.files[node.name]}
     zone = f"@ 5 SOA ns root 1 60 60 600 5\n@ 5 NS ns\nns 5 A {settings.server}\n"
     return (
-        File(f"/etc/bind/{dns.KEY_SECRET}", files[settings.key_file].content, "root", "bind", 0o640),
+        File(f"/etc/bind/{dns.KEY_SECRET}", files[settings.key_file].content, owner="root", group="bind", mode=0o640),
         File("/etc/bind/named.conf", _NAMED_OPTIONS + files[dns.NAMED_CONF].content),
         File(f"/var/lib/bind/db.{settings.zone}", zone.encode(), "bind", "bind"),
     )

@@ -8,7 +8,9 @@ from typing import NamedTuple, Protocol
 
 from quorate.lab.services import Service
 
-RUNNING, PAUSED, OFF = "running", "paused", "off"
+RUNNING = "running"
+PAUSED = "paused"
+OFF = "off"
 
 
 class BootState(NamedTuple):
@@ -126,7 +128,8 @@ class Machines(Protocol):
     def keep_off(self, node: str, *, unplugged: bool = False) -> None:
         """Keep fencing from powering *node* on, until :meth:`release` or for 30 minutes.
 
-        If it is *unplugged*, fencing it fails, and packets for it vanish without an ARP or ICMP error.
+        Args:
+            unplugged: Also make its fencing fail, and drop packets for it without an ARP or ICMP error.
         """
 
     def release(self, node: str) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.admin.workstation.deploy.identity import ADMIN_PASSWORD
+from quorate.admin.workstation.deploy.services.keystone import ADMIN_PASSWORD
 from quorate.admin.workstation.nodeconfig import output
 from quorate.admin.workstation.nodeconfig.secrets import BROKER_VERSION, GENERATION, MACHINE_SIZES, NODE_IDS
 from quorate.lib.errors import Failed
@@ -16,7 +16,9 @@ from quorate.lib.errors import Failed
 SITE = "site"
 CA_FILE = f"{SITE}/secrets/service-tls/ca.pem"
 """Both are relative to the lab's directory."""
-_DEMO_PASSWORD, _FENCING_SECRET, _AMQP_PASSWORD = "demo-password", "fencing-secret", "amqp-password"
+_DEMO_PASSWORD = "demo-password"
+_FENCING_SECRET = "fencing-secret"
+_AMQP_PASSWORD = "amqp-password"
 _SUPPLIED = (ADMIN_PASSWORD, _AMQP_PASSWORD, _DEMO_PASSWORD, _FENCING_SECRET)
 """The secrets that a lab has even before it is deployed."""
 

@@ -11,7 +11,7 @@ from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.cib.topology.model import Topology
 from quorate.lab.cluster import lock
-from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, Endpoint, Login, RpcHost
+from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, ApiRole, Endpoint, Login, RpcHost
 from quorate.lab.cluster.power import Machines, Power
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.networks import client_addresses
@@ -124,11 +124,11 @@ class ClusterUnderTest(Cluster):
         """Return where to send the requests to *name* that need no certain node, unless the topology decides that."""
         return ()
 
-    def api_login(self, role: str = "user") -> Login:
-        """Return the Keystone login for the *role* ``user``, ``admin`` or ``service``."""
-        if role == "admin":
+    def api_login(self, role: ApiRole = ApiRole.USER) -> Login:
+        """Return the Keystone login for *role*."""
+        if role == ApiRole.ADMIN:
             return Login.named("admin", self.secrets.admin_password, "admin")
-        if role == "service":
+        if role == ApiRole.SERVICE:
             return Login.named("nova", self.secrets.service_password("nova"), "service")
         return Login.named(DEMO_USER, self.secrets.demo_password, DEMO_PROJECT)
 

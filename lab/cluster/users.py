@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.admin.workstation.deploy.accounts import add_broker_user
+from quorate.admin.workstation.deploy.services.accounts import add_broker_user
 from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.cluster.secrets import load_or_generate
 from quorate.lab.cluster.under_test import ClusterUnderTest

@@ -41,9 +41,11 @@ def pack(files: Iterable[File], accounts: Accounts) -> bytes:
     with tarfile.open(fileobj=packed, mode="w") as archive:
         for file in files:
             entry = tarfile.TarInfo(file.path.lstrip("/"))
-            entry.size, entry.mode = len(file.content), file.mode
+            entry.size = len(file.content)
+            entry.mode = file.mode
             try:
-                entry.uid, entry.gid = accounts.users[file.owner], accounts.groups[file.group]
+                entry.uid = accounts.users[file.owner]
+                entry.gid = accounts.groups[file.group]
             except KeyError as error:
                 raise Failed(f"{file.path}: the image has no account {error}") from None
             archive.addfile(entry, io.BytesIO(file.content))
@@ -52,7 +54,8 @@ def pack(files: Iterable[File], accounts: Accounts) -> bytes:
 
 def put_files(container: Container, files: Iterable[File], accounts: Accounts) -> None:
     """Write *files* into *container*, which may be stopped."""
-    if not container.put_archive("/", pack(files, accounts)):
+    copied = container.put_archive("/", pack(files, accounts))
+    if not copied:
         raise Failed(f"Docker could not copy files into {container.name}")
 
 

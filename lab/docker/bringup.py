@@ -15,11 +15,14 @@ import docker
 
 from quorate.admin.workstation.cluster import Cluster, File
 from quorate.admin.workstation.cluster_health import clones_of
-from quorate.admin.workstation.deploy.change import Change, Intent
-from quorate.admin.workstation.deploy.deployment import Deployment
-from quorate.admin.workstation.deploy.identity import User
-from quorate.admin.workstation.deploy.queues import with_broker_version
-from quorate.admin.workstation.deploy.survey import Facts
+from quorate.admin.workstation.deploy.changes.deploy import plan_deployment
+from quorate.admin.workstation.deploy.compare.cluster import compare
+from quorate.admin.workstation.deploy.compare.queues import with_broker_version
+from quorate.admin.workstation.deploy.executor import execute
+from quorate.admin.workstation.deploy.nodes.survey import Facts
+from quorate.admin.workstation.deploy.services.keystone import User
+from quorate.admin.workstation.deploy.session import Intent, Session
+from quorate.admin.workstation.deploy.verification import verify_deployment
 from quorate.admin.workstation.nodeconfig.output import read_secrets, render_to, replace_secrets
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.admin.workstation.progress import Progress
@@ -77,12 +80,13 @@ def up(
         reusable = _is_reusable(lab, record, release, layer, bare) and with_systemd in (None, lab.has_systemd)
         if record and reusable:
             _refresh(lab, record, progress)
-            if _deploy(lab, record, progress, bare=bare, may_rewrite=False):
+            deployed = _deploy(lab, record, progress, bare=bare, may_rewrite=False)
+            if deployed:
                 state.save_topology(lab.name, topology_text)
                 return False
         progress.note("Creating the lab. With the default services, that takes about 5 min on two cores.")
         record = Record(release, systemd=_use_systemd(lab, image, with_systemd, progress))
-        record = _create_machines(lab, record, image, layer, topology_text, progress)
+        record = _create_machines(lab, record, image=image, layer=layer, topology_text=topology_text, progress=progress)
         _deploy(lab, record, progress, bare=bare, may_rewrite=True)
     return True
 
@@ -97,7 +101,8 @@ def down(
     progress = progress or Progress()
     with state.locked(lab_name), progress.step(f"removing the lab {lab_name}"):
         existed = state.topology_file(lab_name).exists()
-        existed = bool(containers.remove(client, lab_name)) or existed
+        removed = containers.remove(client, lab_name)
+        existed = existed or bool(removed)
     state.delete(lab_name)
     if with_images:
         with progress.step("removing images"):
@@ -190,7 +195,7 @@ def _planned_addresses(layout: Layout) -> dict[str, dict[str, str]]:
 
 
 def _create_machines(
-    lab: Lab, record: Record, image: str, layer: str, topology_text: str, progress: Progress
+    lab: Lab, record: Record, *, image: str, layer: str, topology_text: str, progress: Progress
 ) -> Record:
     """Create and start the nodes and the fencing gateway, and wait until they have booted."""
     has_leftovers = bool(containers.of_lab(lab.client, lab.name) or containers.networks_of(lab.client, lab.name))
@@ -246,7 +251,8 @@ def _create_containers(lab: Lab, release: int, image: str, layer: str, topology_
     secrets = lab.secrets
     # As an operator would, render first to get the key of the DNS server and the files of the hypervisor.
     # The hypervisor must get the type of queues that the deployment will choose.
-    topology, machines = _deployed_topology(lab), dict.fromkeys(lab.nodes, Facts(system=f"debian {release}"))
+    topology = _deployed_topology(lab)
+    machines = dict.fromkeys(lab.nodes, Facts(system=f"debian {release}"))
     stored = read_secrets(lab.folder / SITE / "secrets")
     replace_secrets(lab.folder / SITE, with_broker_version(Site(topology), stored, machines))
     rendered, _ = render_to(topology, lab.folder / SITE)
@@ -306,9 +312,11 @@ def _refresh(lab: Lab, record: Record, progress: Progress) -> None:
 
 
 def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rewrite: bool) -> bool:
-    """Deploy the lab's topology. Unless it *may_rewrite* the nodes' files, return False instead of doing that.
+    """Deploy the lab's topology, and return whether that was done.
 
-    Creating a lab again is about as fast as restarting its services in turn, and it leaves nothing behind.
+    Args:
+        may_rewrite: If false, return False instead of rewriting the nodes' files. Creating a lab again is about as fast
+            as restarting its services in turn, and it leaves nothing behind.
     """
     topology = _deployed_topology(lab)
     if lab.on_ndb:
@@ -316,27 +324,26 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
         topology = replace(topology, config=replace(topology.config, ndb_archive=built))
     cluster = Cluster(topology, lab.remote, lab.name)
     # A lab follows its checkout, also back to an earlier commit.
-    change = Change(cluster, lab.folder / SITE, progress, intent=Intent(downgrades=True))
-    deployment = Deployment(change)
-    with change.locked():
+    session = Session(cluster, lab.folder / SITE, progress, intent=Intent(downgrades=True))
+    with session.locked():
         try:
-            plan = deployment.plan()
+            context = compare(session)
         except Problem as problem:
             if may_rewrite or isinstance(problem, Unavailable):
                 raise
             progress.note(f"The lab cannot be reused: {problem}")
             return False
-        if not may_rewrite and (plan.outages or any(node.files for node in plan.nodes)):
+        if not may_rewrite and (context.diff.outages or any(node.files for node in context.diff.nodes)):
             return False
-        deployment.apply(plan, bare=bare)
+        execute(session, plan_deployment(context, bare=bare).steps)
         if bare:
             return True
         if record.provisioned:
             health.wait_serving(lab, START_TIMEOUT)
             return True
-        deployment.verify(plan)
+        verify_deployment(context)
         if "keystone-clone" in lab.clones():
-            deployment.identity.add_users([User(DEMO_USER, lab.secrets.demo_password, DEMO_PROJECT, ["member"])])
+            session.keystone.add_users([User(DEMO_USER, lab.secrets.demo_password, DEMO_PROJECT, ["member"])])
     if HYPERVISOR in lab.layout.servers:
         cloud.populate(lab, progress)
     state.write(lab.name, replace(record, provisioned=True))

@@ -135,7 +135,8 @@ def _create_network(
 
 def _used_subnets(client: docker.DockerClient, name: str) -> list[tuple[str, str]]:
     """Return (owner, CIDR) for the Docker networks and host routes that do not belong to lab *name*."""
-    subnets, own = [], set()
+    subnets = []
+    own = set()
     for network in client.networks.list():
         lab = (network.attrs.get("Labels") or {}).get(engine.LAB_LABEL)
         if lab == name:

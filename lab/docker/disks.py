@@ -35,7 +35,8 @@ _FILL = "fill"
 _IMAGE = ".img"
 _LOOP_MAJOR = 7
 # ioctl_xfs_goingdown(2), which ext4 implements too.
-_SHUTDOWN, _NO_LOG_FLUSH = 0x8004587D, struct.pack("I", 2)
+_SHUTDOWN = 0x8004587D
+_NO_LOG_FLUSH = struct.pack("I", 2)
 STATE = Service("state", (), "", data="/var/lib", disk=8 << 30)
 """Everything else that persists: the CIB, NDB's data, and the agents' markers beside the data directories."""
 

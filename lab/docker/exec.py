@@ -24,7 +24,8 @@ from quorate.lib.errors import Unavailable
 from quorate.lib.system.host import Result
 
 _HEADER_SIZE = 8
-_STDOUT, _STDERR = 1, 2
+_STDOUT = 1
+_STDERR = 2
 _KILL_GRACE_PERIOD = 2.0
 """Extra seconds for timeout(1) in the container to kill the command before the connection is dropped."""
 

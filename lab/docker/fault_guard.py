@@ -32,7 +32,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 # From linux/fs.h and linux/sched.h.
-FIFREEZE, FITHAW = 0xC0045877, 0xC0045878
+FIFREEZE = 0xC0045877
+FITHAW = 0xC0045878
 _PF_EXITING = 0x4
 HELD = "held"
 _POLL_INTERVAL = 0.1
@@ -40,7 +41,8 @@ _ENDING_SIGNALS = {signal.SIGTERM, signal.SIGINT, signal.SIGHUP}
 _COROSYNC = "corosync"
 """It is spared because it has real-time priority and locked memory, and so outlives most illnesses of a machine."""
 # In microseconds. The kernel has no smaller quota, and a longer period would stop a process for longer at a time.
-_MIN_QUOTA, _MIN_PERIOD = 1000, 20000
+_MIN_QUOTA = 1000
+_MIN_PERIOD = 20000
 
 Renewal = Callable[[], object] | None
 """What must be called regularly to keep a fault in effect, if anything."""
@@ -150,7 +152,7 @@ def _limit_cpu(undo: ExitStack, cgroup: str, share: str, *commands: str) -> Rene
 def _limit_in_version_1(undo: ExitStack, container: Path, pids: Collection[int], *, quota: int, period: int) -> None:
     group = container / "quorate-slow"
     group.mkdir()
-    _undo_with(undo, _dissolve, group, container)
+    _undo_with(undo, _remove_cgroup, group, container)
     _undo_with(undo, (group / "cpu.cfs_quota_us").write_text, "-1")
     _move(pids, group)
     (group / "cpu.cfs_period_us").write_text(str(period))
@@ -171,9 +173,10 @@ def _move_out_of_slice(undo: ExitStack, container: Path, pids: Collection[int]) 
     """Move the processes of one unit beside ``system.slice``. systemd keeps following its main process."""
     if not pids:
         return
-    unit, group = _cgroup_of(min(pids), container), container / "quorate-unlimited"
+    unit = _cgroup_of(min(pids), container)
+    group = container / "quorate-unlimited"
     group.mkdir()
-    _undo_with(undo, _dissolve, group, unit)
+    _undo_with(undo, _remove_cgroup, group, unit)
     _move(pids, group)
 
 
@@ -189,7 +192,7 @@ def _move(pids: Collection[int], group: Path) -> None:
             (group / "cgroup.procs").write_text(str(pid))
 
 
-def _dissolve(group: Path, destination: Path) -> None:
+def _remove_cgroup(group: Path, destination: Path) -> None:
     """Move the processes of *group* to *destination*, and remove it."""
     deadline = time.monotonic() + 10
     # A process that is exiting cannot be moved, and others may fork meanwhile.
@@ -287,7 +290,9 @@ _FAULTS: dict[str, Callable[..., Renewal]] = {
 
 def main(argv: list[str]) -> None:
     """Cause the fault, wait, and end it. What cannot be caused is not undone: it may belong to another guard."""
-    init, deadline, kind = int(argv[0]), time.monotonic() + float(argv[1]), argv[2]
+    init = int(argv[0])
+    deadline = time.monotonic() + float(argv[1])
+    kind = argv[2]
     signal.pthread_sigmask(signal.SIG_BLOCK, _ENDING_SIGNALS)
     with ExitStack() as undo:
         renew = _FAULTS[kind](undo, *argv[3:])

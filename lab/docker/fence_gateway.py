@@ -31,8 +31,11 @@ SWITCHING_DELAY = 2.0
 """Seconds before the power goes off, and again before that is confirmed, like the ``power_wait`` of fence_ipmilan."""
 OUTLETS = Path("/run/outlets")
 """Has a file for each node with its outlet's state, and the Unix time at which that becomes NORMAL again."""
-NORMAL, HELD, UNPLUGGED = "normal", "held", "unplugged"
-"""A node that is held can be fenced, but does not boot. If it is unplugged, its BMC does not answer either."""
+NORMAL = "normal"
+HELD = "held"
+"""The node can be fenced, but does not boot."""
+UNPLUGGED = "unplugged"
+"""The node does not boot, and its BMC does not answer."""
 CABLE = "cable"
 """The role of the container that takes a node's links down."""
 _LINKS_DOWN = 'for link in $(ip -brief link show type veth | cut -d @ -f 1); do ip link set dev "$link" down; done'
@@ -118,7 +121,8 @@ class Switch:
 
     def _off(self, node: str, container: str) -> None:
         def is_off() -> bool:
-            return self._nodes()[node][1] == "off"
+            _, power = self._nodes()[node]
+            return power == "off"
 
         if is_off():
             return
@@ -126,7 +130,8 @@ class Switch:
         cutter = self._post("/containers/create", 201, request=description)["Id"]
         try:
             self._post(f"/containers/{cutter}/start", 204)
-            if self._post(f"/containers/{cutter}/wait", 200)["StatusCode"]:
+            exit_code = self._post(f"/containers/{cutter}/wait", 200)["StatusCode"]
+            if exit_code:
                 raise Refused(f"cannot take down the link of {node!r}")
             self._post(f"/containers/{container}/kill", 204)
         except Refused:
@@ -217,7 +222,8 @@ class RequestHandler(socketserver.StreamRequestHandler):
 
 def main(argv: list[str]) -> None:
     """Serve until killed."""
-    name, secret_file = argv[0], Path(argv[1])
+    name = argv[0]
+    secret_file = Path(argv[1])
     port = int(argv[2]) if len(argv) > 2 else PORT
     with Server(("", port), secret_file.read_bytes().strip(), Switch(name)) as server:
         server.serve_forever()

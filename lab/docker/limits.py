@@ -38,7 +38,8 @@ def frozen(disk: Disk, init: int, seconds: float) -> Iterator[None]:
     try:
         yield
     finally:
-        if not _end_guard(guard):
+        undone = _end_guard(guard)
+        if not undone:
             disk.thaw()
 
 
@@ -86,7 +87,8 @@ def guarded(init: int, seconds: float, *arguments: str) -> Iterator[None]:
     try:
         yield
     finally:
-        if not _end_guard(guard):
+        undone = _end_guard(guard)
+        if not undone:
             raise Failed(f"the fault `{' '.join(arguments)}` may still be in effect: run `quorate lab down`")
 
 
@@ -149,12 +151,12 @@ def exhaust_memory(cgroup: Path, pids: Collection[int]) -> None:
                     raise Failed(f"the kernel killed no process within {_OOM_TIMEOUT:.0f} s")
                 time.sleep(_POLL_INTERVAL)
         finally:
-            _dissolve(starved)
+            _remove_cgroup(starved)
     except OSError as error:
         raise Failed(f"cannot limit the memory in {cgroup}: {error}") from error
 
 
-def _dissolve(cgroup: Path) -> None:
+def _remove_cgroup(cgroup: Path) -> None:
     """Lift the limit of *cgroup*, return its processes to the parent, and remove it."""
     (cgroup / "memory.limit_in_bytes").write_text("-1")
     deadline = time.monotonic() + _OOM_TIMEOUT

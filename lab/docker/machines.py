@@ -78,7 +78,8 @@ class DockerMachines:
         """Take the link down first, because the kernel would close the connections of the killed processes."""
         if self.state(node).status == OFF:
             return
-        container, api = self.container(node), self._client.api
+        container = self.container(node)
+        api = self._client.api
         image = self.container(GATEWAY).attrs["Image"]
         with engine.errors(f"node {node} cannot be powered off"):
             description = fence_gateway.cable_cutter(self._layout.name, str(container.id), image)
@@ -109,9 +110,11 @@ class DockerMachines:
         return other_work.cpu_ticks([str(container.id) for container in self.containers().values()])
 
     def problems(self) -> tuple[str, ...]:
-        by_node, problems = self.containers(), []
+        by_node = self.containers()
+        problems = []
         for name in (*(node.name for node in self._layout.nodes), GATEWAY):
-            container, expected = by_node.get(name), self._layout.hosts[name]
+            container = by_node.get(name)
+            expected = self._layout.hosts[name]
             if container is None:
                 problems.append(f"{name} does not exist")
             elif container.status == "running":

@@ -10,6 +10,10 @@ from pathlib import Path
 _ENGINE = ("dockerd", "containerd", "runc")
 _KTHREADD = 2
 
+# Positions in /proc/PID/stat, counted from the field after the command. See proc_pid_stat(5).
+_PARENT = 1
+_CPU_TIMES = slice(11, 15)
+
 
 def cpu_ticks(container_ids: Collection[str]) -> int:
     """Return the clock ticks used so far outside these containers, Docker, the kernel and this process.
@@ -21,12 +25,13 @@ def cpu_ticks(container_ids: Collection[str]) -> int:
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
             head, _, tail = (process / "stat").read_text(errors="replace").rpartition(")")
-            fields, cgroups = tail.split(), (process / "cgroup").read_text(errors="replace")
+            fields = tail.split()
+            cgroups = (process / "cgroup").read_text(errors="replace")
             if (
                 int(process.name) not in (1, _KTHREADD, os.getpid())
-                and int(fields[1]) != _KTHREADD
+                and int(fields[_PARENT]) != _KTHREADD
                 and not head.partition(" (")[2].startswith(_ENGINE)
                 and not any(container_id in cgroups for container_id in container_ids)
             ):
-                total += sum(map(int, fields[11:15]))
+                total += sum(map(int, fields[_CPU_TIMES]))
     return total

@@ -114,9 +114,11 @@ class LabRestorer:
             if not reason:
                 reset_brokers(self._lab, users=not audited)
                 reason = "" if audited else self._new_findings(cib_before)
-            if not reason and not wait_for_closed_decisions(self._lab):
-                self._progress.note("warning: a sentinel still has an open decision, so it will act on no other node")
             if not reason:
+                all_closed = wait_for_closed_decisions(self._lab)
+                if not all_closed:
+                    warning = "warning: a sentinel still has an open decision, so it will act on no other node"
+                    self._progress.note(warning)
                 forget_evictions(self._lab)
         if reason:
             self._rebuild(reason)

@@ -38,21 +38,31 @@ _FAILOVER_OPTIONS = ("kombu_", "heartbeat_", "rabbit_interval_", "rabbit_retry_"
 def running(
     lab: ClusterUnderTest, client: docker.DockerClient, layout: Layout, *, stock: bool
 ) -> Iterator[Sequence[RpcHost]]:
-    """Yield the hosts, and remove them afterwards. A lab with another agent for RabbitMQ always has *stock* clients."""
+    """Yield the hosts, and remove them afterwards.
+
+    Args:
+        stock: Use oslo.messaging's default settings. A lab with another agent for RabbitMQ always does.
+    """
     containers = {name: layout.container(f"stock-{name}" if stock else name) for name in NAMES}
     stock = stock or not any(declared.name == "rabbitmq" for declared in lab.topology.services)
     files = _files(lab, stock=stock)
     command = ["sleep", _LIFETIME] if stock else ["timeout", _LIFETIME, "haproxy", "-f", amqp_proxy.CONFIGURATION]
     try:
         yield list(
-            call_each(lambda name: _start(client, layout, name, containers[name], command, files), NAMES).values()
+            call_each(
+                lambda name: _start(
+                    client, layout, name=name, container_name=containers[name], command=command, files=files
+                ),
+                NAMES,
+            ).values()
         )
     finally:
         call_each(partial(_remove, client), list(containers.values()))
 
 
 def _files(lab: ClusterUnderTest, *, stock: bool) -> list[File]:
-    topology, secrets = with_lab_settings(lab.topology), Secrets(lab.secrets.files)
+    topology = with_lab_settings(lab.topology)
+    secrets = Secrets(lab.secrets.files)
     sections = hypervisor_messaging(Site(topology), secrets)
     files = []
     if stock:
@@ -76,6 +86,7 @@ def _files(lab: ClusterUnderTest, *, stock: bool) -> list[File]:
 def _start(
     client: docker.DockerClient,
     layout: Layout,
+    *,
     name: str,
     container_name: str,
     command: list[str],
@@ -97,7 +108,9 @@ def _start(
         container.reload()
     address = container.attrs["NetworkSettings"]["Networks"][layout.network]["IPAddress"]
     run = partial(docker_exec.run, client, container_name)
-    return RpcHost(name, address, _OSLO_CONFIG, run, lambda port: Endpoint(name, address, port=port))
+    return RpcHost(
+        name=name, address=address, config=_OSLO_CONFIG, run=run, reach=lambda port: Endpoint(name, address, port=port)
+    )
 
 
 def _remove(client: docker.DockerClient, container_name: str) -> None:

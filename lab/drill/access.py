@@ -53,13 +53,12 @@ class NamedRemote:
         """Return *endpoint* if this host can connect to it, and otherwise a forwarding *through* each of the nodes."""
         if endpoint.address not in _LOOPBACK and _accepts(endpoint.address, endpoint.port):
             return [endpoint]
-        return [
-            endpoint._replace(
-                node=node if endpoint.node == node else f"{endpoint.node} via {node}",
-                forwarded=self._forward(node, endpoint.address, endpoint.port),
-            )
-            for node in through
-        ]
+        forwardings = []
+        for node in through:
+            local_port = self._forward(node, endpoint.address, endpoint.port)
+            label = node if endpoint.node == node else f"{endpoint.node} via {node}"
+            forwardings.append(endpoint._replace(node=label, forwarded=local_port))
+        return forwardings
 
     def _forward(self, node: str, host: str, port: int) -> int:
         """Return the local port of a forwarding that lasts as long as this program, also if *node* reboots."""
@@ -129,7 +128,11 @@ def read_cloud(path: Path, name: str | None) -> Cloud:
         urls = {key.removesuffix(suffix): str(url) for key, url in entry.items() if key.endswith(suffix)}
         urls["identity"] = auth["auth_url"].rstrip("/").removesuffix("/v3") + "/v3"
         return Cloud(
-            login, urls, entry.get("cacert", ""), entry.get("region_name", ""), entry.get("interface", "public")
+            login=login,
+            urls=urls,
+            ca_file=entry.get("cacert", ""),
+            region=entry.get("region_name", ""),
+            interface=entry.get("interface", "public"),
         )
     except OSError as error:
         raise Problem(f"{path}: cannot be read: {error.strerror}") from None

@@ -40,7 +40,7 @@ def _sees_connection(cluster: ClusterUnderTest, endpoint: Endpoint) -> bool:
         return False
     nodes = cluster.running()
     with socket.create_connection(endpoint.target(0), _TIMEOUT) as connection:
-        server, client = (f"[{end[0]}]:{end[1]}" for end in (connection.getpeername(), connection.getsockname()))
+        server, client = (f"[{host}]:{port}" for host, port, *_ in (connection.getpeername(), connection.getsockname()))
         argv = ["ss", "-Htna", "src", server, "dst", client]
         return any(call_each(lambda node: cluster.exec(node, argv).out.strip(), nodes).values())
 

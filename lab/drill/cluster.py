@@ -8,20 +8,20 @@ import ssl
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache, cached_property, partial
 from urllib.parse import urlsplit
 
 from quorate.admin.node.rabbitmq.ctl import Ctl, Row
 from quorate.admin.workstation import bundle, cluster_health, node_files
-from quorate.admin.workstation.deploy.accounts import sql
+from quorate.admin.workstation.deploy.services.accounts import sql
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK
 from quorate.agents.rabbitmq.server import cluster_status
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import read_cib
 from quorate.lab import paths
 from quorate.lab.cluster import database
-from quorate.lab.cluster.clients import Endpoint, Login, RpcHost
+from quorate.lab.cluster.clients import ApiRole, Endpoint, Login, RpcHost
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.drill import arrival, discovery, hosts, review, settings
@@ -47,6 +47,24 @@ DATABASES = ("galera", "ndb-sql")
 # It does not matter which proxy has chosen the server. Health checks select no database, or use the Unix socket.
 _SESSIONS = """SELECT COUNT(IF(time < 30, 1, NULL)), COUNT(*) FROM information_schema.processlist
 WHERE db IS NOT NULL AND host LIKE '%:%';"""
+
+
+@dataclass(frozen=True)
+class CatalogEndpoint:
+    """An entry of Keystone's service catalog."""
+
+    service_type: str
+    interface: str
+    url: str
+
+
+@dataclass(frozen=True)
+class _ClockReading:
+    """In seconds: the *round_trip* time, how far the node's clock is *ahead*, and its time zone's *utc_offset*."""
+
+    round_trip: float
+    ahead: float
+    utc_offset: float
 
 
 class RealCluster(ClusterUnderTest):
@@ -162,7 +180,10 @@ class RealCluster(ClusterUnderTest):
 
     @cached_property
     def _hosts(self) -> hosts.Hosts:
-        files, own_settings, cells, proxies = self._files, self._settings, self._cells, self.proxies
+        files = self._files
+        own_settings = self._settings
+        cells = self._cells
+        proxies = self.proxies
 
         def resolve(node: str) -> dict[str, list[str]]:
             names = [host for proxy in proxies[node] for host, _ in proxy.servers]
@@ -253,18 +274,21 @@ class RealCluster(ClusterUnderTest):
         return ""
 
     @cached_property
-    def _catalog(self) -> list[tuple[str, str, str]]:
-        """The type, interface and URL of the endpoints in the cloud's region. Those of ``clouds.yaml`` come first."""
+    def _catalog(self) -> list[CatalogEndpoint]:
+        """The endpoints in the cloud's region. Those of ``clouds.yaml`` come first."""
         if self.cloud is None:
             return []
         try:
-            headers, region = {"X-Auth-Token": identity.demo_token(self)}, self.cloud.region
+            headers = {"X-Auth-Token": identity.demo_token(self)}
+            region = self.cloud.region
         except Failed as failure:
             raise Failed(f"{failure}. Check auth_url and the login in clouds.yaml") from None
         try:
-            reply = Http(identity.PORT).request(self.endpoints("keystone")[0], "GET", "/v3/auth/catalog", 30, headers)
-            return [(kind, self.cloud.interface, url) for kind, url in self.cloud.urls.items()] + [
-                (service["type"], endpoint["interface"], endpoint["url"])
+            reply = Http(identity.PORT).request(
+                self.endpoints("keystone")[0], "GET", "/v3/auth/catalog", timeout=30, headers=headers
+            )
+            return [CatalogEndpoint(kind, self.cloud.interface, url) for kind, url in self.cloud.urls.items()] + [
+                CatalogEndpoint(service["type"], endpoint["interface"], endpoint["url"])
                 for service in decode_json(reply.expect(200).body.decode(), _CATALOG)["catalog"]
                 for endpoint in service["endpoints"]
                 if region in ("", endpoint.get("region"))
@@ -278,14 +302,15 @@ class RealCluster(ClusterUnderTest):
             return self._dashboard if self.cloud and name == "dashboard" else ""
         if name == "keystone":
             return self.cloud.urls["identity"]
-        return next((url for *key, url in self._catalog if key == ["compute", self.cloud.interface]), "")
+        compute = (entry for entry in self._catalog if entry.service_type == "compute")
+        return next((entry.url for entry in compute if entry.interface == self.cloud.interface), "")
 
     @cached_property
     def foreign_cloud(self) -> str:
         """Why the API clients must not be used, or an empty string if their URLs lead here. Raises Failed."""
         # Keystone comes first, because reading Nova's URL sends it the password.
         for name in ("keystone", "nova-api", "dashboard"):
-            if self.url(name) and not self._leads_here(self.endpoints(name)[0]):
+            if self.url(name) and not self._reaches_this_cluster(self.endpoints(name)[0]):
                 return (
                     f"{'--dashboard' if name == 'dashboard' else 'clouds.yaml'} does not lead to {self}: no node saw "
                     f"a connection to {self.url(name)}, or logged a request to it. Name this cluster's cloud. If a "
@@ -293,7 +318,7 @@ class RealCluster(ClusterUnderTest):
                 )
         return ""
 
-    def _leads_here(self, endpoint: Endpoint) -> bool:
+    def _reaches_this_cluster(self, endpoint: Endpoint) -> bool:
         if endpoint.forwarded:
             # A node makes this connection, so the address means what it means in the cluster.
             addresses = self._resolved_by_node(endpoint.address)
@@ -317,7 +342,7 @@ class RealCluster(ClusterUnderTest):
         if self.foreign_cloud:
             weaknesses = [Weakness("foreign-cloud", "clouds.yaml", self.foreign_cloud)]
         else:
-            urls = [*((kind, url) for kind, _, url in self._catalog), ("dashboard", self.url("dashboard"))]
+            urls = [*((entry.service_type, entry.url) for entry in self._catalog), ("dashboard", self.url("dashboard"))]
             weaknesses = list(review.endpoints(urls, cache(self._owner)))
         for resource, cause in self.stranded_resources.items():
             message = f"{cause}. Next step: {stranded.ADVICE.format(resource=resource)}."
@@ -396,7 +421,8 @@ class RealCluster(ClusterUnderTest):
                 now = set(re.findall(r"^(?:\S+\s+){3}(\S+)", self.exec(node, ["ss", "-Hltn"], timeout=10).out, re.M))
             except Failed as failure:
                 return [str(failure)]
-            missing = (listener.rpartition(":") for listener in sorted(self._listeners.setdefault(node, now) - now))
+            expected = self._listeners.setdefault(node, now)
+            missing = (listener.rpartition(":") for listener in sorted(expected - now))
             return [
                 f"{ports[port]} on {node} does not listen on {address}:{port}"
                 for address, _, port in missing
@@ -439,20 +465,28 @@ class RealCluster(ClusterUnderTest):
             ]
             for host, port in dict.fromkeys(behind or client.brokers):
                 node = self._owner(host)
-                yield Endpoint(node or host, host, ca_file, port, client.vhost), [node] if node else self.nodes
+                yield (
+                    Endpoint(node or host, host, ca_file=ca_file, port=port, root=client.vhost),
+                    [node] if node else self.nodes,
+                )
         else:
             assert self.cloud, "without a cloud, no HTTP workload is selected"
             url = urlsplit(self.url(name))
             ca_file = (self.cloud.ca_file or self._ca("", "system")) if url.scheme == "https" else ""
-            host, port = url.hostname or "", url.port or client_port(80, ca_file)
-            yield Endpoint(self._owner(host) or host, host, ca_file, port, url.path.rstrip("/")), self.nodes
+            host = url.hostname or ""
+            port = url.port or client_port(80, ca_file)
+            yield (
+                Endpoint(self._owner(host) or host, host, ca_file=ca_file, port=port, root=url.path.rstrip("/")),
+                self.nodes,
+            )
 
     def client_path(self, name: str) -> Sequence[Endpoint]:
         """SQL clients connect as the services on each node do, usually through HAProxy."""
         path: dict[str, list[Endpoint]] = {}
         for client in self.clients if name in DATABASES else ():
             if client.database and client.node not in path:
-                (host, port), node = client.database, client.node
+                host, port = client.database
+                node = client.node
                 path[node] = self._named.reach(Endpoint(node, host, self._ca(node, client.database_ca), port), [node])
         return [endpoint for endpoints in path.values() for endpoint in endpoints]
 
@@ -465,7 +499,7 @@ class RealCluster(ClusterUnderTest):
         copy.write_text(self.exec(node, ["sed", "-n", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", "--", path]).out)
         return str(copy)
 
-    def api_login(self, role: str = "user") -> Login:
+    def api_login(self, role: ApiRole = ApiRole.USER) -> Login:
         """A user may validate and revoke its own tokens, so one login is enough."""
         assert self.cloud, "without a cloud, no HTTP workload is selected"
         return self.cloud.login
@@ -488,7 +522,7 @@ class RealCluster(ClusterUnderTest):
                 return remote.reach(Endpoint(name, LOOPBACK, port=port), [name])[0]
 
             run = partial(remote.run, name, user=project)
-            return RpcHost(name, LOOPBACK, f"/etc/{project}/{project}.conf", run, reach)
+            return RpcHost(name=name, address=LOOPBACK, config=f"/etc/{project}/{project}.conf", run=run, reach=reach)
 
         return nullcontext([host(name, project) for name, project in sorted(self.rpc_projects.items())])
 
@@ -512,11 +546,13 @@ class RealCluster(ClusterUnderTest):
         """Measure once, keeping the fastest of three exchanges. A node that does not answer counts as exact."""
         if node not in self._clocks:
             with suppress(Failed, ValueError):
-                self._clocks[node] = min(self._read_clock(node) for _ in range(3))[1:]
+                fastest = min((self._read_clock(node) for _ in range(3)), key=lambda reading: reading.round_trip)
+                self._clocks[node] = (fastest.ahead, fastest.utc_offset)
         return self._clocks.get(node, (0.0, 0.0))
 
-    def _read_clock(self, node: str) -> tuple[float, float, float]:
+    def _read_clock(self, node: str) -> _ClockReading:
         sent = time.time()
         now, zone = self.exec(node, ["date", "+%s.%N %z"], timeout=10).out.split()
         delay = time.time() - sent
-        return delay, float(now) - sent - delay / 2, int(f"{zone[0]}1") * (int(zone[1:3]) * 3600 + int(zone[3:]) * 60)
+        utc_offset = int(f"{zone[0]}1") * (int(zone[1:3]) * 3600 + int(zone[3:]) * 60)
+        return _ClockReading(round_trip=delay, ahead=float(now) - sent - delay / 2, utc_offset=utc_offset)

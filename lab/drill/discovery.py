@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from quorate.agents.equivalents import service_of_type
+from quorate.cib.generate.model import OrderKind
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import permitted_nodes
@@ -57,7 +58,8 @@ def without_redundancy(cib: CibView) -> dict[str, str]:
     """Map each known service that would not survive the loss of one of its nodes to the reason."""
     by_service = {}
     for primitive in cib.services:
-        name, clone = _service_of(primitive), cib.clone_of(primitive.id)
+        name = _service_of(primitive)
+        clone = cib.clone_of(primitive.id)
         if not name or not _is_enabled(cib, primitive.id):
             continue
         hosts = len(permitted_nodes(cib, clone.id if clone else primitive.id))
@@ -146,11 +148,30 @@ def topology_of(cib: CibView, cmap: str) -> Topology:
     )
     everywhere = clones_on_all_nodes(cib)
     services = tuple(
-        Service(name, name, clone, (), (), (), (), (), "", notify=False)
+        Service(
+            name,
+            id=name,
+            clone_id=clone,
+            parameters=(),
+            operations=(),
+            sentinel_operations=(),
+            meta=(),
+            after=(),
+            ordering=OrderKind.OPTIONAL,
+            notify=False,
+        )
         for name, clone in service_clones(cib).items()
         if clone in everywhere
     )
-    return Topology(value(cib.properties, "cluster-name") or "cluster", (), (), (), nodes, (), services)
+    return Topology(
+        name=value(cib.properties, "cluster-name") or "cluster",
+        options=(),
+        resource_defaults=(),
+        operation_defaults=(),
+        nodes=nodes,
+        fencing=(),
+        services=services,
+    )
 
 
 @dataclass(frozen=True)
@@ -176,20 +197,21 @@ def clients_on(node: str, files: Mapping[str, str], services: Collection[str]) -
     for project in sorted(managed or _PROJECTS):
         pattern = rf"/etc/{project}/{project}(-api)?\.conf(\.d/[^/]*\.conf)?"
         options = settings.options("\n".join(files[path] for path in sorted(files) if re.fullmatch(pattern, path)))
-        connection, url = options.get("[database] connection", ""), options.get("[DEFAULT] transport_url", "")
+        connection = options.get("[database] connection", "")
+        url = options.get("[DEFAULT] transport_url", "")
         url = url if url.startswith("rabbit://") and project not in _WITHOUT_BROKER else ""
         databases = servers_in(connection, 3306) if connection.startswith("mysql") else ()
         if databases or url:
             tls = boolean(options.get("[oslo_messaging_rabbit] ssl"))
             yield Client(
-                project,
-                node,
-                next(iter(databases), None),
-                parse_qs(connection.rpartition("?")[2]).get("ssl_ca", [""])[0],
-                servers_in(url, 5671 if tls else 5672),
-                (options.get("[oslo_messaging_rabbit] ssl_ca_file") or "system") if tls else "",
-                unquote(re.split("://|@", url)[-1].partition("?")[0].partition("/")[2]) or "/",
-                bool(boolean(options.get("[oslo_messaging_rabbit] rabbit_quorum_queue"))),
+                project=project,
+                node=node,
+                database=next(iter(databases), None),
+                database_ca=parse_qs(connection.rpartition("?")[2]).get("ssl_ca", [""])[0],
+                brokers=servers_in(url, 5671 if tls else 5672),
+                broker_ca=(options.get("[oslo_messaging_rabbit] ssl_ca_file") or "system") if tls else "",
+                vhost=unquote(re.split("://|@", url)[-1].partition("?")[0].partition("/")[2]) or "/",
+                quorum_queues=bool(boolean(options.get("[oslo_messaging_rabbit] rabbit_quorum_queue"))),
             )
 
 

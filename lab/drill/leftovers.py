@@ -7,8 +7,8 @@ from contextlib import AbstractContextManager
 from functools import partial
 
 from quorate.admin.node.rabbitmq.ctl import text
-from quorate.admin.workstation.deploy.accounts import change_accounts, sql
-from quorate.admin.workstation.deploy.lock import Lock
+from quorate.admin.workstation.deploy.nodes.lock import Lock
+from quorate.admin.workstation.deploy.services.accounts import change_accounts, sql
 from quorate.admin.workstation.progress import Progress
 from quorate.lab.audits.runner import audit
 from quorate.lab.checkers.base import VALID
@@ -35,7 +35,7 @@ def require_healthy(cluster: RealCluster, timeout: float) -> None:
     cluster.wait_for(cluster.replica_problems, timeout)
 
 
-class Caretaker:
+class DrillRestorer:
     """The suite's Restorer for a real cluster: it waits for health, and ends the run if that does not come."""
 
     def __init__(self, cluster: RealCluster, progress: Progress) -> None:
@@ -64,7 +64,8 @@ class Caretaker:
             if not self._has_broker_user():
                 user, password = cluster.amqp_login()
                 cluster.exec(cluster.node_with("rabbitmq"), ["rabbitmqctl", "add_user", user], stdin=f"{password}\n")
-                own, vhost = f"^{cluster.prefix}", cluster.broker_client.vhost
+                own = f"^{cluster.prefix}"
+                vhost = cluster.broker_client.vhost
                 cluster.ctl().text("set_permissions", "--vhost", vhost, user, own, rf"{own}|^amq\.default$", own)
         return ""
 
@@ -111,7 +112,8 @@ class Caretaker:
                 self._cluster.ctl().text("delete_user", self._cluster.amqp_login()[0])
 
     def _delete_queues(self) -> None:
-        ctl, vhost = self._cluster.ctl(), self._cluster.broker_client.vhost
+        ctl = self._cluster.ctl()
+        vhost = self._cluster.broker_client.vhost
         for name in (text(row, "name") for row in ctl.rows("list_queues", "--vhost", vhost, "name")):
             if name.startswith(self._cluster.prefix):
                 ctl.text("delete_queue", "--vhost", vhost, name)

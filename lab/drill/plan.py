@@ -18,13 +18,13 @@ from quorate.lab.chaos.scenario import MIRRORED, SERVER_WORKLOADS, Scenario, wit
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
 from quorate.lab.drill import discovery
 from quorate.lab.drill.cluster import RealCluster
-from quorate.lab.faults import helpers, partitions
+from quorate.lab.faults import partitions
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart, Standby
 from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.process import Processes, Signal
+from quorate.lab.faults.process import Processes, Signal, SignalName
 from quorate.lab.faults.sick import BrokerAlarm, LockedTable
 from quorate.lab.services import BASE_SERVICES, service
 from quorate.lab.workloads.base import LoadProfile
@@ -32,7 +32,8 @@ from quorate.lab.workloads.rpc import RPC, STOCK_RPC
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lab.workloads.sql_set import SqlSet
 
-POWER, OUTAGE = "--allow-power", "--allow-outage"
+POWER = "--allow-power"
+OUTAGE = "--allow-outage"
 _EFFECTS = {POWER: "a node is powered off or may be fenced", OUTAGE: "it affects more than one node at a time"}
 RECOVERY_TIMEOUT = 900.0
 """Seconds for a recovery that may include the boot of a physical server, or the copy of a large database."""
@@ -46,7 +47,7 @@ _WITHOUT_POWER_ON = ("sbd", "watchdog", "scsi", "mpath", "kdump", "ssh", "suicid
 def permissions(fault: Fault) -> frozenset[str] | None:
     """Return the options that *fault* needs, or None if it never runs on a real cluster."""
     if isinstance(fault, Signal | Ban | Standby):
-        return frozenset(() if helpers.is_one_node(fault.which) else (OUTAGE,))
+        return frozenset(() if fault.which.is_one_node else (OUTAGE,))
     if isinstance(fault, PowerFault | KillDaemon):
         return frozenset((POWER,))
     if isinstance(fault, BrokerAlarm | LockedTable):
@@ -82,7 +83,7 @@ def select(
             reason = f"none of its workloads can run here{'' if cluster.cloud else ' without --clouds'}"
         if not reason and isinstance(scenario.fault, Signal):
             reason = _lasting_effect(scenario.fault, cluster, allowed, runs)
-        if reason := reason or _obstacle(scenario.fault, cluster):
+        if reason := reason or _unmet_requirement(scenario.fault, cluster):
             skipped[scenario.name] = reason
         else:
             runs.append(adapted)
@@ -134,7 +135,7 @@ def _hold(scenario: Scenario, cluster: RealCluster) -> float:
     fault = scenario.fault
     if (
         not isinstance(fault, Signal)
-        or fault.signal != "STOP"
+        or fault.signal != SignalName.STOP
         or any(primitive.type == SENTINEL for primitive in cluster.view.services)
     ):
         return scenario.hold
@@ -174,7 +175,7 @@ def _refusal(fault: Fault, needed: frozenset[str] | None) -> str:
         return NEEDS_MACHINES
     if isinstance(fault, Refresh):
         return "it would clear the failure history"
-    if isinstance(fault, PowerFault) and not helpers.is_one_node(fault.which):
+    if isinstance(fault, PowerFault) and not fault.which.is_one_node:
         return "the cluster's own fencing can switch only one node off and on again"
     return "it changes files or settings in a way that is safe only in the lab" if needed is None else ""
 
@@ -195,7 +196,7 @@ def _has_workload(cluster: RealCluster, name: str) -> bool:
     return target in cluster.services or (name.startswith("sql-") and cluster.on_ndb)
 
 
-def _obstacle(fault: Fault, cluster: RealCluster) -> str:
+def _unmet_requirement(fault: Fault, cluster: RealCluster) -> str:
     """Return what in *cluster* would keep *fault* from being injected, or from being undone exactly."""
     view = cluster.view
 
@@ -222,10 +223,10 @@ def _obstacle(fault: Fault, cluster: RealCluster) -> str:
         return ""
     if not succeeds("systemctl", "is-enabled", "pacemaker"):
         return "pacemaker.service is not enabled on every node, so a fenced node would not return"
-    return _fencing_obstacle(fault, cluster)
+    return _unmet_fencing_requirement(fault, cluster)
 
 
-def _fencing_obstacle(fault: Fault, cluster: RealCluster) -> str:
+def _unmet_fencing_requirement(fault: Fault, cluster: RealCluster) -> str:
     view = cluster.view
     if any(weakness.subject == "fencing" for weakness in cluster.weaknesses):
         return "it needs fencing that works"

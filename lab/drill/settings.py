@@ -72,7 +72,8 @@ def options(text: str) -> dict[str, str]:
     section = name = ""
     for line in text.splitlines():
         if match := re.match(r"\[(.+)\]", line):
-            section, name = match[1] if match[1] == "DEFAULT" else match[1].lower(), ""
+            section = match[1] if match[1] == "DEFAULT" else match[1].lower()
+            name = ""
         elif match := re.match(r"([\w.-]+)\s*[=:](.*)", line):
             name = f"[{section}] {match[1]}"
             values[name] = match[2].strip().strip("\"'")
@@ -108,7 +109,8 @@ def _horizon(files: Mapping[str, str]) -> list[Setting]:
             raise Failed(f"{path} is not valid Python, so Horizon's settings cannot be checked") from None
         assignments = (node for node in ast.walk(module) if isinstance(node, ast.Assign))
         for assignment in sorted(assignments, key=lambda node: node.lineno):
-            name, value = ast.unparse(assignment.targets[0]), " ".join(_strings(assignment.value, settings))
+            name = ast.unparse(assignment.targets[0])
+            value = " ".join(_strings(assignment.value, settings))
             settings = {key: setting for key, setting in settings.items() if not key.startswith(f"{name}[")}
             settings[name] = Setting("dashboard", path, name, value)
     return [setting for name, setting in settings.items() if name[0].isupper()]

@@ -1,4 +1,4 @@
-"""Aim the faults at the nodes that matter. Roles move with every fault, so they are looked up before each scenario."""
+"""Select the faults' target nodes. Roles move with every fault, so they are looked up before each scenario."""
 
 from __future__ import annotations
 
@@ -6,16 +6,18 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.chaos.suite import Aim
+from quorate.lab.chaos.suite import TargetSelector
 from quorate.lab.drill.cluster import DATABASES, RealCluster
 from quorate.lab.faults import partitions
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Signal
+from quorate.lab.faults.selection import ONE_RANDOM_NODE, NodesAt
 from quorate.lab.report.formatting import listed
 from quorate.lib.errors import Failed
 
-_DATABASE, _DC = "database", "dc"
+_DATABASE = "database"
+_DC = "dc"
 
 
 def holders(cluster: RealCluster) -> dict[str, str]:
@@ -34,7 +36,7 @@ def holders(cluster: RealCluster) -> dict[str, str]:
     return roles | {_DC: status.dc}
 
 
-class Targets(Aim):
+class Targets(TargetSelector):
     """Gives a role to each of *scenarios* that would hit a random node, where that matters. Raises Failed.
 
     Attributes:
@@ -44,31 +46,34 @@ class Targets(Aim):
     def __init__(self, cluster: RealCluster, scenarios: Sequence[Scenario]) -> None:
         super().__init__()
         self._cluster = cluster
-        self._at_first = holders(cluster)
+        self._initial_holders = holders(cluster)
         self._roles: dict[str, str] = {}
-        self.scenarios = [planned for scenario in scenarios for planned in self._assign(scenario)]
+        self.scenarios: list[Scenario] = []
+        for scenario in scenarios:
+            self.scenarios.extend(self._assign(scenario))
 
     def _assign(self, scenario: Scenario) -> Iterator[Scenario]:
         fault = scenario.fault
-        if isinstance(fault, PowerFault) and fault.which == 1:
-            for role in self._at_first:
+        if isinstance(fault, PowerFault) and fault.which == ONE_RANDOM_NODE:
+            for role in self._initial_holders:
                 self._roles[f"{scenario.name}-{role}"] = role
                 yield replace(scenario, name=f"{scenario.name}-{role}")
             return
-        if isinstance(fault, Signal) and fault.which == 1 and fault.service in DATABASES:
+        if isinstance(fault, Signal) and fault.which == ONE_RANDOM_NODE and fault.service in DATABASES:
             self._roles[scenario.name] = _DATABASE
         elif isinstance(fault, Partition) and fault.shape in partitions.ONE_NODE and not fault.spares_corosync:
-            self._roles[scenario.name] = next(iter(self._at_first))
+            self._roles[scenario.name] = next(iter(self._initial_holders))
         yield scenario
 
     def describe(self, scenario: Scenario) -> str:
         """Return the line of the plan for one of :attr:`scenarios`."""
         if role := self._roles.get(scenario.name):
-            return f"{scenario.description}. Target: {self._title(role)}, now {self._at_first[role]}"
+            return f"{scenario.description}. Target: {self._title(role)}, now {self._initial_holders[role]}"
         return scenario.description
 
-    def at_target(self, scenario: Scenario) -> Scenario:
-        role, fault = self._roles.get(scenario.name), scenario.fault
+    def with_target(self, scenario: Scenario) -> Scenario:
+        role = self._roles.get(scenario.name)
+        fault = scenario.fault
         if role is None:
             return scenario
         now = holders(self._cluster)
@@ -81,7 +86,7 @@ class Targets(Aim):
         if isinstance(fault, Partition):
             fault = replace(fault, first=node)
         elif isinstance(fault, PowerFault | Signal):
-            fault = replace(fault, which=(self._cluster.nodes.index(node) + 1,))
+            fault = replace(fault, which=NodesAt(self._cluster.nodes.index(node) + 1))
         titles = listed([self._title(other) for other in held])
         return replace(scenario, fault=fault, description=f"{scenario.description}. Target: {node}, {titles}")
 

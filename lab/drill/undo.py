@@ -92,9 +92,9 @@ class FencingPower:
         self._switched_off: dict[str, UndoTimer] = {}
 
     def state(self, node: str) -> BootState:
-        return BootState(OFF, "") if node in self._switched_off else self._ask(node)
+        return BootState(OFF, "") if node in self._switched_off else self._query_state(node)
 
-    def _ask(self, node: str) -> BootState:
+    def _query_state(self, node: str) -> BootState:
         # A container has its host's boot id, so the start time of its first process counts too.
         argv = ["sh", "-c", "cat /proc/sys/kernel/random/boot_id; cut -d ' ' -f 22 /proc/1/stat"]
         try:
@@ -112,10 +112,11 @@ class FencingPower:
         try:
             self._set_action(peers[0], "--update=off")
             argv = ["stonith_admin", f"--fence={node}", f"--timeout={_FENCING_TIMEOUT // 3}"]
-            if (result := self._remote.run(peers[0], argv, timeout=_FENCING_TIMEOUT)).rc:
+            result = self._remote.run(peers[0], argv, timeout=_FENCING_TIMEOUT)
+            if result.rc:
                 self._fail(f"the fence device of {node} does not work: `{' '.join(argv[:2])}`: {result.summary()}")
         except Failed:
-            if self._ask(node).status == RUNNING:
+            if self._query_state(node).status == RUNNING:
                 self.forget(node)
             raise
 
@@ -126,7 +127,7 @@ class FencingPower:
         """
         if node not in self._switched_off:
             return
-        if self._ask(node).status == RUNNING:
+        if self._query_state(node).status == RUNNING:
             self._set_action(self._peers(node)[0], self._restore)
             self._fail(f"{node} is running, although its fence device has reported that it is off")
         errors = []

@@ -6,14 +6,14 @@ from quorate.lab.faults.base import Fault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.disk import DiskFull, HungDisk, SlowDisk
 from quorate.lab.faults.firewall import COROSYNC, Port
-from quorate.lab.faults.helpers import ALL
 from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart, Standby
 from quorate.lab.faults.partitions import BRIDGE, HALVES, INBOUND, ISOLATE, OUTBOUND, TOTAL
-from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.process import Signal
+from quorate.lab.faults.power import PowerAction, PowerFault
+from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.faults.roles import Role
+from quorate.lab.faults.selection import ALL_NODES, NodesAt, RandomNodes
 from quorate.lab.faults.unready import READ_LOCK, READ_ONLY
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
@@ -24,33 +24,33 @@ _STAGGER = 4.0
 """Seconds between nodes in a staggered fault: longer than failure detection, shorter than fencing."""
 
 FAULTS: tuple[Fault, ...] = (
-    *(Signal(signal, service.name) for service in SERVICES for signal in ("KILL", "TERM", "STOP")),
-    Signal("KILL", "rabbitmq", 2),
-    Signal("KILL", "rabbitmq", ALL),
-    Signal("KILL", "galera", 2),
-    Signal("KILL", "galera", ALL),
-    Signal("KILL", "ndb-data", 2),
-    Signal("KILL", "ndb-data", ALL),
-    PowerFault("pull-plug"),
-    PowerFault("pull-plug", (Role.HOLDER,)),
-    PowerFault("power-off"),
-    PowerFault("power-off", 2),
-    PowerFault("power-off", ALL),
-    PowerFault("power-off", ALL, _STAGGER),
+    *(Signal(signal, service.name) for service in SERVICES for signal in SignalName),
+    Signal(SignalName.KILL, "rabbitmq", RandomNodes(2)),
+    Signal(SignalName.KILL, "rabbitmq", ALL_NODES),
+    Signal(SignalName.KILL, "galera", RandomNodes(2)),
+    Signal(SignalName.KILL, "galera", ALL_NODES),
+    Signal(SignalName.KILL, "ndb-data", RandomNodes(2)),
+    Signal(SignalName.KILL, "ndb-data", ALL_NODES),
+    PowerFault(PowerAction.PULL_PLUG),
+    PowerFault(PowerAction.PULL_PLUG, NodesAt(Role.HOLDER)),
+    PowerFault(PowerAction.POWER_OFF),
+    PowerFault(PowerAction.POWER_OFF, RandomNodes(2)),
+    PowerFault(PowerAction.POWER_OFF, ALL_NODES),
+    PowerFault(PowerAction.POWER_OFF, ALL_NODES, apart=_STAGGER),
     # Only for all nodes: survivors would fence and start a node while its disks are being mounted again.
-    PowerFault("power-loss", ALL),
-    PowerFault("pause"),
-    PowerFault("pause", 2),
-    PowerFault("pause", ALL),
-    PowerFault("pause", ALL, _STAGGER),
-    PowerFault("reset"),
-    PowerFault("reset", 2),
-    PowerFault("reset", ALL),
-    PowerFault("reset", ALL, _STAGGER),
-    PowerFault("reboot"),
-    PowerFault("reboot", 2),
-    PowerFault("reboot", ALL),
-    PowerFault("reboot", ALL, _STAGGER),
+    PowerFault(PowerAction.POWER_LOSS, ALL_NODES),
+    PowerFault(PowerAction.PAUSE),
+    PowerFault(PowerAction.PAUSE, RandomNodes(2)),
+    PowerFault(PowerAction.PAUSE, ALL_NODES),
+    PowerFault(PowerAction.PAUSE, ALL_NODES, apart=_STAGGER),
+    PowerFault(PowerAction.RESET),
+    PowerFault(PowerAction.RESET, RandomNodes(2)),
+    PowerFault(PowerAction.RESET, ALL_NODES),
+    PowerFault(PowerAction.RESET, ALL_NODES, apart=_STAGGER),
+    PowerFault(PowerAction.REBOOT),
+    PowerFault(PowerAction.REBOOT, RandomNodes(2)),
+    PowerFault(PowerAction.REBOOT, ALL_NODES),
+    PowerFault(PowerAction.REBOOT, ALL_NODES, apart=_STAGGER),
     Partition(ISOLATE),
     Partition(HALVES, dc_first=True),
     Partition(INBOUND),
@@ -77,7 +77,7 @@ FAULTS: tuple[Fault, ...] = (
     KillDaemon("pacemaker-schedulerd", dc=True),
     KillDaemon("pacemaker-controld"),
     RollingRestart(),
-    Standby((Role.HOLDER,)),
+    Standby(NodesAt(Role.HOLDER)),
     Move("galera"),
     Ban("rabbitmq"),
     Refresh("galera"),

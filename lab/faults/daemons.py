@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 from quorate.lab.cluster.power import RUNNING
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
-from quorate.lab.faults.process import Processes, timestamp_facts
+from quorate.lab.faults.process import Processes, SignalName, timestamp_facts
+from quorate.lab.faults.selection import ONE_RANDOM_NODE
 from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
 
@@ -55,7 +56,7 @@ class KillDaemon:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(cluster, rng, 1)
+        (node,) = ONE_RANDOM_NODE.choose(cluster, rng)
         if self.dc:
             node = cluster.health().dc
         owner = cluster.process_owner(_COROSYNC if self.daemon == _COROSYNC else "pacemaker")
@@ -69,8 +70,9 @@ class KillDaemon:
         ):
             try:
                 # The daemon is respawned immediately. Do not kill the new process.
-                result = processes.send_signal(cluster, node, "KILL", respawn_window=0)
-                pid, facts = result.processes[0][0], timestamp_facts({node: result})
+                result = processes.send_signal(cluster, node, SignalName.KILL, respawn_window=0)
+                pid, _start = result.processes[0]
+                facts = timestamp_facts({node: result})
                 message = f"{node}: killed {self.daemon} (pid {pid})"
             except NotInjected:
                 raise
@@ -78,7 +80,9 @@ class KillDaemon:
                 if cluster.power.state(node) == before:
                     raise
                 # The node went down before it could report the timestamps.
-                pid, facts, message = 0, {}, f"{node}: the node went down when {self.daemon} was killed"
+                pid = 0
+                facts = {}
+                message = f"{node}: the node went down when {self.daemon} was killed"
             yield Injected((node,), message, {"pid": pid, **facts})
 
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from quorate.lab.cluster.power import DataDisk
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.faults.selection import ONE_RANDOM_NODE, NodeSelection
 from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 from quorate.lib.errors import Failed
@@ -54,7 +55,7 @@ class HungDisk:
     """Freeze the data disk of *service* on one node, so that every writer waits in state D."""
 
     service: str
-    which: helpers.NodeSelection = 1
+    which: NodeSelection = ONE_RANDOM_NODE
     needs_machines = True
 
     @property
@@ -63,14 +64,14 @@ class HungDisk:
 
     @property
     def description(self) -> str:
-        return f"freeze the data disk of {self.service} on {helpers.describe_nodes(self.which)}"
+        return f"freeze the data disk of {self.service} on {self.which.description}"
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
-        return _missing_disk_reason(cluster, self.service) or helpers.node_count_problem(cluster, self.which)
+        return _missing_disk_reason(cluster, self.service) or self.which.unavailable_reason(cluster)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(cluster, rng, self.which)
+        (node,) = self.which.choose(cluster, rng)
         with cluster.require_machines().hang_disk(node, service(self.service), MAX_SECONDS):
             _confirm_write_rate(cluster, node, self.service, 0)
             yield Injected((node,), f"{node}: writes to {service(self.service).data} hang")
@@ -97,7 +98,7 @@ class SlowDisk:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(cluster, rng, 1)
+        (node,) = ONE_RANDOM_NODE.choose(cluster, rng)
         with cluster.require_machines().slow_disk(node, service(self.service), SLOW_WRITES, MAX_SECONDS):
             # The kernel allows short bursts.
             writes = _confirm_write_rate(cluster, node, self.service, 2 * SLOW_WRITES)
@@ -106,27 +107,27 @@ class SlowDisk:
 
 @dataclass(frozen=True)
 class DiskFull:
-    """Fill the data disk of *service* on *count* nodes until writes fail with ENOSPC."""
+    """Fill the data disk of *service* on the selected nodes until writes fail with ENOSPC."""
 
     service: str
-    count: int = 1
+    which: NodeSelection = ONE_RANDOM_NODE
     needs_machines = True
 
     @property
     def name(self) -> str:
-        return f"disk-full-{self.service}{helpers.suffix(self.count)}"
+        return f"disk-full-{self.service}{self.which.suffix}"
 
     @property
     def description(self) -> str:
-        where = helpers.describe_nodes(self.count)
+        where = self.which.description
         return f"fill the data disk of {self.service} on {where} until writes fail"
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
-        return _missing_disk_reason(cluster, self.service) or helpers.node_count_problem(cluster, self.count)
+        return _missing_disk_reason(cluster, self.service) or self.which.unavailable_reason(cluster)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        nodes = helpers.choose(cluster, rng, self.count)
+        nodes = self.which.choose(cluster, rng)
         # The disk is filled from the host, so healing works even if the node is powered off.
         with healed_by(*(partial(self._unfill, cluster, node) for node in nodes)):
             messages = []

@@ -222,13 +222,19 @@ class PacketFilter:
         """Map each peer to whether *node* can reach it. Empty for a UDP port, where a timeout proves nothing."""
         port = self._drops.port
         peers = {name: address for name, address in self._addresses.items() if name != node}
+        if port:
+            packets = 0
+        elif self._drops.share < 1:
+            packets = 100
+        else:
+            packets = 3
         request = {
             "peers": peers,
             "port": port.number if port and port.protocol == "tcp" else _CLOSED_PORT,
             "timeout": _CONNECT_TIMEOUT,
             # Never send to Corosync's port: unauthenticated packets would flood its log.
             "udp_port": _CLOSED_PORT,
-            "packets": 0 if port else 100 if self._drops.share < 1 else 3,
+            "packets": packets,
         }
         try:
             output = self._cluster.exec(

@@ -1,72 +1,18 @@
-"""Helpers shared by the faults: node selection, power state, and waiting."""
+"""Helpers shared by the faults: required services, power state, and waiting."""
 
 from __future__ import annotations
 
-import random
 import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.faults.roles import TITLES, Role, node_in_role
 from quorate.lab.healing import HEALING_TIMEOUT, retry
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
-
-Position = int | Role
-"""One node, by its 1-based position in ``cluster.nodes`` or by its role when the fault begins."""
-NodeSelection = int | tuple[Position, ...]
-"""A number of randomly chosen nodes, or a tuple of certain ones."""
-ALL = 0
-"""Selects every node."""
-WRITER = Role.WRITER
-_SUFFIX = {1: "", 2: "-on-two", ALL: "-on-all"}
-_DESCRIPTIONS = {1: "one node", 2: "two nodes", ALL: "all nodes"}
-
-
-def is_one_node(which: NodeSelection) -> bool:
-    """Return whether the selection has exactly one node."""
-    return which == 1 if isinstance(which, int) else len(which) == 1
-
-
-def suffix(which: NodeSelection) -> str:
-    """Return the suffix of a fault's name for this selection, such as ``-on-two``, ``-on-1-3`` or ``-on-writer``."""
-    return _SUFFIX[which] if isinstance(which, int) else f"-on-{'-'.join(map(str, which))}"
-
-
-def describe_nodes(which: NodeSelection) -> str:
-    """Describe the selection, for example "two nodes"."""
-    if isinstance(which, int):
-        return _DESCRIPTIONS[which]
-    if isinstance(which[0], Role):
-        return TITLES[which[0]]
-    *others, last = map(str, which)
-    return f"nodes {', '.join(others)} and {last}" if others else f"node {last}"
-
-
-def node_count_problem(cluster: ClusterUnderTest, which: NodeSelection) -> str:
-    """Return a message if *cluster* has too few nodes for the selection, or an empty string."""
-    numbers = [which] if isinstance(which, int) else [position for position in which if isinstance(position, int)]
-    required = max(numbers, default=1)
-    if required > len(cluster.nodes):
-        return f"requires {required} nodes, but the {cluster.kind} has {len(cluster.nodes)}"
-    return ""
-
-
-def node_at(cluster: ClusterUnderTest, position: Position) -> str:
-    """Return the node at *position*. Raises Failed if no node has that role."""
-    return node_in_role(cluster, position) if isinstance(position, Role) else cluster.nodes[position - 1]
-
-
-def choose(cluster: ClusterUnderTest, rng: random.Random, which: NodeSelection) -> tuple[str, ...]:
-    """Return the names of the selected nodes, in the topology's order."""
-    if not isinstance(which, int):
-        return tuple(node_at(cluster, position) for position in sorted(which))
-    chosen = rng.sample(cluster.nodes, which or len(cluster.nodes))
-    return tuple(node for node in cluster.nodes if node in chosen)
 
 
 def missing_service_reason(cluster: ClusterUnderTest, name: str) -> str:

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 from quorate.agents.rabbitmq.server import erlang
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
-from quorate.lab.faults.process import Processes
+from quorate.lab.faults.process import Processes, SignalName
+from quorate.lab.faults.selection import ALL_NODES, NodesAt, NodeSelection, Position, node_at
 from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 from quorate.lib.scripts import read_script
@@ -27,7 +28,7 @@ _SCRIPT_TIMEOUT = 300.0
 """Seconds allowed for the script that causes or corrects an incident."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Incident:
     """Run the shell script *cause* on one node, and *correction* when the fault is healed.
 
@@ -45,12 +46,12 @@ class Incident:
     name: str
     description: str
     service: str
-    position: helpers.Position
+    position: Position
     cause: str
     correction: str = ""
-    crash: helpers.NodeSelection | None = None
+    crash: NodeSelection | None = None
     expectation: str = ""
-    corrected_on: int = 0
+    corrected_on: Position | None = None
     ends_with_boot: bool = False
     restarts_nothing: bool = False
     is_shared: bool = False
@@ -59,14 +60,16 @@ class Incident:
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         if reason := helpers.missing_service_reason(cluster, self.service):
             return reason
-        return helpers.node_count_problem(cluster, (self.position,))
+        return NodesAt(self.position).unavailable_reason(cluster)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        node = helpers.node_at(cluster, self.position)
+        node = node_at(cluster, self.position)
         processes = _main_processes(cluster) if self.restarts_nothing else set()
-        crashed = () if self.crash is None else helpers.choose(cluster, rng, self.crash)
-        kill = partial(Processes.of(service(self.service)).send_signal, cluster, signal="KILL", respawn_window=0)
+        crashed = () if self.crash is None else self.crash.choose(cluster, rng)
+        kill = partial(
+            Processes.of(service(self.service)).send_signal, cluster, signal=SignalName.KILL, respawn_window=0
+        )
         with healed_by(partial(self._correct, cluster, node)):
             result = _run(cluster, node, self.cause, check=False)
             if result.rc:
@@ -85,7 +88,7 @@ class Incident:
             injected.set_aside.extend(map(int, result.out.split()))
 
     def _correct(self, cluster: ClusterUnderTest, affected: str) -> None:
-        node = cluster.nodes[self.corrected_on - 1] if self.corrected_on else affected
+        node = affected if self.corrected_on is None else node_at(cluster, self.corrected_on)
         correct = partial(_run, cluster, node, self.correction)
         if self.ends_with_boot:
             # Another fault may have paused the node.
@@ -165,7 +168,14 @@ def damaged(name: str, kind: str, damage: str) -> Incident:
     program = command_for("damage_files.py", damage)
     script = f'{program} "$(pgrep -x {command})" {STATE_FILES[name][kind]}'
     description = f"kill {name} on one node, and {damage} its {kind.replace('-', ' ')}"
-    return Incident(f"{damage}-{name}-{kind}", description, name, 3, script, _REBUILD_IF_ADVISED.format(name=name))
+    return Incident(
+        name=f"{damage}-{name}-{kind}",
+        description=description,
+        service=name,
+        position=3,
+        cause=script,
+        correction=_REBUILD_IF_ADVISED.format(name=name),
+    )
 
 
 DAMAGED_FILES = tuple(
@@ -184,13 +194,13 @@ _MOVE_KEYS = f"mkdir /root/keys; mv {_KEYS}/* /root/keys"
 _RESTORE_KEYS = f"rm -f {_KEYS}/*; mv /root/keys/* {_KEYS}; rmdir /root/keys; quorate-recover keystone --cleanup"
 
 MISSPELLED_OPTION = Incident(
-    "misspelled-option",
-    "add an unknown option to my.cnf on the node that wins a tie, and kill galera on all nodes",
-    "galera",
-    1,
-    f"printf '[mysqld]\\ninnodb_bufer_pool_size=1G\\n' >{_OPTION_FILE}",
-    f"rm -f {_OPTION_FILE}",
-    helpers.ALL,
+    name="misspelled-option",
+    description="add an unknown option to my.cnf on the node that wins a tie, and kill galera on all nodes",
+    service="galera",
+    position=1,
+    cause=f"printf '[mysqld]\\ninnodb_bufer_pool_size=1G\\n' >{_OPTION_FILE}",
+    correction=f"rm -f {_OPTION_FILE}",
+    crash=ALL_NODES,
 )
 MISSPELLED_OPTION_ON_JOINER = replace(
     MISSPELLED_OPTION,
@@ -200,39 +210,39 @@ MISSPELLED_OPTION_ON_JOINER = replace(
 )
 _REPLICATION = "INPUT -p tcp -m multiport --ports 4567 ! -i lo -j DROP"
 BLOCKED_GALERA_PORT = Incident(
-    "blocked-galera-port",
-    "drop Galera's replication traffic on one node, and kill its server",
-    "galera",
-    3,
-    f"iptables -I {_REPLICATION}",
-    f"iptables -D {_REPLICATION}",
-    (3,),
+    name="blocked-galera-port",
+    description="drop Galera's replication traffic on one node, and kill its server",
+    service="galera",
+    position=3,
+    cause=f"iptables -I {_REPLICATION}",
+    correction=f"iptables -D {_REPLICATION}",
+    crash=NodesAt(3),
 )
 MISSPELLED_BROKER_OPTION = Incident(
-    "misspelled-broker-option",
-    "add an unknown option to RabbitMQ's configuration on one node, and kill its broker",
-    "rabbitmq",
-    2,
-    f"install -Dm 644 /dev/stdin {_BROKER_OPTION_FILE} <<EOF\nheartbeet = 30\nEOF",
-    f"rm -f {_BROKER_OPTION_FILE}",
-    (2,),
+    name="misspelled-broker-option",
+    description="add an unknown option to RabbitMQ's configuration on one node, and kill its broker",
+    service="rabbitmq",
+    position=2,
+    cause=f"install -Dm 644 /dev/stdin {_BROKER_OPTION_FILE} <<EOF\nheartbeet = 30\nEOF",
+    correction=f"rm -f {_BROKER_OPTION_FILE}",
+    crash=NodesAt(2),
 )
 _DISTRIBUTION = "INPUT -p tcp -m multiport --ports 25672 ! -i lo -j DROP"
 ISOLATED_QUEUE_LEADER = Incident(
-    "isolated-queue-leader",
-    "cut off the broker that leads the queues, while its clients keep reconnecting",
-    "rabbitmq",
-    1,
-    f"iptables -I {_DISTRIBUTION}",
-    f"iptables -D {_DISTRIBUTION}",
+    name="isolated-queue-leader",
+    description="cut off the broker that leads the queues, while its clients keep reconnecting",
+    service="rabbitmq",
+    position=1,
+    cause=f"iptables -I {_DISTRIBUTION}",
+    correction=f"iptables -D {_DISTRIBUTION}",
 )
 SLOW_PAUSE = Incident(
-    "isolated-queue-leader-slow-pause",
-    "cut off the broker that leads the queues, and delay its pause as a busy host does",
-    "rabbitmq",
-    1,
-    f"rabbitmqctl eval 'sys:suspend(rabbit_node_monitor).'; iptables -I {_DISTRIBUTION}",
-    f"rabbitmqctl eval 'sys:resume(rabbit_node_monitor).' || true; iptables -D {_DISTRIBUTION}",
+    name="isolated-queue-leader-slow-pause",
+    description="cut off the broker that leads the queues, and delay its pause as a busy host does",
+    service="rabbitmq",
+    position=1,
+    cause=f"rabbitmqctl eval 'sys:suspend(rabbit_node_monitor).'; iptables -I {_DISTRIBUTION}",
+    correction=f"rabbitmqctl eval 'sys:resume(rabbit_node_monitor).' || true; iptables -D {_DISTRIBUTION}",
 )
 HUNG_PAUSE = replace(
     ISOLATED_QUEUE_LEADER,
@@ -244,44 +254,51 @@ ISOLATED_MIRROR = replace(
     ISOLATED_QUEUE_LEADER, name="isolated-mirror", description="cut off the second broker", position=2
 )
 WRONG_COOKIE = Incident(
-    "wrong-cookie",
-    "change the Erlang cookie on one node, and kill its broker",
-    "rabbitmq",
-    2,
-    f"cp -p {_COOKIE} /root/cookie; printf WRONG >{_COOKIE}",
-    f"cat /root/cookie >{_COOKIE}; rm /root/cookie",
-    (2,),
+    name="wrong-cookie",
+    description="change the Erlang cookie on one node, and kill its broker",
+    service="rabbitmq",
+    position=2,
+    cause=f"cp -p {_COOKIE} /root/cookie; printf WRONG >{_COOKIE}",
+    correction=f"cat /root/cookie >{_COOKIE}; rm /root/cookie",
+    crash=NodesAt(2),
 )
 DELETED_KEYS = Incident(
-    "deleted-fernet-keys", "delete the Fernet keys on one node", "keystone", 2, _MOVE_KEYS, _RESTORE_KEYS
+    name="deleted-fernet-keys",
+    description="delete the Fernet keys on one node",
+    service="keystone",
+    position=2,
+    cause=_MOVE_KEYS,
+    correction=_RESTORE_KEYS,
 )
 DIFFERENT_KEYS = Incident(
-    "different-fernet-keys",
-    "generate new Fernet keys on one node",
-    "keystone",
-    2,
-    f"{_MOVE_KEYS}; for index in 0 1; do head -c 32 /dev/urandom | basenc --base64url | tr -d '\\n' "
+    name="different-fernet-keys",
+    description="generate new Fernet keys on one node",
+    service="keystone",
+    position=2,
+    cause=f"{_MOVE_KEYS}; for index in 0 1; do head -c 32 /dev/urandom | basenc --base64url | tr -d '\\n' "
     f"| install -o keystone -g keystone -m 600 /dev/stdin {_KEYS}/$index; done",
-    _RESTORE_KEYS,
+    correction=_RESTORE_KEYS,
 )
 UNREADABLE_CONFIG = Incident(
-    "unreadable-api-config",
-    "make nova.conf unreadable for Nova on one node, and kill its API",
-    "nova-api",
-    2,
-    "cp -p /etc/nova/nova.conf /root/nova.conf; chown root:root /etc/nova/nova.conf",
-    "chown --reference /root/nova.conf /etc/nova/nova.conf; rm /root/nova.conf; quorate-recover nova-api --cleanup",
-    (2,),
+    name="unreadable-api-config",
+    description="make nova.conf unreadable for Nova on one node, and kill its API",
+    service="nova-api",
+    position=2,
+    cause="cp -p /etc/nova/nova.conf /root/nova.conf; chown root:root /etc/nova/nova.conf",
+    correction=(
+        "chown --reference /root/nova.conf /etc/nova/nova.conf; rm /root/nova.conf; quorate-recover nova-api --cleanup"
+    ),
+    crash=NodesAt(2),
 )
 WRONG_DATABASE_PASSWORD = Incident(
-    "wrong-database-password",
-    "change Nova's database password on one node, and kill its API",
-    "nova-api",
-    2,
-    f"install -g nova -m 640 /dev/null {_NOVA_OPTION_FILE}; sed -nE '/^.(api_)?database.$/p; "
+    name="wrong-database-password",
+    description="change Nova's database password on one node, and kill its API",
+    service="nova-api",
+    position=2,
+    cause=f"install -g nova -m 640 /dev/null {_NOVA_OPTION_FILE}; sed -nE '/^.(api_)?database.$/p; "
     f"s|^(connection = [^/]*//[^:]*:)[^@]*|\\1wrong|p' /etc/nova/nova.conf.d/*-quorate.conf >{_NOVA_OPTION_FILE}",
-    f"rm -f {_NOVA_OPTION_FILE}; quorate-recover nova-api --cleanup",
-    (2,),
+    correction=f"rm -f {_NOVA_OPTION_FILE}; quorate-recover nova-api --cleanup",
+    crash=NodesAt(2),
 )
 
 
@@ -293,7 +310,13 @@ def _misconfigured(name: str, mistake: str, service_name: str, path: str, text: 
     # After a cleanup, the instance counts as stopped until it has been probed, and would not be restarted.
     correction = f"rm -f {path}; {restart}; quorate-recover {service_name} --cleanup"
     return Incident(
-        name, f"{mistake} on one node, and kill {service_name} there", service_name, 2, cause, correction, (2,)
+        name=name,
+        description=f"{mistake} on one node, and kill {service_name} there",
+        service=service_name,
+        position=2,
+        cause=cause,
+        correction=correction,
+        crash=NodesAt(2),
     )
 
 
@@ -326,60 +349,62 @@ INVALID_DATABASE_URL = _misconfigured(
     "[database]\\nconnection = mysql+pymysql//keystone@db/keystone",
 )
 HUNG_API_START = Incident(
-    "hung-api-start",
-    "make Nova block while it reads its configuration on one node, and kill its API",
-    "nova-api",
-    2,
-    f"mkfifo -m 644 {_NOVA_OPTION_FILE}",
-    WRONG_SERVICE_PASSWORD.correction,
-    (2,),
+    name="hung-api-start",
+    description="make Nova block while it reads its configuration on one node, and kill its API",
+    service="nova-api",
+    position=2,
+    cause=f"mkfifo -m 644 {_NOVA_OPTION_FILE}",
+    correction=WRONG_SERVICE_PASSWORD.correction,
+    crash=NodesAt(2),
 )
 TOO_MANY_CONNECTIONS = Incident(
-    "too-many-connections",
-    "use up max_connections on one Galera node",
-    "galera",
-    3,
-    command_for("use_up_connections.sh", _SLEEPER),
-    f"""
+    name="too-many-connections",
+    description="use up max_connections on one Galera node",
+    service="galera",
+    position=3,
+    cause=command_for("use_up_connections.sh", _SLEEPER),
+    correction=f"""
     pkill -xf '{_SLEEPER}' || true
     until mariadb -e "SET GLOBAL max_connections=$(cat /root/max_connections)"; do sleep 1; done
     """,
 )
 SLOW_SST = Incident(
-    "slow-sst",
-    "force an SST to one node, and throttle it",
-    "galera",
-    3,
-    f"iptables -I {_SLOW_SST}; rm /var/lib/mysql/grastate.dat",
-    f"iptables -D {_SLOW_SST}",
-    (3,),
+    name="slow-sst",
+    description="force an SST to one node, and throttle it",
+    service="galera",
+    position=3,
+    cause=f"iptables -I {_SLOW_SST}; rm /var/lib/mysql/grastate.dat",
+    correction=f"iptables -D {_SLOW_SST}",
+    crash=NodesAt(3),
 )
 ZEROED_REDO_LOG = Incident(
-    "zeroed-redo-log",
-    "zero the head of ib_logfile0 on one node and kill galera on all nodes, until an operator runs quorate-recover",
-    "galera",
-    3,
-    "pkill -STOP mariadbd; dd if=/dev/zero of=/var/lib/mysql/ib_logfile0 bs=4096 count=3 conv=notrunc",
-    "quorate-recover galera --yes; "
+    name="zeroed-redo-log",
+    description=(
+        "zero the head of ib_logfile0 on one node and kill galera on all nodes, until an operator runs quorate-recover"
+    ),
+    service="galera",
+    position=3,
+    cause="pkill -STOP mariadbd; dd if=/dev/zero of=/var/lib/mysql/ib_logfile0 bs=4096 count=3 conv=notrunc",
+    correction="quorate-recover galera --yes; "
     'until quorate-recover galera --rebuild "$(crm_node --name)" --no-copy --yes; do sleep 2; done',
-    helpers.ALL,
+    crash=ALL_NODES,
 )
 ROOT_PASSWORD = Incident(
-    "root-password",
-    "replace the socket authentication of the database's root account with a password",
-    "galera",
-    1,
-    "mariadb -e \"ALTER USER root@localhost IDENTIFIED BY 'incident'\"",
-    "MYSQL_PWD=incident mariadb -e 'ALTER USER root@localhost IDENTIFIED VIA unix_socket'",
+    name="root-password",
+    description="replace the socket authentication of the database's root account with a password",
+    service="galera",
+    position=1,
+    cause="mariadb -e \"ALTER USER root@localhost IDENTIFIED BY 'incident'\"",
+    correction="MYSQL_PWD=incident mariadb -e 'ALTER USER root@localhost IDENTIFIED VIA unix_socket'",
     is_shared=True,
 )
 LOGIN_OVERLOAD = Incident(
-    "login-overload",
-    "run 50 password-login loops against each Keystone",
-    "keystone",
-    1,
-    f"{command_for('flood_logins.py')} $(crm_node --partition) >/dev/null 2>&1 & echo $! >/run/logins.pid",
-    "pkill --pidfile /run/logins.pid",
+    name="login-overload",
+    description="run 50 password-login loops against each Keystone",
+    service="keystone",
+    position=1,
+    cause=f"{command_for('flood_logins.py')} $(crm_node --partition) >/dev/null 2>&1 & echo $! >/run/logins.pid",
+    correction="pkill --pidfile /run/logins.pid",
     is_shared=True,
 )
 INCIDENTS = (

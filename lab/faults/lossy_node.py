@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate.agents.network.dns_alias import ADDRESSES_ATTRIBUTE, parse_owners
-from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected
 from quorate.lab.faults.firewall import Drops, dropping
+from quorate.lab.faults.selection import ONE_RANDOM_NODE, too_few_nodes_reason
 from quorate.lib.errors import Failed
 from quorate.lib.probes.dns import address_records
 from quorate.lib.probes.tcp import HealthCheckError
@@ -41,11 +41,11 @@ class LossyNode:
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         if not cluster.topology.frontend.dns:
             return f"the {cluster.kind} has no DNS aliases"
-        return helpers.node_count_problem(cluster, 3)
+        return too_few_nodes_reason(cluster, required=3)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(cluster, rng, 1)
+        (node,) = ONE_RANDOM_NODE.choose(cluster, rng)
         pairs = frozenset((peer, node) for peer in cluster.nodes if peer != node)
         aliases = [resource.primitives[0] for resource in cluster.topology.resources if resource.alias_of]
         healed = threading.Event()
@@ -63,12 +63,14 @@ class LossyNode:
 def _watch(cluster: ClusterUnderTest, alias: Primitive, lossy: str, healed: threading.Event) -> str:
     """Query *alias* until *healed* is set. Return what went wrong first, or an empty string."""
     parameters = dict(alias.parameters)
-    name, server = parameters["name"], (parameters["server"], int(parameters.get("port", 53)))
+    name = parameters["name"]
+    server = (parameters["server"], int(parameters.get("port", 53)))
     owners = parse_owners(parameters["addresses"])
     listed: set[str] = set()
     while not healed.wait(_QUERY_INTERVAL):
         with suppress(HealthCheckError):
-            before, listed = listed, set(address_records(RealHost(), server, name, Deadline(time, 2.0)))
+            before = listed
+            listed = set(address_records(RealHost(), server, name, Deadline(time, 2.0)))
             for address in sorted(owners.keys() & before - listed):
                 if owners[address] != lossy and _is_usable(cluster, alias.id, owners[address], address):
                     return f"{owners[address]} was removed from {name} although it worked and had quorum"

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.faults.process import Processes
+from quorate.lab.faults.selection import ONE_RANDOM_NODE
 from quorate.lab.services import service
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ class OomKill:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(cluster, rng, 1)
+        (node,) = ONE_RANDOM_NODE.choose(cluster, rng)
         pids = [pid for pid, _ in Processes.of(service(self.service)).find(cluster, node)]
         if not pids:
             raise NotInjected(f"node {node}: {self.service} is not running")

@@ -15,6 +15,7 @@ from quorate.cib.formats.safe_xml import parse_xml
 from quorate.lab.cluster import health
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.faults.selection import ONE_RANDOM_NODE, NodeSelection
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import is_interrupted
 from quorate.lib.errors import Failed
@@ -129,23 +130,23 @@ def _describe_restarts(durations: dict[str, float]) -> str:
 class Standby:
     """Put one node in standby until the fault is healed."""
 
-    which: helpers.NodeSelection = 1
+    which: NodeSelection = ONE_RANDOM_NODE
     needs_machines = False
 
     @property
     def name(self) -> str:
-        return f"standby{helpers.suffix(self.which)}"
+        return f"standby{self.which.suffix}"
 
     @property
     def description(self) -> str:
-        return f"put {helpers.describe_nodes(self.which)} in standby"
+        return f"put {self.which.description} in standby"
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
-        return helpers.node_count_problem(cluster, self.which)
+        return self.which.unavailable_reason(cluster)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(cluster, rng, self.which)
+        (node,) = self.which.choose(cluster, rng)
         leave = _standby(cluster, node, "--delete")
         with _undo_timer(cluster, leave), healed_by(partial(retry, partial(run_on_any_node, cluster, leave))):
             run_on_any_node(cluster, _standby(cluster, node, "--update", "on"))
@@ -176,7 +177,7 @@ class Move:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        (node,) = helpers.choose(cluster, rng, 1)
+        (node,) = ONE_RANDOM_NODE.choose(cluster, rng)
         clone = cluster.clone_of(self.service)
         with _undo_timer(cluster, [*_CLEAR, clone]), healed_by(partial(retry, partial(_clear, cluster, clone))):
             run_on_any_node(cluster, ["crm_resource", "--move", "--resource", clone, "--node", node])
@@ -190,23 +191,23 @@ class Ban:
     """Ban *service* from the selected nodes, which stops it cleanly there. Healing clears the ban."""
 
     service: str
-    which: helpers.NodeSelection = 1
+    which: NodeSelection = ONE_RANDOM_NODE
     needs_machines = False
 
     @property
     def name(self) -> str:
-        return f"ban-{self.service}{helpers.suffix(self.which)}"
+        return f"ban-{self.service}{self.which.suffix}"
 
     @property
     def description(self) -> str:
-        return f"ban {self.service} from {helpers.describe_nodes(self.which)}, then clear the ban"
+        return f"ban {self.service} from {self.which.description}, then clear the ban"
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
-        return helpers.missing_service_reason(cluster, self.service) or helpers.node_count_problem(cluster, self.which)
+        return helpers.missing_service_reason(cluster, self.service) or self.which.unavailable_reason(cluster)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        nodes = helpers.choose(cluster, rng, self.which)
+        nodes = self.which.choose(cluster, rng)
         clone = cluster.clone_of(self.service)
         with _undo_timer(cluster, [*_CLEAR, clone]), healed_by(partial(retry, partial(_clear, cluster, clone))):
             for node in nodes:

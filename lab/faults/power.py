@@ -8,27 +8,41 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
+from enum import StrEnum
 from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING, BootState
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.faults.selection import ONE_RANDOM_NODE, NodeSelection
 from quorate.lab.healing import healed_by, retry
 from quorate.lib.errors import Failed, Unavailable
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
-KINDS = {
-    "power-off": "power off {nodes}{apart} silently, until the fault is healed",
-    "pull-plug": "pull the plug of {nodes}{apart}: fencing fails too, and clients get no ARP or ICMP error",
-    "power-loss": "cut the power of {nodes}{apart}, losing all writes that were not synced",
-    "pause": "freeze all processes on {nodes}{apart}",
-    "reset": "hard-reset {nodes}{apart}",
-    "reboot": "cleanly reboot {nodes}{apart}",
+
+class PowerAction(StrEnum):
+    """What a :class:`PowerFault` does to a node. The value begins the fault's name."""
+
+    POWER_OFF = "power-off"
+    PULL_PLUG = "pull-plug"
+    POWER_LOSS = "power-loss"
+    PAUSE = "pause"
+    RESET = "reset"
+    REBOOT = "reboot"
+
+
+_DESCRIPTIONS = {
+    PowerAction.POWER_OFF: "power off {nodes}{apart} silently, until the fault is healed",
+    PowerAction.PULL_PLUG: "pull the plug of {nodes}{apart}: fencing fails too, and clients get no ARP or ICMP error",
+    PowerAction.POWER_LOSS: "cut the power of {nodes}{apart}, losing all writes that were not synced",
+    PowerAction.PAUSE: "freeze all processes on {nodes}{apart}",
+    PowerAction.RESET: "hard-reset {nodes}{apart}",
+    PowerAction.REBOOT: "cleanly reboot {nodes}{apart}",
 }
-_STAYS_OFF = ("power-off", "pull-plug")
+_STAYS_OFF = (PowerAction.POWER_OFF, PowerAction.PULL_PLUG)
 _STATE_CHANGE_TIMEOUT = 10.0
 """Seconds to wait for a node to stop, pause or start."""
 _SHUTDOWN_TIMEOUT = 180
@@ -37,42 +51,42 @@ _SHUTDOWN_TIMEOUT = 180
 
 @dataclass(frozen=True)
 class PowerFault:
-    """Apply *kind* (a key of :data:`KINDS`) to the selected nodes, simultaneously or *apart* seconds apart."""
+    """Apply *kind* to the selected nodes, simultaneously or *apart* seconds apart."""
 
-    kind: str
-    which: helpers.NodeSelection = 1
+    kind: PowerAction
+    which: NodeSelection = ONE_RANDOM_NODE
     apart: float = 0.0
 
     @property
     def name(self) -> str:
-        return f"{self.kind}{helpers.suffix(self.which)}{'-staggered' if self.apart else ''}"
+        return f"{self.kind}{self.which.suffix}{'-staggered' if self.apart else ''}"
 
     @property
     def description(self) -> str:
         apart = f", {self.apart:.0f} s apart" if self.apart else ""
-        return KINDS[self.kind].format(nodes=helpers.describe_nodes(self.which), apart=apart)
+        return _DESCRIPTIONS[self.kind].format(nodes=self.which.description, apart=apart)
 
     @property
     def needs_machines(self) -> bool:
-        return self.kind not in ("power-off", "reset")
+        return self.kind not in (PowerAction.POWER_OFF, PowerAction.RESET)
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
-        for node in cluster.nodes if self.kind == "power-loss" else ():
-            if reason := cluster.require_machines().missing_disk_reason(node):
-                return f"{node} has no disks of its own ({reason})"
-        return helpers.node_count_problem(cluster, self.which)
+        if self.kind == PowerAction.POWER_LOSS:
+            for node in cluster.nodes:
+                if reason := cluster.require_machines().missing_disk_reason(node):
+                    return f"{node} has no disks of its own ({reason})"
+        return self.which.unavailable_reason(cluster)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        nodes = list(helpers.choose(cluster, rng, self.which))
+        nodes = list(self.which.choose(cluster, rng))
         rng.shuffle(nodes)
         steps = (self._release, helpers.unfreeze, helpers.power_on_if_off)
         healing = [partial(step, cluster, node) for step in steps for node in nodes]
         with healed_by(*healing):
+            delays = [position * self.apart for position in range(len(nodes))]
             with ThreadPoolExecutor(len(nodes)) as pool:
-                results = list(
-                    pool.map(lambda item: self._inject_after(cluster, item[1], item[0] * self.apart), enumerate(nodes))
-                )
+                results = list(pool.map(partial(self._inject_after, cluster), nodes, delays))
             states = dict(zip(nodes, results, strict=True))
             yield Injected(
                 tuple(nodes), "; ".join(f"{node}: {state}" for node, state in states.items()), {"states": states}
@@ -98,7 +112,7 @@ class PowerFault:
             now = cluster.power.state(node)
             return now.status == OFF or now.boot != before.boot
 
-        if self.kind == "pause":
+        if self.kind == PowerAction.PAUSE:
             helpers.freeze(cluster, node)
             helpers.wait_until(
                 f"node {node} frozen",
@@ -106,7 +120,7 @@ class PowerFault:
                 _STATE_CHANGE_TIMEOUT,
             )
             return "frozen"
-        if self.kind == "reboot":
+        if self.kind == PowerAction.REBOOT:
             started = time.monotonic()
             clean = cluster.require_machines().shut_down(node, _SHUTDOWN_TIMEOUT)
             elapsed = time.monotonic() - started
@@ -114,16 +128,16 @@ class PowerFault:
                 raise NotInjected(f"node {node} did not shut down cleanly within {_SHUTDOWN_TIMEOUT} s")
             cluster.power.on(node)
             return f"shut down in {elapsed:.1f} s and restarted"
-        if self.kind == "power-loss":
+        if self.kind == PowerAction.POWER_LOSS:
             helpers.freeze(cluster, node)
             cluster.require_machines().cut_power(node)
             return "powered off, unsynced writes dropped"
         # On a real cluster, the power switch itself keeps the node off.
         if cluster.machines and self.kind in _STAYS_OFF:
-            cluster.machines.keep_off(node, unplugged=self.kind == "pull-plug")
+            cluster.machines.keep_off(node, unplugged=self.kind == PowerAction.PULL_PLUG)
         cluster.power.off(node)
         helpers.wait_until(f"node {node} powered off", went_down, _STATE_CHANGE_TIMEOUT)
-        if self.kind == "reset":
+        if self.kind == PowerAction.RESET:
             cluster.power.on(node)
             # A real node is known to be on only when it has booted, which is part of the recovery.
             if cluster.disposable:

@@ -9,12 +9,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext
 from dataclasses import asdict, dataclass, replace
+from enum import StrEnum
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.faults.selection import ONE_RANDOM_NODE, NodeSelection
 from quorate.lab.healing import healed_by
 from quorate.lab.services import Owner, Service, service
 from quorate.lib.errors import Failed
@@ -22,7 +24,16 @@ from quorate.lib.errors import Failed
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
-SIGNALS = {"KILL": 9, "TERM": 15, "STOP": 19}
+
+class SignalName(StrEnum):
+    """The signals that faults send, named as for kill(1)."""
+
+    KILL = "KILL"
+    TERM = "TERM"
+    STOP = "STOP"
+
+
+_SIGNAL_NUMBERS = {SignalName.KILL: 9, SignalName.TERM: 15, SignalName.STOP: 19}
 _EXIT_TIMEOUT = 30.0
 """Seconds to wait for a process to exit after SIGTERM or SIGKILL."""
 _SIGSTOP_TIMEOUT = 5.0
@@ -61,23 +72,23 @@ class Processes:
         return cls(target.user, target.commands, target.argument, owner)
 
     def send_signal(
-        self, cluster: ClusterUnderTest, node: str, signal: str, *, respawn_window: float = 0.3
+        self, cluster: ClusterUnderTest, node: str, signal: SignalName, *, respawn_window: float = 0.3
     ) -> SignalResult:
         """Send *signal* to the matching processes on *node* and wait until they have exited or stopped.
 
         Processes that appear within *respawn_window* seconds are signalled too, except with SIGTERM, which allows a
         graceful shutdown. Raises :class:`NotInjected` if no process matches or the signal has no effect in time.
         """
-        timeout = _SIGSTOP_TIMEOUT if signal == "STOP" else _EXIT_TIMEOUT
+        timeout = _SIGSTOP_TIMEOUT if signal == SignalName.STOP else _EXIT_TIMEOUT
         result = json.loads(
             self._run(
                 cluster,
                 node,
                 "send",
                 timeout + 10,
-                signal=SIGNALS[signal],
+                signal=_SIGNAL_NUMBERS[signal],
                 wait=timeout,
-                respawn_window=0 if signal == "TERM" else respawn_window,
+                respawn_window=0 if signal == SignalName.TERM else respawn_window,
             )
         )
         if not result["hit"]:
@@ -112,40 +123,40 @@ class Processes:
 class Signal:
     """Send *signal* to all processes of *service* on the selected nodes. SIGSTOP is healed with SIGCONT."""
 
-    signal: str
+    signal: SignalName
     service: str
-    which: helpers.NodeSelection = 1
+    which: NodeSelection = ONE_RANDOM_NODE
     needs_machines = False
 
     @property
     def name(self) -> str:
-        verb = "hang" if self.signal == "STOP" else self.signal.lower()
-        return f"{verb}-{self.service}{helpers.suffix(self.which)}"
+        verb = "hang" if self.signal == SignalName.STOP else self.signal.lower()
+        return f"{verb}-{self.service}{self.which.suffix}"
 
     @property
     def description(self) -> str:
-        return f"SIG{self.signal} to every process of {self.service} on {helpers.describe_nodes(self.which)}"
+        return f"SIG{self.signal} to every process of {self.service} on {self.which.description}"
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         if reason := helpers.missing_service_reason(cluster, self.service):
             return reason
-        return helpers.node_count_problem(cluster, self.which)
+        return self.which.unavailable_reason(cluster)
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         target = service(self.service)
         processes = Processes.of(target, cluster.process_owner(self.service))
-        nodes = helpers.choose(cluster, rng, self.which)
+        nodes = self.which.choose(cluster, rng)
         if target.active_passive:
             nodes = tuple(node for node in cluster.nodes if processes.find(cluster, node)) or nodes
-        if processes.owner and self.signal == "STOP":
+        if processes.owner and self.signal == SignalName.STOP:
             # The workers must also be resumed if an agent has meanwhile killed their parent or removed its pid file.
             known = tuple((pid, start) for node in nodes for pid, start in processes.find(cluster, node))
             processes = replace(processes, owner=replace(processes.owner, known=known))
         healing = [
             partial(helpers.retry_while_powered, cluster, node, partial(processes.resume, cluster, node))
             for node in nodes
-            if self.signal == "STOP"
+            if self.signal == SignalName.STOP
         ]
         timer = cluster.undo_timer(nodes, processes.resume_script) if healing else nullcontext()
         with timer, healed_by(*healing):
@@ -153,7 +164,7 @@ class Signal:
                 outcomes = list(pool.map(lambda node: processes.send_signal(cluster, node, self.signal), nodes))
             results = dict(zip(nodes, outcomes, strict=True))
             counts = "; ".join(f"{node}: {len(result.processes)} processes" for node, result in results.items())
-            state = "stopped" if self.signal == "STOP" else "exited"
+            state = "stopped" if self.signal == SignalName.STOP else "exited"
             facts = {"pids": {node: [pid for pid, _ in result.processes] for node, result in results.items()}}
             yield Injected(
                 nodes,

@@ -14,6 +14,12 @@ import time
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+# Positions in /proc/PID/stat, counted from the field after the command. See proc_pid_stat(5).
+_STATE = 0
+_PARENT = 1
+_THREADS = 17
+_START_TIME = 19
+
 
 class Process(NamedTuple):
     """Fields of ``/proc/PID/stat``. The first two identify a process, and *start* is in clock ticks."""
@@ -43,9 +49,16 @@ def _read_process(pid: int) -> Process | None:
     head, _, tail = _read(f"/proc/{pid}/stat").rpartition(")")
     fields = tail.split()
     # A zombie that still has threads is exiting and still holds its sockets.
-    if not fields or fields[0] in "Xx" or (fields[0] == "Z" and int(fields[17]) <= 1):
+    if not fields or fields[_STATE] in "Xx" or (fields[_STATE] == "Z" and int(fields[_THREADS]) <= 1):
         return None
-    return Process(pid, int(fields[19]), fields[0] in "Tt", head.partition(" (")[2], uid, int(fields[1]))
+    return Process(
+        pid=pid,
+        start=int(fields[_START_TIME]),
+        stopped=fields[_STATE] in "Tt",
+        command=head.partition(" (")[2],
+        uid=uid,
+        parent=int(fields[_PARENT]),
+    )
 
 
 def _is_in_container(process: Process) -> bool:
@@ -94,7 +107,9 @@ def _kill(process: Process, number: int) -> None:
 
 
 def _send(request: dict[str, Any]) -> dict[str, object]:
-    started, number, sent = time.monotonic(), request["signal"], 0.0
+    started = time.monotonic()
+    number = request["signal"]
+    sent = 0.0
     hit: list[tuple[int, int]] = []
     while True:
         # A master process that briefly outlives its worker respawns it, so signal new processes for a short time. Any

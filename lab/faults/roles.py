@@ -1,4 +1,4 @@
-"""Aim a fault at the node that has a certain role. Roles move with every fault, so they are looked up each time."""
+"""Find the node that has a certain role. Roles move with every fault, so they are looked up each time."""
 
 from __future__ import annotations
 

@@ -54,13 +54,15 @@ class Schedule:
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        began, ended = time.monotonic(), threading.Event()
+        began = time.monotonic()
+        ended = threading.Event()
         schedule = Injected(cluster.nodes, self.description, {"schedule": [str(step).strip() for step in self.steps]})
 
         def run(step: Step) -> bool:
             if ended.wait(began + step.at - time.monotonic()):
                 return False
-            injected, wall = None, time.time()
+            injected = None
+            wall = time.time()
             try:
                 with step.fault.inject(cluster, random.Random(step.seed)) as injected:
                     self.notify(f"{step}: {injected.message}")

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.incidents import Incident, command_for
+from quorate.lab.faults.roles import Role
+from quorate.lab.faults.selection import NodesAt
 from quorate.lab.workloads.sql_set import PROXIED_TABLE
 
 _CLEAN_UP = "quorate-recover {} --cleanup"
@@ -30,12 +31,12 @@ def _await_weight(backend: str, *, zero: bool) -> str:
 # -- The active database server cannot write ---------------------------------------------------------------------------
 
 READ_LOCK = Incident(
-    "read-lock",
-    "hold FLUSH TABLES WITH READ LOCK on the active database server, as a locking backup does",
-    "galera",
-    WRITER,
-    command_for("hold_lock.sh", "FLUSH TABLES WITH READ LOCK"),
-    "rm -f /run/chaos.lock",
+    name="read-lock",
+    description="hold FLUSH TABLES WITH READ LOCK on the active database server, as a locking backup does",
+    service="galera",
+    position=Role.WRITER,
+    cause=command_for("hold_lock.sh", "FLUSH TABLES WITH READ LOCK"),
+    correction="rm -f /run/chaos.lock",
     ends_with_boot=True,
 )
 BACKUP = replace(
@@ -47,13 +48,13 @@ BACKUP = replace(
     """,
 )
 READ_ONLY = Incident(
-    "read-only",
-    "set read_only on the active database server",
-    "galera",
-    WRITER,
-    "pgrep -xo mariadbd >/run/chaos.read-only; timeout 15 mariadb -e 'SET GLOBAL read_only=1'",
+    name="read-only",
+    description="set read_only on the active database server",
+    service="galera",
+    position=Role.WRITER,
+    cause="pgrep -xo mariadbd >/run/chaos.read-only; timeout 15 mariadb -e 'SET GLOBAL read_only=1'",
     # A restart of the server has the same effect.
-    """
+    correction="""
     while pkill -0 -x --pidfile /run/chaos.read-only mariadbd && ! mariadb -e 'SET GLOBAL read_only=0'; do sleep 1; done
     """,
     ends_with_boot=True,
@@ -97,23 +98,23 @@ TABLE_LOCK = replace(
     restarts_nothing=True,
 )
 COPYING_ALTER = Incident(
-    "copying-alter",
-    "run a long ALTER TABLE that copies its table",
-    "galera",
-    WRITER,
-    command_for("copy_table.sh", "350"),
+    name="copying-alter",
+    description="run a long ALTER TABLE that copies its table",
+    service="galera",
+    position=Role.WRITER,
+    cause=command_for("copy_table.sh", "350"),
     # This waits for the ALTER TABLE.
-    "mariadb -e 'DROP DATABASE IF EXISTS chaos_alter'",
+    correction="mariadb -e 'DROP DATABASE IF EXISTS chaos_alter'",
     restarts_nothing=True,
     is_shared=True,
 )
 LONG_ALTER = replace(COPYING_ALTER, name="long-alter", cause=command_for("copy_table.sh", "1000"))
 LOCKED_CHECK_ACCOUNT = Incident(
-    "locked-check-account",
-    "lock the account with which HAProxy checks the database",
-    "galera",
-    1,
-    """
+    name="locked-check-account",
+    description="lock the account with which HAProxy checks the database",
+    service="galera",
+    position=1,
+    cause="""
     for host in $(mariadb -NBe "SELECT host FROM mysql.user WHERE user = 'haproxy'"); do
         mariadb -e "ALTER USER haproxy@'$host' ACCOUNT LOCK"
     done
@@ -121,7 +122,7 @@ LOCKED_CHECK_ACCOUNT = Incident(
     sleep 8
     socat -T 2 -u TCP:127.0.0.1:3307 - | grep -aq MariaDB || { echo 'HAProxy has no server' >&2; exit 1; }
     """,
-    "mariadb </etc/quorate/accounts.sql",
+    correction="mariadb </etc/quorate/accounts.sql",
     restarts_nothing=True,
 )
 
@@ -132,53 +133,55 @@ _WRITE_ALONE = f"INSERT INTO {PROXIED_TABLE} VALUES (-1)"
 _REBUILD = 'quorate-recover galera --rebuild "$(crm_node --name)" --yes --timeout 200'
 _READ_COPY = command_for("read_kept_copy.sh", PROXIED_TABLE)
 TWO_PRIMARY_COMPONENTS = Incident(
-    "two-primary-components",
-    "bootstrap a second Galera cluster by hand and write to it, until an operator rebuilds that node",
-    "galera",
-    1,
-    command_for("bootstrap_second_cluster.sh", _WRITE_ALONE),
-    _REBUILD,
+    name="two-primary-components",
+    description="bootstrap a second Galera cluster by hand and write to it, until an operator rebuilds that node",
+    service="galera",
+    position=1,
+    cause=command_for("bootstrap_second_cluster.sh", _WRITE_ALONE),
+    correction=_REBUILD,
     expectation=_READ_COPY,
 )
 REPLICATION_OFF = Incident(
-    "replication-off",
-    "switch wsrep_on off on the active database server and write to it, until an operator rebuilds that node",
-    "galera",
-    WRITER,
-    f"mariadb -e 'SET GLOBAL wsrep_on=OFF; SET wsrep_on=OFF; {_WRITE_ALONE}'",
-    _REBUILD,
+    name="replication-off",
+    description=(
+        "switch wsrep_on off on the active database server and write to it, until an operator rebuilds that node"
+    ),
+    service="galera",
+    position=Role.WRITER,
+    cause=f"mariadb -e 'SET GLOBAL wsrep_on=OFF; SET wsrep_on=OFF; {_WRITE_ALONE}'",
+    correction=_REBUILD,
     expectation=_READ_COPY,
 )
 FAILING_SST = Incident(
-    "failing-sst",
-    "lock the account that donors use for an SST, and force an SST to one node",
-    "galera",
-    3,
-    "mariadb -e 'ALTER USER mysql@localhost ACCOUNT LOCK'; rm /var/lib/mysql/grastate.dat",
-    "mariadb -e 'ALTER USER mysql@localhost ACCOUNT UNLOCK'",
-    (3,),
+    name="failing-sst",
+    description="lock the account that donors use for an SST, and force an SST to one node",
+    service="galera",
+    position=3,
+    cause="mariadb -e 'ALTER USER mysql@localhost ACCOUNT LOCK'; rm /var/lib/mysql/grastate.dat",
+    correction="mariadb -e 'ALTER USER mysql@localhost ACCOUNT UNLOCK'",
+    crash=NodesAt(3),
     corrected_on=1,
 )
 
 # -- HAProxy and the APIs ----------------------------------------------------------------------------------------------
 
 HUNG_PROXY = Incident(
-    "hung-haproxy",
-    "SIGSTOP to HAProxy on one node",
-    "galera",
-    2,
-    "pgrep -xo haproxy >/run/chaos.pid; pkill -STOP -x haproxy",
-    "pkill -CONT -x haproxy || true",
+    name="hung-haproxy",
+    description="SIGSTOP to HAProxy on one node",
+    service="galera",
+    position=2,
+    cause="pgrep -xo haproxy >/run/chaos.pid; pkill -STOP -x haproxy",
+    correction="pkill -CONT -x haproxy || true",
     expectation="! pkill -0 -x --pidfile /run/chaos.pid haproxy || { echo 'HAProxy was not restarted' >&2; exit 1; }",
 )
 _NOVA_TO_DATABASE = "OUTPUT -o lo -p tcp --dport 3307 -m owner --uid-owner nova -j REJECT --reject-with tcp-reset"
 API_WITHOUT_DATABASE = Incident(
-    "api-without-database",
-    "reject Nova's connections to the database on one node",
-    "nova-api",
-    2,
-    f"{_note_pid('nova-api')}; iptables -I {_NOVA_TO_DATABASE}\n{_await_weight('nova-api', zero=True)}",
-    f"iptables -D {_NOVA_TO_DATABASE}",
+    name="api-without-database",
+    description="reject Nova's connections to the database on one node",
+    service="nova-api",
+    position=2,
+    cause=f"{_note_pid('nova-api')}; iptables -I {_NOVA_TO_DATABASE}\n{_await_weight('nova-api', zero=True)}",
+    correction=f"iptables -D {_NOVA_TO_DATABASE}",
     expectation=f"{_await_weight('nova-api', zero=False)}\n{_not_restarted('nova-api')}",
 )
 
@@ -188,7 +191,7 @@ STOPPED_SENTINEL = Incident(
     name="stopped-sentinel",
     description="SIGSTOP to the sentinel on the node of the active database server",
     service="galera",
-    position=WRITER,
+    position=Role.WRITER,
     cause="cut -d ' ' -f 1 /run/quorate/sentinel.pid >/run/chaos.pid; pkill -STOP --pidfile /run/chaos.pid",
     # Pacemaker may have replaced it.
     correction="pkill -CONT --pidfile /run/chaos.pid || true",
@@ -198,12 +201,12 @@ STOPPED_SENTINEL = Incident(
 # -- A node has no spare CPU time --------------------------------------------------------------------------------------
 
 BUSY_HOST = Incident(
-    "busy-host",
-    "run 14 busy processes on one node",
-    "galera",
-    2,
-    command_for("keep_busy.sh", "14", "90"),
-    "rm -f /run/chaos.busy",
+    name="busy-host",
+    description="run 14 busy processes on one node",
+    service="galera",
+    position=2,
+    cause=command_for("keep_busy.sh", "14", "90"),
+    correction="rm -f /run/chaos.busy",
     ends_with_boot=True,
 )
 
@@ -215,91 +218,95 @@ _NOTHING_RESTARTED = (
     "cat /run/quorate/*.pid | cmp -s - /run/chaos.pid || { echo 'a service was restarted' >&2; exit 1; }"
 )
 UNREACHABLE_NODE = Incident(
-    "unreachable-node",
-    "drop all new TCP connections to one node",
-    "keystone",
-    1,
-    f"""
+    name="unreachable-node",
+    description="drop all new TCP connections to one node",
+    service="keystone",
+    position=1,
+    cause=f"""
     {_NOTE_ALL_PIDS}; iptables -I {_NEW_CONNECTIONS}
     {_await_weight("keystone", zero=True)}
     {command_for("await_no_clients.sh")}
     """,
-    f"iptables -D {_NEW_CONNECTIONS}",
+    correction=f"iptables -D {_NEW_CONNECTIONS}",
     expectation=f"{_await_weight('keystone', zero=False)}\n{_NOTHING_RESTARTED}",
 )
 _DASHBOARD_WITHDRAWN = "echo port 80 | socat - /run/quorate/sentinel.sock | grep -q withdrawn"
 BUSY_APACHE = Incident(
-    "busy-apache",
-    "hold 450 unfinished requests on one node's Apache",
-    "dashboard",
-    2,
-    f"""
+    name="busy-apache",
+    description="hold 450 unfinished requests on one node's Apache",
+    service="dashboard",
+    position=2,
+    cause=f"""
     {_NOTE_ALL_PIDS}; touch /run/chaos.requests
     {command_for("hold_requests.py")} >/dev/null 2>&1 &
     timeout 40 sh -c 'until {_DASHBOARD_WITHDRAWN}; do sleep 1; done' || {{ echo 'it was not withdrawn' >&2; exit 1; }}
     {command_for("await_no_clients.sh", "80")}
     """,
-    "rm -f /run/chaos.requests",
+    correction="rm -f /run/chaos.requests",
     expectation=f"""
     timeout 60 sh -c 'while {_DASHBOARD_WITHDRAWN}; do sleep 1; done' || {{ echo 'it stayed withdrawn' >&2; exit 1; }}
     {_NOTHING_RESTARTED}
     """,
 )
 MISTYPED_PROBE_PATH = Incident(
-    "mistyped-probe-path",
-    "give Keystone's monitor a path that does not exist",
-    "keystone",
-    1,
-    f"{_NOTE_ALL_PIDS}; crm_resource --resource keystone --set-parameter probe_path --parameter-value /helthcheck",
-    "crm_resource --resource keystone --delete-parameter probe_path",
+    name="mistyped-probe-path",
+    description="give Keystone's monitor a path that does not exist",
+    service="keystone",
+    position=1,
+    cause=(
+        f"{_NOTE_ALL_PIDS}; crm_resource --resource keystone --set-parameter probe_path --parameter-value /helthcheck"
+    ),
+    correction="crm_resource --resource keystone --delete-parameter probe_path",
     expectation=f"crm_resource --wait --timeout=30 >&2\n{_NOTHING_RESTARTED}",
 )
 
 # -- RabbitMQ ----------------------------------------------------------------------------------------------------------
 
 CRASHED_VHOST = Incident(
-    "crashed-vhost",
-    "crash the message store of one broker until its virtual host stays down",
-    "rabbitmq",
-    3,
+    name="crashed-vhost",
+    description="crash the message store of one broker until its virtual host stays down",
+    service="rabbitmq",
+    position=3,
     # The crashes run in the background, because the broker may be restarted before the last one.
-    command_for("crash_message_store.erl"),
+    cause=command_for("crash_message_store.erl"),
     expectation=command_for("await_vhost.sh"),
 )
 STOPPED_BROKER_APP = Incident(
-    "stopped-broker-app",
-    "run rabbitmqctl stop_app on one broker",
-    "rabbitmq",
-    3,
-    "rabbitmqctl stop_app",
+    name="stopped-broker-app",
+    description="run rabbitmqctl stop_app on one broker",
+    service="rabbitmq",
+    position=3,
+    cause="rabbitmqctl stop_app",
     # Pacemaker may be restarting the broker.
-    "rabbitmqctl start_app || true",
+    correction="rabbitmqctl start_app || true",
 )
 DRAINED_BROKER = Incident(
-    "drained-broker",
-    "run rabbitmq-upgrade drain on one broker",
-    "rabbitmq",
-    3,
-    f"{_note_pid('rabbitmq')}; rabbitmq-upgrade drain",
-    "rabbitmq-upgrade revive || true",
+    name="drained-broker",
+    description="run rabbitmq-upgrade drain on one broker",
+    service="rabbitmq",
+    position=3,
+    cause=f"{_note_pid('rabbitmq')}; rabbitmq-upgrade drain",
+    correction="rabbitmq-upgrade revive || true",
     expectation=_not_restarted("rabbitmq"),
 )
 CLEANUP_AFTER_START = Incident(
-    "cleanup-after-start",
-    "kill one broker, and clean up as advised during the first monitor after its start",
-    "rabbitmq",
-    3,
-    command_for("clean_up_after_start.sh"),
+    name="cleanup-after-start",
+    description="kill one broker, and clean up as advised during the first monitor after its start",
+    service="rabbitmq",
+    position=3,
+    cause=command_for("clean_up_after_start.sh"),
     expectation=f"""
     crm_resource --wait --timeout=15 >&2 || {{ echo 'Pacemaker still waits for an action' >&2; exit 1; }}
     {_not_restarted("rabbitmq")}
     """,
 )
 FULL_LOG_DISKS = Incident(
-    "full-log-disks",
-    "fill the file systems of MariaDB's and RabbitMQ's logs on one node, and kill both",
-    "galera",
-    3,
-    command_for("fill_log_disks.sh"),
-    f"umount --lazy /var/log/mysql /var/log/rabbitmq; {_CLEAN_UP.format('galera')}; {_CLEAN_UP.format('rabbitmq')}",
+    name="full-log-disks",
+    description="fill the file systems of MariaDB's and RabbitMQ's logs on one node, and kill both",
+    service="galera",
+    position=3,
+    cause=command_for("fill_log_disks.sh"),
+    correction=(
+        f"umount --lazy /var/log/mysql /var/log/rabbitmq; {_CLEAN_UP.format('galera')}; {_CLEAN_UP.format('rabbitmq')}"
+    ),
 )

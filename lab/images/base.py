@@ -29,7 +29,8 @@ def make_base(
     """Create the image *tag* with a minimal Debian ``sources.suite`` and the given *labels*."""
     with progress.step(f"image: Debian {sources.suite}"):
         progress.detail("pulling from the registry")
-        if not _try_pull(client, sources.suite, tag, labels):
+        pulled = _try_pull(client, sources.suite, tag, labels)
+        if not pulled:
             _debootstrap(client, sources, tag, labels, progress)
 
 

@@ -201,7 +201,8 @@ def prune(
 
     The tags in *keep*, and images that are younger than *min_age*, are not removed.
     """
-    kept, newest = set(keep), datetime.now(UTC) - min_age
+    kept = set(keep)
+    newest = datetime.now(UTC) - min_age
     labels = [IMAGE_LABEL] + ([f"{RELEASE_LABEL}={release}"] if release is not None else [])
     removed = 0
     for _ in TITLES:  # a parent can be removed once its children are gone
@@ -300,7 +301,8 @@ def _tar(files: Files) -> io.BytesIO:
         for path in sorted(files):
             content, mode = files[path]
             entry = tarfile.TarInfo(path)
-            entry.size, entry.mode = len(content), mode
+            entry.size = len(content)
+            entry.mode = mode
             archive.addfile(entry, io.BytesIO(content))
     packed.seek(0)
     return packed

@@ -130,6 +130,7 @@ def _build_script_archive() -> bytes:
     with tarfile.open(fileobj=packed, mode="w") as archive:
         entry = tarfile.TarInfo("build")
         content = PROGRAM.read_bytes()
-        entry.size, entry.mode = len(content), 0o755
+        entry.size = len(content)
+        entry.mode = 0o755
         archive.addfile(entry, io.BytesIO(content))
     return packed.getvalue()

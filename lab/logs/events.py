@@ -21,9 +21,16 @@ from quorate.lib.rc import WARNINGS
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
-LOST, JOINED = "membership-lost", "membership-joined"
-FENCING, FENCED, FAILED, DEGRADED = "fencing", "fenced", "failed", "degraded"
-DC, QUORUM, MAINTENANCE, DAEMON = "dc", "quorum", "maintenance", "daemon"
+LOST = "membership-lost"
+JOINED = "membership-joined"
+FENCING = "fencing"
+FENCED = "fenced"
+FAILED = "failed"
+DEGRADED = "degraded"
+DC = "dc"
+QUORUM = "quorum"
+MAINTENANCE = "maintenance"
+DAEMON = "daemon"
 FAULT = "fault"
 """A step of a fault schedule. The lab reports it, not the cluster."""
 
@@ -91,14 +98,16 @@ def lines(text: str, pattern: re.Pattern[str], since: float, ahead: float = 0.0)
 
     The log's timestamps are *ahead* of this host's clock, in UTC, by that many seconds.
     """
-    last, wall = "", 0.0
+    last = ""
+    wall = 0.0
     for raw in text.splitlines():
         match = pattern.match(raw)
         if match is None:
             continue
         stamp, node, source, message = match.groups()
         if stamp != last:
-            last, wall = stamp, parse_timestamp(stamp, since) - ahead
+            last = stamp
+            wall = parse_timestamp(stamp, since) - ahead
         # Log timestamps are truncated to milliseconds.
         if wall >= since - 0.001:
             yield Line(wall, node, source, message)
@@ -151,33 +160,37 @@ def _controld(line: Line, reasons: Mapping[str, str]) -> Iterator[Event]:
     message = line.message
     if match := _REQUESTED.match(message):
         operation, resource, node = match.groups()
-        yield Event(line.wall, operation, node, f"{operation} of {resource}", resource)
+        yield Event(line.wall, operation, node, text=f"{operation} of {resource}", subject=resource)
     elif match := _RESULT.match(message):
-        yield from _result(line.wall, *match.groups())
+        operation, resource, node, result, code = match.groups()
+        yield from _result(line.wall, operation=operation, resource=resource, node=node, result=result, code=code)
     elif match := _FENCING.match(message):
         yield _fencing(line, match, reasons)
     elif message.startswith(_ELECTED):
         yield Event(line.wall, DC, line.node, f"{line.node} is the DC")
     elif match := _CONSTRAINT_ADDED.search(message):
-        yield Event(line.wall, MAINTENANCE, "", f"the constraint {match[1]} is set", match[1])
+        yield Event(line.wall, MAINTENANCE, "", text=f"the constraint {match[1]} is set", subject=match[1])
     elif match := _CONSTRAINT_REMOVED.search(message):
-        yield Event(line.wall, MAINTENANCE, "", f"the constraint {match[1]} is removed", match[1])
+        yield Event(line.wall, MAINTENANCE, "", text=f"the constraint {match[1]} is removed", subject=match[1])
 
 
-def _result(wall: float, operation: str, resource: str, node: str, result: str, code: str | None) -> Iterator[Event]:
+def _result(wall: float, *, operation: str, resource: str, node: str, result: str, code: str | None) -> Iterator[Event]:
     rc = int(code) if code else -1
     if result.startswith("Cancelled") or (operation == "probe" and rc == 7):
         return
     if rc in _GOOD_RC or result == "ok":
         if operation in _DONE:
-            yield Event(wall, _DONE[operation], node, resource, resource)
+            yield Event(wall, _DONE[operation], node, text=resource, subject=resource)
     else:
         kind = DEGRADED if rc in WARNINGS else FAILED
-        yield Event(wall, kind, node, f"{operation} of {resource}: {result}", resource, operation)
+        yield Event(
+            wall, kind, node, text=f"{operation} of {resource}: {result}", subject=resource, operation=operation
+        )
 
 
 def _fencing(line: Line, match: re.Match[str], reasons: Mapping[str, str]) -> Event:
-    action, node = match[1] or match[3], match[2] or match[4]
+    action = match[1] or match[3]
+    node = match[2] or match[4]
     reason = f": {reasons[node]}" if node in reasons else ""
     return Event(line.wall, FENCING, node, f"fencing ({action}) of {node} requested{reason}")
 
@@ -212,7 +225,7 @@ def _setting(wall: float, nvpair_id: str, setting: str, value: str, ids: Mapping
     node = ids.get(match[1], match[1]) if match else ""
     target = node or owner.removesuffix("-meta_attributes")
     name = setting if target == "cib-bootstrap-options" else f"{setting} of {target}"
-    return Event(wall, MAINTENANCE, node, f"{name} is {value or 'removed'}", name)
+    return Event(wall, MAINTENANCE, node, text=f"{name} is {value or 'removed'}", subject=name)
 
 
 # -- corosync --------------------------------------------------------------------------------------------------------
@@ -340,7 +353,8 @@ def cluster_events(cluster: ClusterUnderTest, since: float) -> Iterator[Event]:
     ahead = {node: sum(cluster.clock(node)) for node in cluster.nodes}
     with ThreadPoolExecutor(len(cluster.nodes)) as pool:
         futures = {node: pool.submit(_recent, cluster, node, since + ahead[node]) for node in cluster.nodes}
-    texts, last_error = {}, ""
+    texts = {}
+    last_error = ""
     for node, future in futures.items():
         try:
             texts[node] = future.result()

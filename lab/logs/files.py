@@ -11,8 +11,9 @@ from quorate.lab.cluster.power import RUNNING
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
-_MAX_FILE, _MAX_TOTAL = 24 << 20, 48 << 20
-"""Bytes. More would exceed what one command may print, and all logs of the node would be lost."""
+# Bytes. More would exceed what one command may print, and all logs of the node would be lost.
+_MAX_FILE = 24 << 20
+_MAX_TOTAL = 48 << 20
 
 
 def sizes(cluster: ClusterUnderTest, node: str, paths: Sequence[str]) -> dict[str, int]:

@@ -39,5 +39,6 @@ def _merge(base: yaml.Node | None, addition: yaml.Node) -> yaml.Node:
         return addition
     items = {key.value: (key, value) for key, value in base.value}
     for key, value in addition.value:
-        items[key.value] = key, _merge(items[key.value][1] if key.value in items else None, value)
+        _, existing = items.get(key.value, (key, None))
+        items[key.value] = key, _merge(existing, value)
     return yaml.MappingNode(base.tag, list(items.values()))

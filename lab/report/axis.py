@@ -53,4 +53,4 @@ def axis_for(history: History, left: float, right: float) -> Axis | None:
     zero = fault.t if fault else first
     final = history.mark(FINAL)
     last = final.t if final else max([zero, *(op.ended for op in ops)])
-    return Axis(max(first, zero - _LEAD), max(last, zero + 1.0), zero, left, right)
+    return Axis(start=max(first, zero - _LEAD), end=max(last, zero + 1.0), zero=zero, left=left, right=right)

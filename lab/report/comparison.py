@@ -12,7 +12,9 @@ from quorate.lab.checkers.base import worst
 from quorate.lab.report import formatting
 from quorate.lab.report.model import FILE, Entry, Header, Report, read_report
 
-SECONDS, COUNT, LATENCY = "s", "count", "latency"
+SECONDS = "s"
+COUNT = "count"
+LATENCY = "latency"
 _NOISE = {SECONDS: 0.5, COUNT: 0.5, LATENCY: 0.01}
 """Absolute differences up to these values are normal variation between runs."""
 
@@ -47,7 +49,9 @@ class Metric:
         if self.a is None or self.b is None or self.a == self.b:
             return 0
         significant = abs(self.b - self.a) > max(_NOISE[self.unit], 0.15 * self.largest)
-        return 0 if not significant else -1 if self.b < self.a else 1
+        if not significant:
+            return 0
+        return -1 if self.b < self.a else 1
 
     def format(self, value: float | None) -> str:
         """Format *value* in this metric's unit."""
@@ -75,7 +79,9 @@ class Pair:
 
     def metric(self, name: str) -> Metric:
         """Return the metric called *name*, or one without values if there is none."""
-        return next((metric for metric in self.metrics if metric.name == name), Metric(name, None, None, SECONDS))
+        return next(
+            (metric for metric in self.metrics if metric.name == name), Metric(name, a=None, b=None, unit=SECONDS)
+        )
 
     @property
     def recovery_time(self) -> Metric:
@@ -126,8 +132,10 @@ def compare(a: Path, b: Path) -> Comparison:
     Lost and duplicated items are added over the rounds, so that a rare loss shows. Other metrics are medians.
     Raises :class:`Problem` if a report cannot be read.
     """
-    left, right = _read_rounds(a), _read_rounds(b)
-    in_a, in_b = _by_name(left), _by_name(right)
+    left = _read_rounds(a)
+    right = _read_rounds(b)
+    in_a = _by_name(left)
+    in_b = _by_name(right)
     return Comparison(
         Side(str(a), left[0].header, tuple(name for name in in_a if name not in in_b), len(left)),
         Side(str(b), right[0].header, tuple(name for name in in_b if name not in in_a), len(right)),
@@ -149,7 +157,8 @@ def _by_name(reports: Sequence[Report]) -> dict[str, list[Entry]]:
 
 
 def _pair(a: Sequence[Entry], b: Sequence[Entry]) -> Pair:
-    in_a, in_b = _over_rounds(a), _over_rounds(b)
+    in_a = _over_rounds(a)
+    in_b = _over_rounds(b)
     metrics = (Metric(name, in_a.get((name, unit)), in_b.get((name, unit)), unit) for name, unit in in_a | in_b)
     return Pair(a[0].name, worst([entry.value for entry in a]), worst([entry.value for entry in b]), tuple(metrics))
 
@@ -159,7 +168,10 @@ def _over_rounds(entries: Sequence[Entry]) -> dict[tuple[str, str], float | None
     for entry in entries:
         for name, unit, value in _measurements(entry):
             series.setdefault((name, unit), []).append(value)
-    return {key: (_total if key[0] in ("lost", "duplicated") else _median)(values) for key, values in series.items()}
+    return {
+        (name, unit): (_total if name in ("lost", "duplicated") else _median)(values)
+        for (name, unit), values in series.items()
+    }
 
 
 def _total(values: Sequence[float | None]) -> float | None:

@@ -15,14 +15,16 @@ from quorate.lab.report.formatting import failover, latency, since
 from quorate.lab.report.model import WorkloadStats
 from quorate.lab.report.svg import Shape, num
 
-UP, DOWN = 34.0, 18.0
-"""Maximum bar height in pixels above and below the baseline."""
+# Maximum bar height in pixels above and below the baseline.
+UP = 34.0
+DOWN = 18.0
 HEIGHT = UP + DOWN + 14.0
 _MIN_BUCKET_WIDTH = 4.0
 _MIN_ERROR_HEIGHT = 3.0
 """Pixels, so that a single error is visible."""
-_FASTEST, _SLOWEST = 0.001, 30.0
-"""Range of the logarithmic latency scale in seconds."""
+# Range of the logarithmic latency scale in seconds.
+_FASTEST = 0.001
+_SLOWEST = 30.0
 
 
 @dataclass
@@ -80,14 +82,25 @@ def lane(stats: WorkloadStats, ops: Sequence[Op], axis: Axis, top: float, *, fau
     yield from _latency(buckets, axis, base)
     yield from _failover(stats, fault_at, axis, base)
     for burst in _error_bursts(buckets):
-        left, right = axis.x(burst[0].start) - 1, axis.x(burst[-1].end) + 1
-        yield svg.rect("tip", left, base - UP, right - left, UP + DOWN + 2, _describe_burst(burst, axis.zero))
+        left = axis.x(burst[0].start) - 1
+        right = axis.x(burst[-1].end) + 1
+        yield svg.rect(
+            "tip",
+            x=left,
+            y=base - UP,
+            width=right - left,
+            height=UP + DOWN + 2,
+            tooltip=_describe_burst(burst, axis.zero),
+        )
 
 
 def _bars(buckets: Sequence[Bucket], axis: Axis, base: float, scale: float) -> Iterator[Shape]:
-    ok, failed, unknown = [], [], []
+    ok = []
+    failed = []
+    unknown = []
     for bucket in buckets:
-        left, right = axis.x(bucket.start), axis.x(bucket.end)
+        left = axis.x(bucket.start)
+        right = axis.x(bucket.end)
         width = max(right - left - 0.6, 0.8)
         if bucket.ok:
             height = min(bucket.ok * scale, UP)
@@ -128,7 +141,8 @@ def _latency(buckets: Sequence[Bucket], axis: Axis, base: float) -> Iterator[Sha
 
 def _failover(stats: WorkloadStats, fault_at: float, axis: Axis, base: float) -> Iterator[Shape]:
     """Draw a labelled bracket over the failover time."""
-    left, right = axis.x(fault_at), axis.x(fault_at + stats.failover_time)
+    left = axis.x(fault_at)
+    right = axis.x(fault_at + stats.failover_time)
     if not stats.judged or right - left < 3:
         return
     y = base - UP - 1
@@ -155,7 +169,8 @@ def _error_bursts(buckets: Sequence[Bucket]) -> Iterator[list[Bucket]]:
             quiet += 1
             if quiet > 2:
                 yield burst
-                burst, quiet = [], 0
+                burst = []
+                quiet = 0
     if burst:
         yield burst
 
@@ -164,7 +179,8 @@ def _describe_burst(burst: Sequence[Bucket], zero: float) -> str:
     errors: Counter[str] = Counter()
     for bucket in burst:
         errors.update(bucket.messages)
-    failed, unknown = sum(b.failed for b in burst), sum(b.unknown for b in burst)
+    failed = sum(b.failed for b in burst)
+    unknown = sum(b.unknown for b in burst)
     lines = [
         f"{since(burst[0].start - zero)} to {since(burst[-1].end - zero)}: {failed} failed, {unknown} indeterminate"
     ]

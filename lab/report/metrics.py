@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from quorate.lab.checkers.availability import FAILOVER_TIME, RETURN_TIME, Availability
 from quorate.lab.checkers.base import Verdict, run_checker
@@ -62,11 +62,19 @@ def cluster_events(history: History) -> tuple[ClusterEvent, ...]:
     )
 
 
-def recovery(history: History) -> tuple[float | None, float | None, float | None]:
+class RecoveryTimes(NamedTuple):
+    """Seconds from the fault until each event, or None if it was not seen."""
+
+    detected: float | None
+    first_recovered: float | None
+    all_recovered: float | None
+
+
+def recovery(history: History) -> RecoveryTimes:
     """Return the seconds from the fault until detection, until the first instance recovered, and until all had."""
     metrics = run_checker(Recovery(), history).metrics
-    return (
-        metrics.get("fault to detected (s)"),
-        metrics.get("fault to first instance (s)"),
-        metrics.get("fault to recovered (s)"),
+    return RecoveryTimes(
+        detected=metrics.get("fault to detected (s)"),
+        first_recovered=metrics.get("fault to first instance (s)"),
+        all_recovered=metrics.get("fault to recovered (s)"),
     )

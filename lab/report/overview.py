@@ -17,14 +17,18 @@ from quorate.lab.report.timeline import WIDTH, Chart
 from quorate.lab.report.track import action_track
 from quorate.lab.workloads.rpc import STOCK_RPC
 
-_LEFT, _RIGHT = 270.0, 1075.0
+_LEFT = 270.0
+_RIGHT = 1075.0
 _TOP = 34.0
-_STRIP_HEIGHT, _STRIP_GAP = 12.0, 2.0
+_STRIP_HEIGHT = 12.0
+_STRIP_GAP = 2.0
 _MIN_BAD_HEIGHT = 4.0
 """Pixels, so that one bad request among many is visible."""
 _MIN_BAR_WIDTH = 3.0
-_LEAD, _MIN_SPAN = 5.0, 30.0
-"""The seconds that are shown before the fault, and at least after it."""
+_LEAD = 5.0
+"""The seconds that are shown before the fault."""
+_MIN_SPAN = 30.0
+"""The seconds that are shown at least after the fault."""
 _KINDS = {"sql": "SQL", "rpc": "RPC", "queue": "queues"}
 """The strip of the workloads whose names begin like this. All others are API clients."""
 _ORDER = ("API", *_KINDS.values())
@@ -69,7 +73,14 @@ def _row(entry: Entry, history: History | None, axis: Axis, top: float) -> tuple
     fault_width = max(axis.x(entry.marks.get(HEALING, axis.zero)) - axis.x(axis.zero), 2.0)
     shapes = [
         svg.path("rail", f"M0 {num(top)}H{num(WIDTH)}"),
-        svg.rect("fault", axis.x(axis.zero), top + 1, fault_width, bottom - top - 1, entry.description),
+        svg.rect(
+            "fault",
+            x=axis.x(axis.zero),
+            y=top + 1,
+            width=fault_width,
+            height=bottom - top - 1,
+            tooltip=entry.description,
+        ),
         *strips,
         svg.text("small", "cluster", _LEFT - 6, y + 14),
         *actions,

@@ -23,7 +23,7 @@ def path(style: str, data: str, tooltip: str = "", **attributes: str) -> Shape:
     return Shape("path", style, {"d": data, **attributes}, tooltip=tooltip)
 
 
-def rect(style: str, x: float, y: float, width: float, height: float, tooltip: str = "") -> Shape:
+def rect(style: str, *, x: float, y: float, width: float, height: float, tooltip: str = "") -> Shape:
     return Shape("rect", style, {"x": num(x), "y": num(y), "width": num(width), "height": num(height)}, tooltip=tooltip)
 
 

@@ -13,7 +13,9 @@ from quorate.lab.report.model import Entry
 from quorate.lab.report.svg import Shape, num
 from quorate.lab.report.track import track, tracks
 
-WIDTH, LEFT, RIGHT = 1200.0, 150.0, 1130.0
+WIDTH = 1200.0
+LEFT = 150.0
+RIGHT = 1130.0
 _TOP = 42.0
 _PHASE_LABELS = {
     FAULT: "fault",
@@ -59,7 +61,7 @@ def _phase_shading(entry: Entry, axis: Axis, bottom: float) -> Iterator[Shape]:
     fault, healed, recovered = (axis.x(entry.marks.get(name, axis.end)) for name in (FAULT, HEALED, RECOVERED))
     for style, left, right in (("fault", fault, healed), ("recovery", healed, recovered)):
         if right > left:
-            yield svg.rect(style, left, _TOP - 8, right - left, bottom - _TOP + 8)
+            yield svg.rect(style, x=left, y=_TOP - 8, width=right - left, height=bottom - _TOP + 8)
 
 
 def _grid(axis: Axis, bottom: float) -> Iterator[Shape]:
@@ -69,18 +71,25 @@ def _grid(axis: Axis, bottom: float) -> Iterator[Shape]:
     yield svg.text("tick", "seconds since the fault", (axis.left + axis.right) / 2, bottom + 28)
 
 
+class _PhaseMark(NamedTuple):
+    """A vertical line at *x*, with the *labels* of the phases that begin there."""
+
+    x: float
+    labels: list[str]
+
+
 def _phase_marks(entry: Entry, axis: Axis, bottom: float) -> Iterator[Shape]:
     """Draw a labelled line at the start of each phase. Phases that are close together share one."""
-    groups: list[tuple[float, list[str]]] = []
+    groups: list[_PhaseMark] = []
     for name, phase in _PHASE_LABELS.items():
         if name not in entry.marks:
             continue
         x = axis.x(entry.marks[name])
         label = phase if name == FAULT else f"{phase} {seconds(entry.marks[name] - axis.zero)}"
-        if groups and x - groups[-1][0] < 12:
-            groups[-1][1].append(label)
+        if groups and x - groups[-1].x < 12:
+            groups[-1].labels.append(label)
         else:
-            groups.append((x, [label]))
+            groups.append(_PhaseMark(x, [label]))
     ends = [-1000.0, -1000.0]
     for x, labels in groups:
         text = " · ".join(labels)

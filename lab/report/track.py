@@ -6,7 +6,9 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
+from typing import NamedTuple
 
+from quorate.lab.logs.events import JOINED, LOST
 from quorate.lab.report import svg
 from quorate.lab.report.axis import Axis
 from quorate.lab.report.formatting import since
@@ -20,30 +22,47 @@ _ROWS = 3
 _MERGE_DISTANCE = 5.0
 """Events of the same kind within this many pixels share a symbol."""
 
-# Event kind: (CSS class, SVG path centred on the origin, label priority with 0 as the highest).
-_SYMBOLS: dict[str, tuple[str, str, int]] = {
-    "fault": ("bad", "M1-6L-3 1h5L-1 6", 0),
-    "fencing": ("bad", "M-5-5L5 5M5-5L-5 5", 0),
-    "fenced": ("bad", "M-5-5h10v10h-10z", 0),
-    "membership-lost": ("bad", "M-5-4h10L0 5z", 0),
-    "failed": ("warn", "M-4-4L4 4M4-4L-4 4", 1),
-    "degraded": ("warn", "M0-5L5 0L0 5L-5 0z", 1),
-    "quorum": ("note", "M-4-4h8v8h-8z", 1),
-    "dc": ("note", "M0-6L6 0L0 6L-6 0z", 1),
-    "membership-joined": ("good", "M-5 4h10L0-5z", 1),
-    "daemon": ("warn", "M0-5L5 4H-5z", 1),
-    "maintenance": ("note", "M-4-4h8v8h-8z", 2),
-    "promoted": ("good", "M0-5v10M-3-2L0-5L3-2", 3),
-    "promote": ("plain", "M0-5v10M-3-2L0-5L3-2", 4),
-    "demote": ("plain", "M0-5v10M-3 2L0 5L3 2", 4),
-    "started": ("good", "M-3-4.5L4 0L-3 4.5z", 2),
-    "start": ("plain", "M-3-4.5L4 0L-3 4.5z", 4),
-    "stopped": ("stopped", "M-3.5-3.5h7v7h-7z", 3),
-    "stop": ("plain", "M-3.5-3.5h7v7h-7z", 4),
+
+class _Symbol(NamedTuple):
+    """A CSS class, an SVG path centred on the origin, and the label's priority with 0 as the highest."""
+
+    style: str
+    path: str
+    priority: int
+
+
+class _Label(NamedTuple):
+    """The text below a symbol. Labels are placed in their sort order."""
+
+    priority: int
+    x: float
+    text: str
+    style: str
+
+
+_SYMBOLS: dict[str, _Symbol] = {
+    "fault": _Symbol("bad", "M1-6L-3 1h5L-1 6", priority=0),
+    "fencing": _Symbol("bad", "M-5-5L5 5M5-5L-5 5", priority=0),
+    "fenced": _Symbol("bad", "M-5-5h10v10h-10z", priority=0),
+    "membership-lost": _Symbol("bad", "M-5-4h10L0 5z", priority=0),
+    "failed": _Symbol("warn", "M-4-4L4 4M4-4L-4 4", priority=1),
+    "degraded": _Symbol("warn", "M0-5L5 0L0 5L-5 0z", priority=1),
+    "quorum": _Symbol("note", "M-4-4h8v8h-8z", priority=1),
+    "dc": _Symbol("note", "M0-6L6 0L0 6L-6 0z", priority=1),
+    "membership-joined": _Symbol("good", "M-5 4h10L0-5z", priority=1),
+    "daemon": _Symbol("warn", "M0-5L5 4H-5z", priority=1),
+    "maintenance": _Symbol("note", "M-4-4h8v8h-8z", priority=2),
+    "promoted": _Symbol("good", "M0-5v10M-3-2L0-5L3-2", priority=3),
+    "promote": _Symbol("plain", "M0-5v10M-3-2L0-5L3-2", priority=4),
+    "demote": _Symbol("plain", "M0-5v10M-3 2L0 5L3 2", priority=4),
+    "started": _Symbol("good", "M-3-4.5L4 0L-3 4.5z", priority=2),
+    "start": _Symbol("plain", "M-3-4.5L4 0L-3 4.5z", priority=4),
+    "stopped": _Symbol("stopped", "M-3.5-3.5h7v7h-7z", priority=3),
+    "stop": _Symbol("plain", "M-3.5-3.5h7v7h-7z", priority=4),
 }
 _KIND_NOT_IN_TEXT = frozenset({"failed", "degraded", "started", "stopped", "promoted"})
 _REASON = re.compile("[:,] ")
-_OTHER = ("plain", "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0-6 0", 4)
+_OTHER = _Symbol("plain", "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0-6 0", priority=4)
 _TOOLTIP_ONLY = 4
 """Events of this priority get a tooltip but no label."""
 
@@ -67,7 +86,7 @@ def action_track(events: Sequence[ClusterEvent], axis: Axis, top: float) -> tupl
     actions = [
         replace(event, text=_with_node(event)) if event.kind in _KIND_NOT_IN_TEXT else event
         for event in events
-        if _SYMBOLS.get(event.kind, _OTHER)[2] < _TOOLTIP_ONLY
+        if _SYMBOLS.get(event.kind, _OTHER).priority < _TOOLTIP_ONLY
     ]
     return _events(actions, axis, top + 10, rows=1)
 
@@ -82,16 +101,25 @@ def _events(events: Sequence[ClusterEvent], axis: Axis, y: float, *, rows: int) 
     visible = [event for event in events if axis.start <= event.t <= axis.end]
     shapes = []
     for start, end in offline_periods(events, axis.end):
-        shapes.append(svg.rect("offline", axis.x(start), y - 5, axis.x(end) - axis.x(start), 10, "node offline"))
+        shapes.append(
+            svg.rect(
+                "offline",
+                x=axis.x(start),
+                y=y - 5,
+                width=axis.x(end) - axis.x(start),
+                height=10,
+                tooltip="node offline",
+            )
+        )
     occupied: list[list[tuple[float, float]]] = [[] for _ in range(rows)]
-    labels: list[tuple[int, float, str, str]] = []
+    labels: list[_Label] = []
     for kind, group in _merge_overlapping(visible, axis):
         style, path, priority = _SYMBOLS.get(kind, _OTHER)
         x = axis.x(group[0].t)
         title = "\n".join(f"{since(event.t - axis.zero)} {kind}: {event.text}" for event in group[:12])
         shapes.append(svg.path(f"sym {style}", path, title, transform=f"translate({num(x)} {num(y)})"))
         more = f" (+{len(group) - 1})" if len(group) > 1 else ""
-        labels.append((priority, x, _label(kind, group[0].text) + more, style))
+        labels.append(_Label(priority, x, _label(kind, group[0].text) + more, style))
     used = 0
     for priority, x, text, style in sorted(labels):
         row = _place_label(occupied, x, len(text) * _CHARACTER_WIDTH, axis) if priority < _TOOLTIP_ONLY else None
@@ -106,9 +134,9 @@ def offline_periods(events: Sequence[ClusterEvent], end: float) -> Iterator[tupl
     """Yield the periods in which a node was not a cluster member. An open period lasts until *end*."""
     lost: float | None = None
     for event in events:
-        if event.kind == "membership-lost" and lost is None:
+        if event.kind == LOST and lost is None:
             lost = event.t
-        elif event.kind == "membership-joined" and lost is not None:
+        elif event.kind == JOINED and lost is not None:
             yield lost, event.t
             lost = None
     if lost is not None:

@@ -64,7 +64,13 @@ class ReportWriter:
         self._header = replace(self._header, seed=header.seed(self._entries))
         done = {entry.name for entry in self._entries}
         unfinished = tuple(name for name in self._planned if name not in done)
-        self.report = Report(self._header, self.entries, self._weaknesses, self._skipped, unfinished)
+        self.report = Report(
+            header=self._header,
+            entries=self.entries,
+            weaknesses=self._weaknesses,
+            skipped=self._skipped,
+            unfinished=unfinished,
+        )
         model.write_report(self._folder, self.report)
         return self.report
 
@@ -103,7 +109,8 @@ def rebuild(folder: Path) -> Report:
 
 def build_entry(outcome: Outcome, folder: Path) -> Entry:
     """Convert *outcome* to an entry of the report in *folder*."""
-    scenario, history = outcome.scenario, outcome.history
+    scenario = outcome.scenario
+    history = outcome.history
     injected = history.mark(INJECTED)
     detail = injected.detail if injected else {}
     detected_s, first_recovered_s, all_recovered_s = metrics.recovery(history)

@@ -53,7 +53,8 @@ class ChannelPool:
                 # Process pending frames, to detect a connection that the broker has closed.
                 client.connection.process_data_events(0)
                 # An idle client sends no heartbeats, so the broker may close its connection during the next operation.
-                idle, client.used_at = time.monotonic() - client.used_at, time.monotonic()
+                idle = time.monotonic() - client.used_at
+                client.used_at = time.monotonic()
                 if client.channel is not None and client.channel.is_open and idle < HEARTBEAT:
                     return client.channel
             except ERRORS:

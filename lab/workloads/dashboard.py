@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from quorate.lab.history import Op
 
 PORT = 80
-LOGIN, LOGOUT = "/horizon/auth/login/", "/horizon/auth/logout/"
+LOGIN = "/horizon/auth/login/"
+LOGOUT = "/horizon/auth/logout/"
 PROTECTED_PAGE = "/horizon/project/api_access/"
 """A cheap page that requires a login."""
 _FIRST_PAGE_TIMEOUT = 120
@@ -103,7 +104,8 @@ class DashboardSession:
 
     def _log_in(self, browser: _Browser) -> Reply:
         page = browser.request("GET", LOGIN).expect(200).body.decode("utf-8", "replace")
-        csrf_token, region = _CSRF_TOKEN.search(page), _REGION.search(page)
+        csrf_token = _CSRF_TOKEN.search(page)
+        region = _REGION.search(page)
         if csrf_token is None:
             raise NotLoggedIn("the login page has no form")
         form = {
@@ -148,7 +150,7 @@ class _Browser:
             headers["Cookie"] = "; ".join(f"{name}={value}" for name, value in self._cookies.items())
         if form is not None:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
-        reply = self._http.request(self._endpoint, method, path, remaining, headers, form)
+        reply = self._http.request(self._endpoint, method, path, remaining, headers=headers, body=form)
         for name, value in reply.headers:
             if name.lower() == "set-cookie":
                 self._store_cookies(value)

@@ -26,7 +26,8 @@ def resolver(topology: Topology, name: str, ca_file: str = "") -> Resolver | Non
 
     Workloads use the service's own port, so the front end counts only if HAProxy offers the service on that port.
     """
-    frontend, port = topology.frontend, client_port(service(name).port, ca_file)
+    frontend = topology.frontend
+    port = client_port(service(name).port, ca_file)
     shared = client_addresses(topology).items()
     if shared and frontend.proxy_port(name, port) != port:
         return None

@@ -54,6 +54,7 @@ class Http:
         method: str,
         path: str,
         timeout: float,
+        *,
         headers: Mapping[str, str] | None = None,
         body: str | bytes | None = None,
     ) -> Reply:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.clients import ApiRole, Endpoint, Login
 from quorate.lab.workloads.base import Refused
 from quorate.lab.workloads.http import Http, UnexpectedStatus
 from quorate.lib.errors import Failed
@@ -23,15 +23,16 @@ def issue(http: Http, endpoint: Endpoint, timeout: float, login: Login) -> str:
     identity = {"methods": ["password"], "password": {"user": {**login.user, "password": login.password}}}
     body = {"auth": {"identity": identity, "scope": {"project": login.project}}}
     headers = {"Content-Type": "application/json"}
-    reply = http.request(endpoint, "POST", TOKENS, timeout, headers, json.dumps(body)).expect(201)
+    reply = http.request(endpoint, "POST", TOKENS, timeout, headers=headers, body=json.dumps(body)).expect(201)
     token = reply.header("X-Subject-Token")
     if not token:
         raise UnexpectedStatus("status 201 without a token")
     return token
 
 
-def _token(cluster: ClusterUnderTest, role: str) -> str:
-    endpoint, login = cluster.endpoints("keystone")[0], cluster.api_login(role)
+def _token(cluster: ClusterUnderTest, role: ApiRole) -> str:
+    endpoint = cluster.endpoints("keystone")[0]
+    login = cluster.api_login(role)
     try:
         return issue(Http(PORT), endpoint, _SETUP_TIMEOUT, login)
     except (UnexpectedStatus, Refused, OSError) as error:
@@ -41,14 +42,14 @@ def _token(cluster: ClusterUnderTest, role: str) -> str:
 
 def demo_token(cluster: ClusterUnderTest) -> str:
     """Return a token for the demo user. Raises :class:`Failed`."""
-    return _token(cluster, "user")
+    return _token(cluster, ApiRole.USER)
 
 
 def admin_token(cluster: ClusterUnderTest) -> str:
     """Return a token for the administrator. Raises :class:`Failed`."""
-    return _token(cluster, "admin")
+    return _token(cluster, ApiRole.ADMIN)
 
 
 def service_token(cluster: ClusterUnderTest) -> str:
     """Return a service token, which may validate other users' tokens. Raises :class:`Failed`."""
-    return _token(cluster, "service")
+    return _token(cluster, ApiRole.SERVICE)

@@ -10,7 +10,7 @@ import random
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.checkers.tokens import TokenChecker
+from quorate.lab.checkers.tokens import ISSUE, REVOKE, VALIDATE, TokenChecker
 from quorate.lab.cluster.clients import Endpoint, Login
 from quorate.lab.history import OK
 from quorate.lab.workloads.base import Call, LoadProfile, Rejected
@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
-_CYCLE = ("issue", "validate", "validate", "revoke", "validate", "validate revoked")
+_VALIDATE_REVOKED = "validate revoked"
+_CYCLE = (ISSUE, VALIDATE, VALIDATE, REVOKE, VALIDATE, _VALIDATE_REVOKED)
 _MIN_LIVE_TOKENS = 4
 _DEFAULT_CACHE_LIFETIME = 600.0
 """Seconds: the default of ``[cache] expiration_time``."""
@@ -35,7 +36,7 @@ class Keystone:
     description = "issue, validate and revoke tokens; every node must accept a token until it is revoked"
     service = "keystone"
     # Operations that have no effect if they fail: nobody can use a token that the client never received.
-    pure = frozenset({"issue", "validate"})
+    pure = frozenset({ISSUE, VALIDATE})
     # Password hashing makes each token cost about 0.3 s of CPU time.
     profile = LoadProfile(rate=3)
 
@@ -64,25 +65,25 @@ class Keystone:
         number = 0
         while True:
             for step in _CYCLE:
-                if step == "issue" or not self._live:
-                    yield Call("issue", number)
+                if step == ISSUE or not self._live:
+                    yield Call(ISSUE, number)
                     number += 1
-                elif step == "revoke" and len(self._live) > _MIN_LIVE_TOKENS:
-                    yield self._on_other_node("revoke", self._live.pop(0))
-                elif step == "validate revoked" and self._revoked:
-                    yield self._on_other_node("validate", self._random.choice(self._revoked[-8:]))
+                elif step == REVOKE and len(self._live) > _MIN_LIVE_TOKENS:
+                    yield self._on_other_node(REVOKE, self._live.pop(0))
+                elif step == _VALIDATE_REVOKED and self._revoked:
+                    yield self._on_other_node(VALIDATE, self._random.choice(self._revoked[-8:]))
                 else:
-                    yield self._on_other_node("validate", self._random.choice(self._live))
+                    yield self._on_other_node(VALIDATE, self._random.choice(self._live))
 
     def final(self) -> Generator[Call, Op, None]:
         for number in sorted(self._issuer):
-            yield self._on_other_node("validate", number)
+            yield self._on_other_node(VALIDATE, number)
 
     def ended(self, op: Op) -> None:
-        if op.f == "issue" and op.outcome == OK:
+        if op.f == ISSUE and op.outcome == OK:
             self._issuer[op.value] = op.node
             self._live.append(op.value)
-        elif op.f == "revoke" and op.outcome == OK:
+        elif op.f == REVOKE and op.outcome == OK:
             self._revoked.append(op.value)
 
     def checkers(self) -> tuple[Checker, ...]:
@@ -100,12 +101,12 @@ class Keystone:
 
     def validate(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> str:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}
-        reply = http.request(endpoint, "GET", TOKENS, timeout, headers).expect(200, 404)
+        reply = http.request(endpoint, "GET", TOKENS, timeout, headers=headers).expect(200, 404)
         return "valid" if reply.status == 200 else "gone"
 
     def revoke(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> None:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}
-        reply = http.request(endpoint, "DELETE", TOKENS, timeout, headers).expect(204, 404)
+        reply = http.request(endpoint, "DELETE", TOKENS, timeout, headers=headers).expect(204, 404)
         if reply.status == 404:
             raise Rejected("status 404: the token is no longer valid")
 
@@ -116,9 +117,9 @@ class KeystoneSession:
         self._http = Http(PORT)
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
-        if call.f == "issue":
+        if call.f == ISSUE:
             return self._workload.issue(self._http, call.value, endpoint, timeout)
-        if call.f == "revoke":
+        if call.f == REVOKE:
             return self._workload.revoke(self._http, call.value, endpoint, timeout)
         return self._workload.validate(self._http, call.value, endpoint, timeout)
 

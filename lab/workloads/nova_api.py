@@ -10,7 +10,7 @@ from collections.abc import Generator, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.checkers.catalogue import CatalogueChecker
+from quorate.lab.checkers.catalogue import CREATE, DELETE, LIST, CatalogueChecker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import OK
 from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected
@@ -28,7 +28,7 @@ _KEEP = 8
 """Objects of each kind to keep before deleting the oldest. The quota is 100 key pairs per user."""
 _SETTLED = 60.0
 """Seconds after which a request that failed or timed out is assumed to have no further effect."""
-_CYCLE = ("create", "list", "delete")
+_CYCLE = (CREATE, LIST, DELETE)
 _SETUP_TIMEOUT = 20.0
 LAG = 1.0
 """Seconds by which a list may be out of date.
@@ -86,7 +86,8 @@ class NovaApi:
     def prepare(self, cluster: ClusterUnderTest) -> None:
         self._nodes = cluster.nodes
         self._prefix = cluster.prefix
-        endpoint, http = cluster.endpoints(self.service)[0], Http(PORT)
+        endpoint = cluster.endpoints(self.service)[0]
+        http = Http(PORT)
         self._catalogues["keypair"].token = demo_token(cluster)
         self._catalogues["keypair"].name = re.compile(rf"{cluster.prefix}k\d+")
         if cluster.disposable:
@@ -109,29 +110,29 @@ class NovaApi:
         while True:
             for step in _CYCLE:
                 for kind, catalogue in self._catalogues.items():
-                    if step == "create":
-                        yield Call(f"create-{kind}", f"{self._prefix}{kind[0]}{number}")
-                    elif step == "delete" and len(catalogue.created) > _KEEP:
-                        yield Call(f"delete-{kind}", catalogue.created.pop(0))
-                    elif step == "list" and catalogue.leftovers:
-                        yield Call(f"delete-{kind}", catalogue.leftovers.pop())
+                    if step == CREATE:
+                        yield Call(f"{CREATE}-{kind}", f"{self._prefix}{kind[0]}{number}")
+                    elif step == DELETE and len(catalogue.created) > _KEEP:
+                        yield Call(f"{DELETE}-{kind}", catalogue.created.pop(0))
+                    elif step == LIST and catalogue.leftovers:
+                        yield Call(f"{DELETE}-{kind}", catalogue.leftovers.pop())
                     else:
-                        yield Call(f"list-{kind}s")
+                        yield Call(f"{LIST}-{kind}s")
             number += 1
 
     def final(self) -> Generator[Call, Op, None]:
         for node in self._nodes:
             for kind in self._catalogues:
-                yield Call(f"list-{kind}s", node=node, pinned=True)
+                yield Call(f"{LIST}-{kind}s", node=node, pinned=True)
 
     def ended(self, op: Op) -> None:
         verb, _, kind = op.f.partition("-")
         catalogue = self._catalogues[kind.removesuffix("s")]
-        if verb != "list" and op.outcome != OK:
+        if verb != LIST and op.outcome != OK:
             catalogue.unsettled[op.value] = op.ended
-        elif verb == "create":
+        elif verb == CREATE:
             catalogue.created.append(op.value)
-        elif verb == "list" and op.outcome == OK:
+        elif verb == LIST and op.outcome == OK:
             for name in [name for name, ended in catalogue.unsettled.items() if op.began - ended > _SETTLED]:
                 del catalogue.unsettled[name]
                 if name in op.result:
@@ -144,7 +145,9 @@ class NovaApi:
 
     def create(self, http: Http, kind: str, name: str, endpoint: Endpoint, timeout: float) -> None:
         catalogue = self._catalogues[kind]
-        reply = self._request(http, catalogue, endpoint, "POST", catalogue.path, timeout, catalogue.body(name))
+        reply = self._request(
+            http, catalogue, endpoint, method="POST", path=catalogue.path, timeout=timeout, body=catalogue.body(name)
+        )
         if reply.status in (400, 403):
             raise Rejected(f"status {reply.status}")
         # 409 is indeterminate: names are unique, so this same request must have created the object.
@@ -152,27 +155,32 @@ class NovaApi:
 
     def delete(self, http: Http, kind: str, name: str, endpoint: Endpoint, timeout: float) -> None:
         catalogue = self._catalogues[kind]
-        reply = self._request(http, catalogue, endpoint, "DELETE", f"{catalogue.path}/{name}", timeout)
+        reply = self._request(
+            http, catalogue, endpoint, method="DELETE", path=f"{catalogue.path}/{name}", timeout=timeout
+        )
         if reply.status == 404:
             raise Rejected("status 404: the object does not exist")
         reply.expect(202, 204)
 
     def list(self, http: Http, kind: str, endpoint: Endpoint, timeout: float) -> list[str]:
         catalogue = self._catalogues[kind]
-        return catalogue.names(self._request(http, catalogue, endpoint, "GET", catalogue.path, timeout).expect(200))
+        return catalogue.names(
+            self._request(http, catalogue, endpoint, method="GET", path=catalogue.path, timeout=timeout).expect(200)
+        )
 
     @staticmethod
     def _request(
         http: Http,
         catalogue: _Catalogue,
         endpoint: Endpoint,
+        *,
         method: str,
         path: str,
         timeout: float,
         body: str | None = None,
     ) -> Reply:
         headers = {"X-Auth-Token": catalogue.token, "Content-Type": "application/json"}
-        return http.request(endpoint, method, path, timeout, headers, body)
+        return http.request(endpoint, method, path, timeout, headers=headers, body=body)
 
 
 class NovaSession:
@@ -182,9 +190,9 @@ class NovaSession:
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         verb, _, kind = call.f.partition("-")
-        if verb == "create":
+        if verb == CREATE:
             return self._workload.create(self._http, kind, call.value, endpoint, timeout)
-        if verb == "delete":
+        if verb == DELETE:
             return self._workload.delete(self._http, kind, call.value, endpoint, timeout)
         return self._workload.list(self._http, kind.removesuffix("s"), endpoint, timeout)
 

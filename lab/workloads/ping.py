@@ -90,7 +90,7 @@ class HttpSession:
         self._headers = headers
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
-        self._http.request(endpoint, "GET", self._path, timeout, self._headers).expect(200)
+        self._http.request(endpoint, "GET", self._path, timeout, headers=self._headers).expect(200)
 
     def interrupt(self) -> None:
         self._http.interrupt()

@@ -16,7 +16,7 @@ import pika
 import pika.exceptions
 from pika.adapters.blocking_connection import BlockingChannel
 
-from quorate.lab.checkers.queue import QueueChecker
+from quorate.lab.checkers.queue import CONSUME, DRAIN, PUBLISH, QueueChecker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.workloads.amqp import ERRORS, ChannelPool
 from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Uncertain
@@ -33,7 +33,7 @@ _CHUNK = 200
 _EXPIRES = 20 * 60 * 1000
 """Queue TTL (``x-expires``) in milliseconds, so that the broker deletes unused queues."""
 _NOT_FOUND = 404
-_CYCLE = ("publish", "consume", "publish", "consume", "publish")
+_CYCLE = (PUBLISH, CONSUME, PUBLISH, CONSUME, PUBLISH)
 _SETUP_TIMEOUT = 20.0
 
 
@@ -43,7 +43,7 @@ class Queue:
     service = "rabbitmq"
     # A failed consumer has no effect, because unacknowledged messages are requeued. If it may have acknowledged them,
     # it raises Uncertain.
-    pure = frozenset({"consume", "drain"})
+    pure = frozenset({CONSUME, DRAIN})
     profile = LoadProfile(rate=20)
 
     def __init__(self, name: str, kind: str, description: str) -> None:
@@ -78,7 +78,7 @@ class Queue:
     def ops(self) -> Iterator[Call]:
         while True:
             for f in _CYCLE:
-                if f == "consume":
+                if f == CONSUME:
                     yield Call(f)
                 else:
                     yield Call(f, self._next_number)
@@ -88,7 +88,7 @@ class Queue:
         # Require two empty results, from different nodes: messages of a broken connection are requeued with a delay.
         empty = 0
         while empty < 2:
-            op = yield Call("drain")
+            op = yield Call(DRAIN)
             empty = 0 if op.result else empty + 1
             if empty == 1:
                 time.sleep(1.0)
@@ -138,18 +138,18 @@ class QueueSession:
         deadline = time.monotonic() + timeout
         channel = self._channels.get(endpoint, timeout)
         try:
-            if call.f == "publish":
+            if call.f == PUBLISH:
                 return self._publish(channel, call.value)
-            received, tag = self._take(channel, 1 if call.f == "consume" else _CHUNK, deadline)
+            received, tag = self._take(channel, 1 if call.f == CONSUME else _CHUNK, deadline)
             if received:
-                self._acknowledge(channel, tag, received[0] if call.f == "consume" else received)
+                self._acknowledge(channel, tag, received[0] if call.f == CONSUME else received)
         except (*ERRORS, Uncertain) as error:
             self._channels.drop(endpoint)
-            if call.f == "drain" and _is_queue_deleted(error):
+            if call.f == DRAIN and _is_queue_deleted(error):
                 # The queue itself was lost, and its messages with it.
                 return []
             raise
-        if call.f == "drain":
+        if call.f == DRAIN:
             return received
         return received[0] if received else None
 

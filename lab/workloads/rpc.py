@@ -24,13 +24,15 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
-RPC, STOCK_RPC = "rpc", "rpc-stock"
+RPC = "rpc"
+STOCK_RPC = "rpc-stock"
 _PROGRAM = read_script(__name__, "rpc_host.py")
 _REPLY = {"done": [frozenset({"cast", "fanout", "call"})], "error": str, "received": {"cast": [int], "fanout": [int]}}
 _MAX_REPLY = 8 << 20
 # All in seconds. A host answers this much before the deadline, to say which messages the broker has confirmed.
 _REPLY_MARGIN = 0.5
-_START_TIMEOUT, _STOP_TIMEOUT = 90.0, 25.0
+_START_TIMEOUT = 90.0
+_STOP_TIMEOUT = 25.0
 
 
 class Rpc:

@@ -55,7 +55,8 @@ class Servers:
         self._earlier_consumers: set[str] = set()
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
-        self._cluster, self._token = cluster, demo_token(cluster)
+        self._cluster = cluster
+        self._token = demo_token(cluster)
         with cloud.connection(cluster) as connection:
             self._request = {
                 "image_id": connection.image.find_image(cloud.IMAGE, ignore_missing=False).id,
@@ -114,7 +115,7 @@ class Servers:
 
     def connect(self, endpoint: Endpoint) -> Connection:
         """Return a connection that sends its compute requests to *endpoint*, without retries."""
-        import openstack
+        import openstack  # noqa: PLC0415 (slow to import, and rarely needed)
 
         url = f"{endpoint.scheme}://{endpoint.address}:{nova_api.PORT}/v2.1"
         connection = openstack.connect(
@@ -151,7 +152,7 @@ class ServerSession:
         self._connections: dict[str, Connection] = {}
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
-        from openstack.exceptions import HttpException
+        from openstack.exceptions import HttpException  # noqa: PLC0415 (slow to import, and rarely needed)
 
         if call.f == ALLOCATIONS:
             return self._workload.consumers()

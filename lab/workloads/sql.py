@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pymysql
 from pymysql.constants import ER
 
-from quorate.admin.workstation.deploy.accounts import change_accounts, sql
+from quorate.admin.workstation.deploy.services.accounts import change_accounts, sql
 from quorate.admin.workstation.nodeconfig import durable
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK
 from quorate.lab.cluster.clients import Endpoint

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import pymysql
 
-from quorate.lab.checkers.register import RegisterChecker
+from quorate.lab.checkers.register import READ, WRITE, RegisterChecker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.workloads.base import Call, LoadProfile
 from quorate.lab.workloads.sql import SYNC_READS, ConnectionPool, make_database
@@ -31,7 +31,7 @@ class SqlRegister:
     name = "sql-register"
     description = "write registers on one node and read them on another; no read may be stale"
     service = "galera"
-    pure = frozenset({"read"})
+    pure = frozenset({READ})
     profile = LoadProfile(rate=15)
 
     def __init__(self) -> None:
@@ -59,23 +59,24 @@ class SqlRegister:
             if free:
                 key = self._random.choice(free)
                 self._writing.add(key)
-                number, self._next[key] = self._next[key], self._next[key] + 1
-                yield Call("write", [key, number])
+                number = self._next[key]
+                self._next[key] += 1
+                yield Call(WRITE, [key, number])
             # Stale reads are most likely for the key written last, on a node other than its writer.
             for key in (self._last, self._random.randrange(KEYS)):
                 others = [node for node in self._nodes if node != self._writer.get(key)]
-                yield Call("read", key, node=self._random.choice(others) if others else "")
+                yield Call(READ, key, node=self._random.choice(others) if others else "")
 
     def final(self) -> Generator[Call, Op, None]:
         for node in self._nodes:
             for key in range(KEYS):
-                yield Call("read", key, node=node, pinned=True)
+                yield Call(READ, key, node=node, pinned=True)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (RegisterChecker(self.name),)
 
     def ended(self, op: Op) -> None:
-        if op.f == "write":
+        if op.f == WRITE:
             self._last, _ = op.value
             self._writing.discard(self._last)
             self._writer[self._last] = op.node
@@ -88,7 +89,7 @@ class SqlRegisterSession:
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         connection = self._pool.get(endpoint, timeout)
         try:
-            if call.f == "read":
+            if call.f == READ:
                 rows = connection.transact("SELECT n FROM registers WHERE k = %s", (call.value,))
                 return int(rows[0][0]) if rows else None
             # An indeterminate write may arrive after the next one and must not lower the value.

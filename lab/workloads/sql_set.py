@@ -19,6 +19,10 @@ if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
     from quorate.lab.history import Op
 
+# The operations in the history.
+INSERT = "insert"
+READ = "read"
+
 PROXIED_TABLE = "chaos_proxy.numbers"
 _RELAY_PORT = 13307
 _START_RELAY = read_script(__name__, "start_relay.sh")
@@ -32,7 +36,7 @@ class SqlSet:
     name = "sql-set"
     description = "insert unique rows on all nodes; every acknowledged row must end up on every node"
     service = "galera"
-    pure = frozenset({"read"})
+    pure = frozenset({READ})
     profile = LoadProfile(rate=30)
     database = "chaos_set"
 
@@ -53,15 +57,15 @@ class SqlSet:
     def ops(self) -> Iterator[Call]:
         for number in itertools.count():
             self._next = number + 1
-            yield Call("insert", number)
+            yield Call(INSERT, number)
 
     def final(self) -> Generator[Call, Op, None]:
         for node in self._nodes:
             for start in range(0, self._next, _CHUNK):
-                yield Call("read", [start, start + _CHUNK], node=node, pinned=True)
+                yield Call(READ, [start, start + _CHUNK], node=node, pinned=True)
 
     def checkers(self) -> tuple[Checker, ...]:
-        return (SetChecker(self.name, "insert", "read"),)
+        return (SetChecker(self.name, INSERT, READ),)
 
 
 class ProxiedSqlSet(SqlSet):
@@ -94,7 +98,7 @@ class SqlSetSession:
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
         connection = self._pool.get(endpoint, timeout)
         try:
-            if call.f == "insert":
+            if call.f == INSERT:
                 # A duplicate-key error is indeterminate: numbers are unique, so this operation inserted the row.
                 connection.transact("INSERT INTO numbers (n) VALUES (%s)", (call.value,))
                 return None
@@ -118,7 +122,7 @@ class ProxiedSession(SqlSetSession):
         self._direct = direct
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
-        if call.f == "read":
+        if call.f == READ:
             return self._direct.invoke(call, endpoint, timeout)
         try:
             return super().invoke(call, endpoint, timeout)

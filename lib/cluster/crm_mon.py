@@ -118,7 +118,8 @@ def parse(text: str) -> ClusterStatus:
         root = ElementTree.fromstring(text)
     except ElementTree.ParseError as error:
         raise Failed(f"crm_mon did not print XML: {error}") from None
-    dc, options = root.find("summary/current_dc"), root.find("summary/cluster_options")
+    dc = root.find("summary/current_dc")
+    options = root.find("summary/cluster_options")
     return ClusterStatus(
         dc=(dc.get("name") or "") if dc is not None and dc.get("present") == "true" else "",
         quorate=dc is not None and dc.get("with_quorum") == "true",
@@ -211,7 +212,9 @@ def _fail_counts(root: Element) -> Iterable[FailCount]:
 
 
 def _score(text: str) -> int:
-    return INFINITY if text.upper().lstrip("+") == "INFINITY" else int(text) if text.isdecimal() else 0
+    if text.upper().lstrip("+") == "INFINITY":
+        return INFINITY
+    return int(text) if text.isdecimal() else 0
 
 
 def _true(element: Element, name: str) -> bool:

@@ -128,10 +128,13 @@ class SshRemote:
         # To timeout(1), 0 means no limit.
         framed = ["sh", "-c", _FRAME, "sh", marker, f"{max(timeout, 0.01):.2f}", *argv]
         command = shlex.join(["sh", "-c", _BECOME, "sh", user, *framed])
-        out, err = _Stream(marker), _Stream(marker)
+        out = _Stream(marker)
+        err = _Stream(marker)
         started = time.monotonic()
         try:
-            in_time = _exchange([*self._ssh, "--", destination, command], stdin or b"", out, err, timeout)
+            in_time = _exchange(
+                [*self._ssh, "--", destination, command], stdin or b"", out=out, err=err, timeout=timeout
+            )
         except OSError as error:
             raise Unreachable(f"{node}: cannot run {self._ssh[0]}: {error.strerror}") from None
         label = f"`{' '.join(argv)[:120]}`"
@@ -204,7 +207,8 @@ class _Stream:
         self.data += chunk
         if not self.begun and (index := self.data.find(self._begin, position)) >= 0:
             del self.data[: index + len(self._begin)]
-            self.begun, position = True, 0
+            self.begun = True
+            position = 0
         if self.begun and (end := self._end.search(self.data, position)):
             self.rc = int(end[1])
             del self.data[end.start() :]
@@ -217,13 +221,13 @@ class _Stream:
         return self.text().strip().rpartition("\n")[2][-300:] or "ssh ended without a message"
 
 
-def _exchange(argv: Sequence[str], stdin: bytes, out: _Stream, err: _Stream, timeout: float) -> bool:
+def _exchange(argv: Sequence[str], stdin: bytes, *, out: _Stream, err: _Stream, timeout: float) -> bool:
     """Run ssh until both frames are closed, it exits, or the output is too large. Return False after a timeout."""
     pipe = subprocess.PIPE
     # Without a terminal, the ssh for a jump host cannot prompt either. It does not inherit BatchMode.
     with subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe, bufsize=0, start_new_session=True) as process:
         try:
-            in_time = _transfer(process, memoryview(stdin), out, err, timeout)
+            in_time = _transfer(process, memoryview(stdin), out=out, err=err, timeout=timeout)
             if out.rc is not None:
                 # This expires if the command has left a daemon behind that keeps its output open.
                 with suppress(subprocess.TimeoutExpired):
@@ -234,7 +238,9 @@ def _exchange(argv: Sequence[str], stdin: bytes, out: _Stream, err: _Stream, tim
             process.kill()
 
 
-def _transfer(process: subprocess.Popen[bytes], stdin: memoryview, out: _Stream, err: _Stream, timeout: float) -> bool:
+def _transfer(
+    process: subprocess.Popen[bytes], stdin: memoryview, *, out: _Stream, err: _Stream, timeout: float
+) -> bool:
     assert process.stdin
     assert process.stdout
     assert process.stderr
@@ -247,18 +253,21 @@ def _transfer(process: subprocess.Popen[bytes], stdin: memoryview, out: _Stream,
         while selector.get_map() and None in (out.rc, err.rc) and len(out.data) + len(err.data) <= MAX_OUTPUT:
             if time.monotonic() > deadline:
                 return False
-            exited, begun = process.poll() is not None, out.begun
+            exited = process.poll() is not None
+            begun = out.begun
             ready = selector.select(0 if exited else 0.1)
             if exited and not ready:
                 # The shared connection's ProxyCommand can keep the pipes open.
                 break
             for key, _ in ready:
                 if key.data is None:
-                    if not (stdin := _send(process.stdin, stdin)):
+                    stdin = _send(process.stdin, stdin)
+                    if not stdin:
                         selector.unregister(process.stdin)
                         process.stdin.close()
                     continue
-                key.data.add(chunk := os.read(key.fd, _CHUNK))
+                chunk = os.read(key.fd, _CHUNK)
+                key.data.add(chunk)
                 if not chunk or key.data.rc is not None:
                     selector.unregister(key.fileobj)
             if out.begun and not begun:

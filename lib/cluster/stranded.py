@@ -33,7 +33,8 @@ def find(run: Callable[[Sequence[str]], Result], timeout: float) -> dict[str, st
     answer = run(crm_mon.COMMAND)
     if answer.rc:
         raise Failed(f"crm_mon failed: {answer.summary()}")
-    status, root = crm_mon.parse(answer.out), ElementTree.fromstring(answer.out)
+    status = crm_mon.parse(answer.out)
+    root = ElementTree.fromstring(answer.out)
     singletons = _singletons(status, root)
     stranded = {}
     for node in sorted({instance.node for instance in singletons}):

@@ -15,15 +15,13 @@ would change the configuration, whose newest version wins even if it comes from 
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from quorate.lib.ocf.declare import NodeAttribute
+from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.declare import START_FAILED, NodeAttribute
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.attributes import ENVIRONMENT
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate.lib.ocf.agent import Context
 
 # Seconds without a start. This is enough to recover a few other services in sequence.
 RETRY_DELAY = 20
@@ -49,9 +47,35 @@ class StartDeferred(OcfError):
         self.delay = delay
 
 
+def record_failed_start(context: Context, cause: Exception, may_delay: Callable[[], bool]) -> None:
+    """Delay the next start if this one was deferred, or is not the first failure in a row. Errors are logged."""
+    files = context.host.files
+    marker = START_FAILED.path(context.instance)
+    try:
+        is_first = not files.exists(marker)
+        if is_first:
+            files.make_dir(START_FAILED.directory(), 0o700)
+            files.write(marker, b"")
+        if isinstance(cause, StartDeferred):
+            delay_next_start(context, cause.delay)
+        elif not is_first and context.node_id and may_delay():
+            delay_next_start(context)
+    except (OcfError, OSError) as error:
+        context.log.warning(f"start: cannot delay the next attempt: {error}")
+
+
+def record_successful_start(context: Context) -> None:
+    """Forget the failed starts and their delay. Raises OSError."""
+    marker = START_FAILED.path(context.instance)
+    if context.host.files.exists(marker):
+        context.host.files.remove(marker)
+        remove_delay(context)
+
+
 def delay_next_start(context: Context, delay: int = RETRY_DELAY) -> None:
     """Keep Pacemaker from starting this instance for *delay* seconds. Raises OcfError if the CIB is not updated."""
-    now, name = context.host.clock.time(), _set_id(context)
+    now = context.host.clock.time()
+    name = _set_id(context)
     state = Element("node_state", id=context.node_id)
     transient = SubElement(state, "transient_attributes", id=context.node_id)
     attributes = SubElement(transient, "instance_attributes", id=name)
@@ -64,8 +88,13 @@ def delay_next_start(context: Context, delay: int = RETRY_DELAY) -> None:
 
 
 def remove_delay(context: Context) -> None:
-    """Delete the delay, which crm_failcount shows as INFINITY even after it has expired. Raises OcfError."""
-    _update_status(context, "--delete", Element("instance_attributes", id=_set_id(context)))
+    """Delete the delay, which crm_failcount shows as INFINITY even after it has expired. Errors are logged."""
+    if not context.node_id:
+        return
+    try:
+        _update_status(context, "--delete", Element("instance_attributes", id=_set_id(context)))
+    except OcfError as error:
+        context.log.info(f"{context.action}: a retry delay, which expires by itself, stays in the CIB: {error}")
 
 
 def _set_id(context: Context) -> str:

@@ -11,7 +11,8 @@ if TYPE_CHECKING:
 # Only root can access it, and a reboot empties it.
 RUN_DIR = "/run/quorate"
 # Default monitor intervals in seconds while the sentinel watches the service: at depth 0, and at greater depths.
-WATCHED_INTERVAL, WATCHED_DEEP_INTERVAL = 30, 60
+WATCHED_INTERVAL = 30
+WATCHED_DEEP_INTERVAL = 60
 
 
 class Parameter:

@@ -1,5 +1,8 @@
 """Dispatch an OCF invocation to the agent's handler, and convert the result to an exit code and exit reason."""
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 import os
@@ -8,7 +11,18 @@ import sys
 from quorate.lib.ocf.agent import Agent, Context
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_UNIMPLEMENTED, NOT_RUNNING, SUCCESS, OcfError, Rc
+from quorate.lib.rc import (
+    DEGRADED,
+    ERR_ARGS,
+    ERR_GENERIC,
+    ERR_INSTALLED,
+    ERR_UNIMPLEMENTED,
+    NOT_RUNNING,
+    SUCCESS,
+    OcfError,
+    Rc,
+)
+from quorate.lib.system.host import RealHost
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -167,6 +181,12 @@ def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -
     except Exception as error:
         import traceback
 
+        from quorate.lib.system import libraries
+
+        if reason := libraries.explain(error):
+            log.error(f"{action}: {reason}")
+            # Only the checks of a running service need a library, and a restart would not install it.
+            return DEGRADED if action == "monitor" else ERR_INSTALLED, reason
         log.error(f"{action}: unexpected {type(error).__name__}\n{traceback.format_exc()}")
         summary = _redact(f"{type(error).__name__}: {error}")
         return ERR_GENERIC, f"internal error in {action}: {summary}; the traceback is in the log"
@@ -180,7 +200,5 @@ def _redact(reason: str) -> str:
 
 def run(agent: type[Agent], argv: list[str], version: str) -> int:
     """Run an action on the real host with this process's environment. This is the launcher's entry point."""
-    from quorate.lib.system.host import RealHost
-
     os.environ.setdefault("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
-    return main(agent, argv, dict(os.environ), RealHost(), version)
+    return main(agent, argv, dict(os.environ), host=RealHost(), version=version)

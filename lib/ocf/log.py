@@ -4,6 +4,9 @@ The ``logging`` package is avoided because importing it costs more than starting
 are redacted, because messages quote the logs and error output of services.
 """
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 import os

@@ -1,5 +1,8 @@
 """Validation of ``OCF_RESKEY_*`` parameters and typed access to them."""
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.ocf.declare import Parameter
@@ -59,7 +62,8 @@ def problem_with(parameter: Parameter, text: str) -> str:
 
 
 def _out_of_range(parameter: Parameter, value: float, text: str, unit: str = "") -> str:
-    low, high = parameter.minimum, parameter.maximum
+    low = parameter.minimum
+    high = parameter.maximum
     if (low is None or value >= low) and (high is None or value <= high):
         return ""
     if low is not None and high is not None:
@@ -98,7 +102,8 @@ class Params:
             if problem and parameter.safest is not None:
                 self.ignored.append(f"parameter {parameter.name} {problem}; using the safest value, {parameter.safest}")
                 # Store it in self.given, so that the sentinel (the health check daemon) also uses the safest value.
-                text, problem = parameter.safest, ""
+                text = parameter.safest
+                problem = ""
             if problem:
                 self.ignored.append(f"parameter {parameter.name} {problem}; using the default")
             if not text or problem:

@@ -5,19 +5,17 @@ The monitor of a healthy service does not import this module.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
+from quorate.lib.ocf.declare import Command
+from quorate.lib.ocf.log_excerpt import first_error
+from quorate.lib.ocf.supervised import Processes
 from quorate.lib.probes.tcp import accepts
 from quorate.lib.rc import ERR_GENERIC, OcfError
-from quorate.lib.system.process import PidRecord, describe, read_process
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from quorate.lib.ocf.declare import Command
-    from quorate.lib.ocf.supervised import Processes
-    from quorate.lib.system.deadline import Deadline
-    from quorate.lib.system.port_block import PortBlock
-    from quorate.lib.system.process import Process
+from quorate.lib.redact import redact
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.port_block import PortBlock
+from quorate.lib.system.process import PidRecord, Process, describe, read_process
 
 POLL_INTERVAL = 0.2
 # Seconds between checks for the first listening socket of a service. Clients that connect meanwhile are not rejected.
@@ -36,6 +34,7 @@ class Startup:
     Attributes:
         problem: Returns why the service is not ready, or "". Raises OcfError if it will not become ready.
         log_offset: The size of the service's own log file at the last :meth:`skip_earlier_logs`, in bytes.
+        pending_block: A port block whose addresses are not known until the service listens.
         spawned: Whether this action has spawned the service and not aborted it.
     """
 
@@ -55,6 +54,7 @@ class Startup:
         self.terminate = terminate
         self.boot_log = boot_log
         self.log_offset = 0
+        self.pending_block: PortBlock | None = None
         self.spawned = False
         self._host = processes.host
         self._log = processes.log
@@ -87,7 +87,12 @@ class Startup:
     def exit_error(self, pid: int) -> OcfError:
         """Return the error that says how the spawned process *pid* ended, and what it logged."""
         status = self.processes.supervisor.exit_status(pid, self.processes.deadline)
-        how = "" if status is None else f" with status {status}" if status >= 0 else f" on signal {-status}"
+        if status is None:
+            how = ""
+        elif status >= 0:
+            how = f" with status {status}"
+        else:
+            how = f" on signal {-status}"
         return OcfError(ERR_GENERIC, f"Exited{how}{self.log_excerpt()}")
 
     def wait_until_ready(self, deadline: Deadline) -> None:
@@ -107,8 +112,9 @@ class Startup:
         """Apply *block* as soon as the service's sockets show which addresses it needs."""
         deadline = self.processes.deadline
         while not deadline.passed() and (main := self.processes.main()):
+            is_blocked = block.apply(deadline, main.pid)
             # The service may turn out to listen on another address.
-            if block.apply(deadline, main.pid) or accepts(self._host, endpoint, deadline.at_most(1.0)):
+            if is_blocked or accepts(self._host, endpoint, deadline.at_most(1.0)):
                 block.apply(deadline, main.pid)
                 return
             self._host.clock.sleep(LISTEN_POLL_INTERVAL)
@@ -125,16 +131,16 @@ class Startup:
     def log_excerpt(self) -> str:
         """Return :meth:`logged_error`, or else the last log line, as a suffix for an exit reason."""
         error, last_line = self._read_logs()
-        return f": {error}" if error else f"; last log line: {last_line}" if last_line else ""
+        if error:
+            return f": {error}"
+        return f"; last log line: {last_line}" if last_line else ""
 
     def _read_logs(self) -> tuple[str, str]:
         """Return the first error and the last line since the spawn, and copy the last lines to the agent's log."""
-        output, own_log = self.processes.supervisor.output(SEARCHED_LINES), self.boot_log(SEARCHED_LINES)
+        output = self.processes.supervisor.output(SEARCHED_LINES)
+        own_log = self.boot_log(SEARCHED_LINES)
         if not output and not own_log:
             return "", ""
-        from quorate.lib.ocf.log_excerpt import first_error
-        from quorate.lib.redact import redact
-
         # Redact before truncating: a URL cut off before its '@' is no longer recognisable.
         secrets = self._known_secrets()
         last_lines = [redact(line, secrets) for line in output[-5:] + own_log[-5:]]

@@ -1,40 +1,38 @@
-"""The processes of a resource: how they are recognised, adopted and terminated, under either supervisor.
+"""The processes of a resource: how they are recognised, adopted and cut off, under either supervisor.
 
 The pid file identifies the main process, so a routine monitor needs no supervisor. Servers that run outside the
 supervisor are found by the data that they use.
 """
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.ocf.declare import ADOPTED, PID_FILE, RUN_DIR, STARTING, TIMEOUTS, WORKER_UIDS
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system import process as processes
+from quorate.lib.system.addresses import covers
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import PidRecord, Process
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
+    from typing import TypeVar
 
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.declare import StateFile
     from quorate.lib.ocf.supervisors.base import Supervisor
 
+    T = TypeVar("T")
+
 LOG_DIR = "/var/log/quorate"
-# Fraction of a stop's time allowed for exiting after SIGTERM. The rest is for SIGKILL and verification.
-GRACEFUL_SHARE = 0.7
 # Fraction of an action's remaining time for an optional step.
 STEP_SHARE = 0.4
-
-
-def best_effort(
-    context: Context, deadline: Deadline, description: str, step: Callable[[], object], share: float = STEP_SHARE
-) -> None:
-    """Run *step* for at most *share* of the time until *deadline*. Log any failure instead of raising it."""
-    try:
-        context.host.call_with_timeout(step, max(0.05, deadline.remaining() * share))
-    except Exception as error:
-        context.log.warning(f"{context.action}: continuing after an error while {description}: {error}")
+# Seconds for listing, and for closing, the sockets of a service that is cut off.
+CUT_OFF_TIMEOUT = 5.0
 
 
 class Processes:
@@ -61,7 +59,7 @@ class Processes:
         self._deadline = deadline
         self.user = user
         self.unit = unit
-        self._helpers = helpers
+        self.helpers = helpers
         self._wrappers = wrappers
         self._servers_on_data = servers_on_data
         self._create_supervisor = create_supervisor
@@ -79,6 +77,18 @@ class Processes:
         if self._supervisor is None:
             self._supervisor = self._create_supervisor()
         return self._supervisor
+
+    def best_effort(self, description: str, step: Callable[[], T], share: float = STEP_SHARE) -> T | None:
+        """Run *step* for at most *share* of the remaining time. Return its result, or log a failure and return None."""
+        results: list[T] = []
+        try:
+            self.host.call_with_timeout(lambda: results.append(step()), max(0.05, self.deadline.remaining() * share))
+        except Exception as error:
+            from quorate.lib.system import libraries
+
+            cause = libraries.explain(error) or error
+            self.log.warning(f"{self.context.action}: continuing after an error while {description}: {cause}")
+        return results[0] if results else None
 
     # --- finding processes
 
@@ -129,6 +139,42 @@ class Processes:
 
         return [server for server in self._servers_on_data() if not claimed_instance(self.host, server.pid)]
 
+    def owns(self, main: Process, *, compare_data: bool) -> bool:
+        """Return false if a unit's *main* process was started by another resource.
+
+        compare_data: Also return false if no resource has started it, and it does not use this resource's data.
+        """
+        from quorate.lib.system.ownership import claimed_instance
+
+        recorded = self.main()
+        if recorded and recorded.pid == main.pid:
+            return True
+        if instance := claimed_instance(self.host, main.pid):
+            return instance == self.context.instance
+        return not compare_data or any(main.pid in (server.pid, server.parent) for server in self._servers_on_data())
+
+    def require_own_listener(self, endpoint: tuple[str, int]) -> None:
+        """Raise HealthCheckError if the socket that listens on *endpoint* belongs to another account."""
+        record = self.record()
+        if record is None:
+            return
+        address, port = endpoint
+        listeners = self.host.listeners(port)
+        # The kernel prefers an exact address to the wildcard.
+        owners = {listener.uid for listener in listeners if listener.address == address}
+        owners = owners or {listener.uid for listener in listeners if covers(listener.address, address)}
+        expected = {0, *processes.user_ids(self.host, record.pid)} if owners else set()
+        if owners and not owners & expected and not owners & self.uids():
+            raise HealthCheckError(
+                f"port {port} on {address} is held by another program (uid {min(owners)})", refused=True
+            )
+
+    def explain_timeout(self, unresponsive_since: float) -> tuple[str, bool]:
+        """Return why the service has not answered since that Unix time (or ""), and whether that is only overload."""
+        from quorate.lib.system.overload import explain_timeout
+
+        return explain_timeout(self.host, self.members(), unresponsive_since)
+
     def uids(self) -> set[int]:
         """Return the user ids under which the processes run."""
         return {uid for p in self.members() for uid in processes.user_ids(self.host, p.pid)}
@@ -166,11 +212,18 @@ class Processes:
         return main
 
     def is_take_over_pending(self) -> bool:
-        """Return whether a unit was adopted, and :meth:`take_over` has not succeeded yet."""
+        """Return whether a unit was adopted, and :meth:`take_over_if_due` has not succeeded yet."""
         return self.host.files.exists(self._marker(ADOPTED))
 
-    def take_over(self, may_change: Callable[[str], bool]) -> None:
-        """Disable systemd's restarts of an adopted unit, but only once Pacemaker would restart it instead."""
+    def take_over_if_due(self, may_change: Callable[[str], bool], *, verify: bool = False) -> None:
+        """Disable systemd's restarts of an adopted unit, once Pacemaker would restart it instead. Never raises.
+
+        verify: Check the unit even if no adoption is recorded.
+        """
+        if verify or self.is_take_over_pending():
+            self.best_effort("taking over the unit", lambda: self._take_over(may_change))
+
+    def _take_over(self, may_change: Callable[[str], bool]) -> None:
         if not self.supervisor.is_taken_over() and self.supervisor.find_main(self.deadline):
             self.host.files.write(self._marker(ADOPTED), b"")
             if not may_change(f"disable Restart= of {self.unit}"):
@@ -224,7 +277,7 @@ class Processes:
         if pending := self.supervisor.pending_start():
             # Only a failure makes Pacemaker run the stop that cancels it.
             raise OcfError(ERR_GENERIC, pending)
-        remaining = [p for p in self.members() if p.comm not in self._helpers]
+        remaining = [p for p in self.members() if p.comm not in self.helpers]
         if not remaining:
             return None
         leaders = [p for p in remaining if p.session == p.pid and not p.dead]
@@ -234,37 +287,20 @@ class Processes:
             return leader
         raise OcfError(ERR_GENERIC, f"the main process has exited, leaving orphans: {processes.describe(remaining)}")
 
-    # --- terminating
+    # --- a sick service
 
-    def terminate(self, until: Deadline, helpers_in_use: Callable[[], bool]) -> None:
-        """Stop the service, with SIGKILL if necessary. Raises OcfError if a process remains at *until*."""
-        record, graceful = self.record(), until.share(GRACEFUL_SHARE)
-        try:
-            self.supervisor.stop(graceful)
-        except (OcfError, OSError) as error:
-            self.log.warning(f"{self.context.action}: sending signals instead: {error}")
-        remaining: list[Process] = []
-        original: set[tuple[int, int]] | None = None
+    def cut_off(self) -> None:
+        """Kill a sick service, and close its sockets, so that its peers and clients go on without it.
 
-        def find(*, helpers: bool) -> list[Process]:
-            nonlocal original
-            # A process stays ours while it exits, even after it has closed its files or lost its parent.
-            remaining[:] = self.members(remaining, by_tag=original is None or bool(original))
-            # The service account can create tagged processes forever. Accept new ones only up to the first search
-            # after the original processes have exited, which finds what those have left behind.
-            alive = {(process.pid, process.start) for process in remaining if process.comm not in self._helpers}
-            original = alive if original is None else original & alive
-            return [process for process in remaining if (process.comm in self._helpers) == helpers]
-
-        def terminate_unused_helpers() -> None:
-            for helper in remaining:
-                if helper.stopped:
-                    self.host.kill(helper.pid, processes.SIGCONT)
-            if not helpers_in_use():
-                processes.terminate(self.host, lambda: find(helpers=True), 0, until.share(STEP_SHARE), GRACEFUL_SHARE)
-
-        share = graceful.remaining() / until.at_most(until.length)
-        processes.terminate(self.host, lambda: find(helpers=False), record.pid if record else 0, until, share)
-        if remaining:
-            best_effort(self.context, self.deadline, "terminating helper processes", terminate_unused_helpers)
-        best_effort(self.context, self.deadline, "resetting the unit", lambda: self.supervisor.clean_up(self.deadline))
+        A thread in state D survives SIGKILL and keeps all sockets of its process open until the disk answers.
+        """
+        self.log.warning(f"{self.context.instance}: killing it, and closing its connections")
+        pids = [process.pid for process in self.members()]
+        ss = ["ss", "--tcp", "--all", "--numeric"]
+        # Before the kill, after which the kernel no longer shows who owns a socket.
+        sockets = self.host.run([*ss, "--processes"], timeout=CUT_OFF_TIMEOUT).out.splitlines()
+        for pid in pids:
+            self.host.kill(pid, processes.SIGKILL)
+        if own := sorted({line.split()[3] for line in sockets if any(f",pid={pid}," in line for pid in pids)}):
+            sources = " or ".join(f"src {address}" for address in own)
+            self.host.run([*ss, "--kill", sources], timeout=CUT_OFF_TIMEOUT)

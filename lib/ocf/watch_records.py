@@ -3,6 +3,9 @@
 Every start and stop imports this module, so it must stay cheap to import.
 """
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 import errno
@@ -48,14 +51,9 @@ class WatchRecord:
         self.parameters = parameters
 
     @property
-    def key(self) -> tuple[str, int, int]:
-        """Instance, pid and start time, which together identify one run of the service."""
-        return self.instance, self.pid, self.start
-
-    @property
-    def fields(self) -> tuple[tuple[str, int, int], str, dict[str, str]]:
+    def fields(self) -> tuple[str, int, int, str, dict[str, str]]:
         """All fields, for comparing records."""
-        return self.key, self.agent, self.parameters
+        return self.instance, self.pid, self.start, self.agent, self.parameters
 
     def encode(self) -> bytes:
         import json
@@ -83,18 +81,21 @@ class WatchRecord:
             raise InvalidRecordError("is not a JSON object")
         if record.get("version") != VERSION:
             raise InvalidRecordError(f"has version {str(record.get('version'))[:20]}, not {VERSION}")
-        instance, agent = record.get("instance"), record.get("agent")
+        instance = record.get("instance")
+        agent = record.get("agent")
         if instance != name or not is_valid_name(name):
             raise InvalidRecordError("has an instance that is invalid or differs from the file name")
         if not (isinstance(agent, str) and is_valid_name(agent)):
             raise InvalidRecordError("has an invalid agent name")
-        pid, start, parameters = record.get("pid"), record.get("start"), record.get("parameters")
+        pid = record.get("pid")
+        start = record.get("start")
+        parameters = record.get("parameters")
         # isinstance() would accept a bool as an int.
         if type(pid) is not int or not 1 < pid < 1 << 31 or type(start) is not int or not 0 <= start < 1 << 63:
             raise InvalidRecordError("has an invalid pid or start time")
         if not (isinstance(parameters, dict) and all(isinstance(value, str) for value in parameters.values())):
             raise InvalidRecordError("has parameters that are not strings")
-        return cls(name, agent, pid, start, parameters)
+        return cls(name, agent, pid=pid, start=start, parameters=parameters)
 
 
 def is_valid_name(text: str) -> bool:

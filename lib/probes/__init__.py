@@ -1,1 +1,1 @@
-"""Minimal TCP, HTTP, AMQP, MySQL and TLS clients for health checks."""
+"""Health checks over TCP, HTTP, AMQP, MySQL and TLS, each within a deadline."""

@@ -1,40 +1,31 @@
-"""A minimal AMQP 0-9-1 client, which sends test messages over one connection.
-
-The sentinel is limited to the standard library, so it cannot use pika. The numbers are those of
-https://www.rabbitmq.com/amqp-0-9-1-reference.
-"""
+"""Send test messages through a broker with pika, within a deadline."""
 
 from __future__ import annotations
 
+import logging
 import re
-import struct
 from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any
 
-from quorate.lib.probes.tcp import AMQP_HEADER, Connection, HealthCheckError
+import pika
+from pika import frame, spec
+from pika.channel import Channel
+
+from quorate.lib.probes.pika_adapter import DeadlineConnection
+from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-
-Method = tuple[int, int]
-
-METHOD_FRAME, HEADER_FRAME, BODY_FRAME, FRAME_END = 1, 2, 3, b"\xce"
-START, START_OK, TUNE, TUNE_OK, OPEN, OPEN_OK = (10, 10), (10, 11), (10, 30), (10, 31), (10, 40), (10, 41)
-CLOSE, CLOSE_OK, BLOCKED, UNBLOCKED = (10, 50), (10, 51), (10, 60), (10, 61)
-CHANNEL_OPEN, CHANNEL_CLOSE, QUEUE_DECLARE, QUEUE_DECLARE_OK = (20, 10), (20, 40), (50, 10), (50, 11)
-PUBLISH, GET, GET_OK, GET_EMPTY, ACK, NACK = (60, 40), (60, 70), (60, 71), (60, 72), (60, 80), (60, 120)
-CONFIRM_SELECT, QUEUE_DELETE = (85, 10), (50, 40)
-ACCESS_REFUSED, NOT_FOUND, NOT_ALLOWED, INTERNAL_ERROR = 403, 404, 530, 541
-MAX_FRAME = 131072
 # Seconds after which the broker deletes a queue that a session has left behind.
 QUEUE_EXPIRY = 30
 
-_TRANSIENT, _DURABLE, _EXCLUSIVE, _NO_ACK = b"\x00", b"\x02", b"\x04", b"\x01"
-# The property flag for delivery-mode, and its value 2.
-_PERSISTENT = b"\x10\x00\x02"
+# The callers report each failure once. pika would repeat it at every check.
+logging.getLogger("pika").propagate = False
 
 
 class QueueType(StrEnum):
@@ -45,22 +36,28 @@ class QueueType(StrEnum):
     QUORUM = "quorum"
 
 
-class Login(NamedTuple):
+@dataclass(frozen=True)
+class Login:
     """An AMQP account, the virtual host to use, and the type of the clients' queues there, if it is known."""
 
     username: str
-    password: str
+    password: str = field(repr=False)
     vhost: str
     queue_type: QueueType | None = None
 
 
 class Closed(HealthCheckError):
-    """The broker has closed the connection or the channel with the reply *code*. *method* is the one it refused."""
+    """The broker has closed the connection or the channel.
 
-    def __init__(self, code: int, text: str, method: Method) -> None:
+    Attributes:
+        code: The reply code, such as ``pika.spec.ACCESS_REFUSED``.
+        refuses_vhost: Whether this is the answer to Connection.Open, which selects the virtual host.
+    """
+
+    def __init__(self, code: int, text: str, *, refuses_vhost: bool = False) -> None:
         super().__init__(f"{text} (reply code {code})")
         self.code = code
-        self.method = method
+        self.refuses_vhost = refuses_vhost
 
 
 class Blocked(HealthCheckError):
@@ -74,10 +71,10 @@ class Session:
 
     Args:
         choose_type: Returns the type of the queue, given the broker's major version, or 0 if that is unknown.
-        on_alarm: Is told at once when the broker blocks (True) or unblocks (False) the connection.
+        on_alarm: Is called at once when the broker blocks (True) or unblocks (False) the connection.
 
     Raises:
-        HealthCheckError: The broker does not answer before the *deadline*, or refuses something (Closed).
+        HealthCheckError: The broker does not answer before the *deadline*, or refuses the login (Closed).
     """
 
     def __init__(
@@ -85,149 +82,125 @@ class Session:
         host: Host,
         endpoint: tuple[str, int],
         login: Login,
+        *,
         queue: str,
         deadline: Deadline,
         choose_type: Callable[[int], QueueType] = lambda _: QueueType.EXCLUSIVE,
         on_alarm: Callable[[bool], None] = lambda _: None,
     ) -> None:
-        self._connection = Connection(host, endpoint, deadline)
-        self._queue = _short(queue)
-        self._buffer = b""
+        self._queue = queue
         self._on_alarm = on_alarm
-        # The reply that the last request still lacks, and why the broker is not reading.
-        self._awaited: Method | None = None
+        self._is_declared = False
+        self._is_message_pending = False
         self._alarm = ""
+        self._failure: HealthCheckError | None = None
+        self._stream = Connection(host, endpoint, deadline)
         try:
-            self._type = choose_type(self._open(login))
-            self._declare()
+            self._log_in(login)
+            self._type = choose_type(self._major_version())
+            # The first round trip waits for the queue, because its declaration involves the other brokers.
+            self._channel = self._connection.channel(on_open_callback=self._declare_queue)
+            self._channel.add_callback(self._on_closed_by_broker, [spec.Channel.Close])
+            self._channel.add_callback(self._on_message_lost, [spec.Basic.GetEmpty])
         except BaseException:
-            self._connection.close()
+            self._stream.close()
             raise
-
-    def _open(self, login: Login) -> int:
-        """Log in, and return the broker's major version."""
-        self._connection.send(AMQP_HEADER)
-        version = re.search(rb"\x07versionS.{4}(\d{1,3})\.", self._await(START), re.DOTALL)
-        wanted = b"".join(_short(name) + b"t\x01" for name in ("authentication_failure_close", "connection.blocked"))
-        properties = _short("capabilities") + b"F" + _long(wanted) + _short("connection_name") + b"S"
-        response = f"\0{login.username}\0{login.password}".encode()
-        start = _long(properties + _long(b"quorate readiness")) + _short("PLAIN") + _long(response) + _short("en_US")
-        self._connection.send(_method(0, START_OK, start))
-        limits = self._await(TUNE)
-        # Accept the broker's limits for channels and frames, and turn heartbeats off.
-        self._connection.send(
-            _method(0, TUNE_OK, limits[:6] + bytes(2)) + _method(0, OPEN, _short(login.vhost) + bytes(2))
-        )
-        self._await(OPEN_OK)
-        return int(version[1]) if version else 0
-
-    def _declare(self) -> None:
-        """Request the queue. The first round trip waits for it, because that involves the other brokers."""
-        # The type is always named, because the virtual host may have another default.
-        is_quorum = self._type is QueueType.QUORUM
-        arguments = _short("x-queue-type") + b"S" + _long(b"quorum" if is_quorum else b"classic")
-        if self._type is QueueType.EXCLUSIVE:
-            flags = _EXCLUSIVE
-        else:
-            flags = _DURABLE if is_quorum else _TRANSIENT
-            arguments += _short("x-expires") + b"I" + struct.pack("!i", 1000 * QUEUE_EXPIRY)
-        self._connection.send(
-            _method(1, CHANNEL_OPEN, bytes(1))
-            + _method(1, CONFIRM_SELECT, bytes(1))
-            + _method(1, QUEUE_DECLARE, bytes(2) + self._queue + flags + _long(arguments))
-        )
-        self._awaited = QUEUE_DECLARE_OK
 
     def round_trip(self, deadline: Deadline) -> None:
         """Publish a persistent message, wait for its confirm, and get it back. Raises HealthCheckError.
 
         If the previous message is still on its way, wait for that one instead, so that messages do not pile up.
         """
-        self._connection.deadline = deadline
+        self._stream.deadline = deadline
         try:
-            self._continue_round_trip()
+            self._wait_until(lambda: self._is_declared)
+            if not self._is_message_pending:
+                self._is_message_pending = True
+                properties = pika.BasicProperties(delivery_mode=spec.PERSISTENT_DELIVERY_MODE)
+                self._channel.basic_publish(exchange="", routing_key=self._queue, body=b".", properties=properties)
+            self._wait_until(lambda: not self._is_message_pending)
         except HealthCheckError as error:
             if not (error.timed_out and self._alarm):
                 raise
         if self._alarm:
             raise Blocked(f"Publishers are blocked by an alarm: {self._alarm}")
 
-    def _continue_round_trip(self) -> None:
-        if self._awaited == QUEUE_DECLARE_OK:
-            self._await(QUEUE_DECLARE_OK)
-            self._awaited = None
-        if self._awaited is None:
-            self._awaited = ACK
-            self._connection.send(
-                _method(1, PUBLISH, bytes(3) + self._queue + bytes(1))
-                + _frame(HEADER_FRAME, 1, struct.pack("!HHQ", PUBLISH[0], 0, 1) + _PERSISTENT)
-                + _frame(BODY_FRAME, 1, b".")
-            )
-        if self._awaited == ACK:
-            # A quorum queue need not have the message before it has confirmed it.
-            self._await(ACK)
-            self._awaited = GET_OK
-            self._connection.send(_method(1, GET, bytes(2) + self._queue + _NO_ACK))
-        self._await(GET_OK)
-        self._awaited = None
-
     def close(self, deadline: Deadline) -> None:
-        """Close the connection, politely if there is time, because the broker logs a warning otherwise."""
-        self._connection.deadline = deadline
-        try:
-            if self._type is not QueueType.EXCLUSIVE:
-                self._connection.send(_method(1, QUEUE_DELETE, bytes(2) + self._queue + bytes(1)))
-            self._connection.send(_method(0, CLOSE, struct.pack("!H", 200) + bytes(5)))
-            self._await(CLOSE_OK)
-        except HealthCheckError:
-            pass
-        finally:
+        """Close the socket. Until *deadline*, try AMQP's closing handshake, without which the broker logs a warning."""
+        self._stream.deadline = deadline
+        with self._stream, suppress(HealthCheckError):
+            if self._connection.has_ended:
+                return
+            if self._type is not QueueType.EXCLUSIVE and self._channel.is_open:
+                self._channel.queue_delete(self._queue)
             self._connection.close()
+            while not self._connection.has_ended:
+                self._connection.exchange()
 
-    def _await(self, awaited: Method) -> bytes:
-        """Read until the method *awaited* has arrived, and return its arguments."""
-        while True:
-            method, arguments = self._next_method()
-            if method == awaited:
-                return arguments
-            if method in (CLOSE, CHANNEL_CLOSE):
-                text = arguments[3:-4].decode("utf-8", "replace")
-                raise Closed(_number(arguments[:2]), text, (_number(arguments[-4:-2]), _number(arguments[-2:])))
-            if method in (NACK, GET_EMPTY):
-                raise HealthCheckError("The broker has rejected or lost a test message")
-            if method in (BLOCKED, UNBLOCKED):
-                self._alarm = arguments[1:].decode("utf-8", "replace")
-                self._on_alarm(method == BLOCKED)
+    def _log_in(self, login: Login) -> None:
+        parameters = pika.ConnectionParameters(
+            virtual_host=login.vhost,
+            credentials=pika.PlainCredentials(login.username, login.password),
+            heartbeat=0,
+            client_properties={"connection_name": "quorate readiness"},
+        )
+        self._connection = DeadlineConnection(self._stream, parameters)
+        self._connection.add_on_connection_blocked_callback(self._on_blocked)
+        self._connection.add_on_connection_unblocked_callback(self._on_unblocked)
+        # pika's exceptions for a refused login lack the reply code, which tells a wrong account from a broken broker.
+        self._connection.callbacks.add(0, spec.Connection.Close, self._on_closed_by_broker)
+        self._wait_until(lambda: self._connection.is_open)
 
-    def _next_method(self) -> tuple[Method, bytes]:
-        while True:
-            size = _number(self._buffer[3:7])
-            if size > MAX_FRAME:
-                raise HealthCheckError(f"{self._connection.label} sent an invalid AMQP frame")
-            if len(self._buffer) < size + 8:
-                self._buffer += self._connection.receive(MAX_FRAME)
-                continue
-            kind, payload, self._buffer = self._buffer[0], self._buffer[7 : 7 + size], self._buffer[size + 8 :]
-            if kind == METHOD_FRAME:
-                return (_number(payload[:2]), _number(payload[2:4])), payload[4:]
+    def _major_version(self) -> int:
+        properties = self._connection.server_properties or {}
+        version = re.match(r"(\d{1,3})\.", str(properties.get("version")))
+        return int(version[1]) if version else 0
 
+    def _wait_until(self, is_done: Callable[[], bool]) -> None:
+        while self._failure is None and not is_done():
+            self._connection.exchange()
+        if self._failure is not None:
+            raise self._failure
 
-def _number(data: bytes) -> int:
-    return int.from_bytes(data, "big")
+    # --- callbacks, which pika calls during exchange()
 
+    def _declare_queue(self, channel: Channel) -> None:
+        is_quorum = self._type is QueueType.QUORUM
+        is_exclusive = self._type is QueueType.EXCLUSIVE
+        # The type is always named, because the virtual host may have another default.
+        arguments: dict[str, str | int] = {"x-queue-type": "quorum" if is_quorum else "classic"}
+        if not is_exclusive:
+            arguments["x-expires"] = 1000 * QUEUE_EXPIRY
+        channel.confirm_delivery(self._on_confirm)
+        channel.queue_declare(
+            self._queue, durable=is_quorum, exclusive=is_exclusive, arguments=arguments, callback=self._on_declared
+        )
 
-def _short(text: str) -> bytes:
-    data = text.encode()[:255]
-    return bytes([len(data)]) + data
+    def _on_declared(self, _reply: object) -> None:
+        self._is_declared = True
 
+    def _on_confirm(self, reply: frame.Method[spec.Basic.Ack | spec.Basic.Nack]) -> None:
+        if isinstance(reply.method, spec.Basic.Nack):
+            self._on_message_lost(reply)
+        elif self._channel.is_open:
+            # A quorum queue need not have the message before it has confirmed it.
+            self._channel.basic_get(self._queue, self._on_message, auto_ack=True)
 
-def _long(data: bytes) -> bytes:
-    return struct.pack("!I", len(data)) + data
+    def _on_message(self, *_delivery: object) -> None:
+        self._is_message_pending = False
 
+    def _on_message_lost(self, _reply: object) -> None:
+        self._failure = self._failure or HealthCheckError("The broker has rejected or lost a test message")
 
-def _frame(kind: int, channel: int, payload: bytes) -> bytes:
-    return struct.pack("!BH", kind, channel) + _long(payload) + FRAME_END
+    def _on_closed_by_broker(self, reply: frame.Method[Any]) -> None:
+        close = reply.method
+        refuses_vhost = (close.class_id << 16 | close.method_id) == spec.Connection.Open.INDEX
+        self._failure = self._failure or Closed(close.reply_code, close.reply_text, refuses_vhost=refuses_vhost)
 
+    def _on_blocked(self, _connection: object, reply: frame.Method[spec.Connection.Blocked]) -> None:
+        self._alarm = str(reply.method.reason)
+        self._on_alarm(True)
 
-def _method(channel: int, method: Method, arguments: bytes) -> bytes:
-    return _frame(METHOD_FRAME, channel, struct.pack("!HH", *method) + arguments)
+    def _on_unblocked(self, _connection: object, _reply: object) -> None:
+        self._alarm = ""
+        self._on_alarm(False)

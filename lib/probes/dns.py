@@ -13,11 +13,15 @@ if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
-_A, _CNAME, _AAAA = 1, 5, 28
+_A = 1
+_CNAME = 5
+_AAAA = 28
 _ADDRESS_LENGTHS = {_A: 4, _AAAA: 16}
-_NOERROR, _NXDOMAIN = 0, 3
+_NOERROR = 0
+_NXDOMAIN = 3
 _ERRORS = {1: "FORMERR", 2: "SERVFAIL", 4: "NOTIMP", 5: "REFUSED"}
-_RESPONSE, _AUTHORITATIVE = 0x8000, 0x0400
+_RESPONSE = 0x8000
+_AUTHORITATIVE = 0x0400
 # Id 0, no flags (so no recursion), and one question.
 _QUERY_HEADER = bytes(5) + b"\1" + bytes(6)
 
@@ -67,13 +71,16 @@ def _parse_response(response: bytes, question_end: int, name: str) -> dict[str, 
         raise ValueError(f"answered {_ERRORS.get(code, f'error {code}')} for {name}")
     if not flags & _AUTHORITATIVE:
         raise ValueError(f"is not authoritative for {name}")
-    records, at = {}, question_end
+    records = {}
+    at = question_end
     for _ in range(number(6, 2)):
         # The owner name ends with an empty label or a compression pointer.
         while 0 < number(at, 1) < 0xC0:
             at += 1 + response[at]
         at += 2 if response[at] else 1
-        kind, ttl, length = number(at, 2), number(at + 4, 4), number(at + 8, 2)
+        kind = number(at, 2)
+        ttl = number(at + 4, 4)
+        length = number(at + 8, 2)
         if kind == _CNAME:
             raise ValueError(f"has a CNAME record for {name}, which cannot have addresses too")
         if _ADDRESS_LENGTHS.get(kind) == length:

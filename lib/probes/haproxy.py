@@ -48,11 +48,14 @@ class Server:
     )
 
     def __init__(self, row: dict[str, str]) -> None:
-        self.backend, self.name, self.status = row["# pxname"], row["svname"], row["status"]
+        self.backend = row["# pxname"]
+        self.name = row["svname"]
+        self.status = row["status"]
         self.service = self.backend.removesuffix(MAJORITY)
         # The effective weight does not follow 'set server' during maintenance. Old versions lack uweight.
         self.weight = int(row.get("uweight") or row["weight"])
-        self.sessions, self.check = int(row["scur"]), row["check_status"]
+        self.sessions = int(row["scur"])
+        self.check = row["check_status"]
         self.is_http = row.get("mode") == "http"
         # A server with a weight of 0 stays UP. DRAIN is always the operator's doing.
         self.is_up = self.status.startswith("UP")

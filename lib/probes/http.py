@@ -1,5 +1,8 @@
 """One HTTP or HTTPS request with a deadline. ``http.client`` is too slow to import for a depth-0 monitor."""
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.probes.tcp import Connection, HealthCheckError
@@ -14,7 +17,8 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 # Bytes of a response that are read at most.
-MAX_STATUS_LINE, MAX_RESPONSE = 4096, 262144
+MAX_STATUS_LINE = 4096
+MAX_RESPONSE = 262144
 REDIRECTS = (301, 302, 303, 307, 308)
 
 

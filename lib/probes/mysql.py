@@ -1,8 +1,11 @@
-"""A minimal MySQL client for monitors: log in over the UNIX socket and run one query.
+"""The MySQL probe of the depth-0 monitor, and the errors that it shares with :mod:`mysql_client`.
 
-Importing a full client would cost 60 ms of CPU. Implements the version 10 handshake and text result sets of the MariaDB
-and MySQL client/server protocol. The server authenticates us by our uid, or by a password.
+It logs in over the UNIX socket, by our uid or with a password, and runs one statement. Importing PyMySQL would cost
+several times the CPU of a whole monitor. All other code uses PyMySQL, through :mod:`mysql_client`.
 """
+
+# A depth-0 monitor imports hashlib only if it has a password.
+# ruff: noqa: PLC0415
 
 from __future__ import annotations
 
@@ -13,10 +16,16 @@ if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
-CLIENT_LONG_PASSWORD, CLIENT_PROTOCOL_41 = 0x1, 0x200
-CLIENT_SECURE_CONNECTION, CLIENT_PLUGIN_AUTH = 0x8000, 0x80000
-COM_QUIT, COM_QUERY = b"\x01", b"\x03"
-OK, ERROR, END, AUTH_SWITCH = 0x00, 0xFF, 0xFE, 0xFE
+CLIENT_LONG_PASSWORD = 0x1
+CLIENT_PROTOCOL_41 = 0x200
+CLIENT_SECURE_CONNECTION = 0x8000
+CLIENT_PLUGIN_AUTH = 0x80000
+COM_QUIT = b"\x01"
+COM_QUERY = b"\x03"
+OK = 0x00
+ERROR = 0xFF
+END = 0xFE
+AUTH_SWITCH = 0xFE
 NULL = 0xFB
 
 # Global and per-user connection limits. The server is working, and a restart would only move its load elsewhere.
@@ -24,12 +33,16 @@ TOO_MANY_CONNECTIONS = (1040, 1203, 1226)
 # A resource limit of the account, and its MAX_STATEMENT_TIME.
 ACCOUNT_LIMITS = (1226, 1969)
 WRONG_CREDENTIALS = (1045, 1130, 1698)
-MISSING_PRIVILEGE, UNSUPPORTED_PLUGIN = 1227, 1251
+MISSING_PRIVILEGE = 1227
+UNSUPPORTED_PLUGIN = 1251
 # The account's plugin is not loaded, its password has expired, it needs TLS, or it is locked or blocked.
 UNUSABLE_ACCOUNT = (1275, 1524, 1820, 1862, 3118, 3159, 3955, 4150, 4151)
 NATIVE_PASSWORD = b"mysql_native_password"
+CACHING_SHA2_PASSWORD = b"caching_sha2_password"
+MAX_AUTH_ROUNDS = 8
 # Replies of caching_sha2_password.
-FAST_AUTH_SUCCESS, FULL_AUTH_REQUIRED = b"\x01\x03", b"\x01\x04"
+FAST_AUTH_SUCCESS = b"\x01\x03"
+FULL_AUTH_REQUIRED = b"\x01\x04"
 
 
 class SqlError(HealthCheckError):
@@ -38,6 +51,7 @@ class SqlError(HealthCheckError):
     def __init__(self, code: int, message: str) -> None:
         super().__init__(f"error {code}: {message}")
         self.code = code
+        self.message = message
 
 
 class LoginRefused(SqlError):
@@ -45,39 +59,21 @@ class LoginRefused(SqlError):
 
 
 def query(
-    host: Host,
-    path: str | tuple[str, int],
-    user: str,
-    statement: str,
-    deadline: Deadline,
-    *,
-    password: str = "",
-    before: tuple[str, ...] = (),
-    pipelined: bool = False,
+    host: Host, path: str, user: str, statement: str, deadline: Deadline, *, password: bytes = b""
 ) -> list[list[str]]:
     """Run *statement* as *user* over the UNIX socket *path* and return its rows, with NULL as "".
-
-    *path* can also be a TCP address, for a user without a password.
-
-    The statements in *before* run first, in the same session. If *pipelined*, all are sent at once. The server then
-    does not wait for the client between them, but it also runs those that follow an error.
 
     Raises HealthCheckError, or its subclasses SqlError and LoginRefused for an error from the server.
     """
     with Connection(host, path, deadline) as connection:
         greeting = _packet(connection)
         if greeting[:1] == b"\xff":
-            raise _error(greeting)
+            raise parse_error(greeting)
         if greeting[:1] != b"\x0a":
             raise HealthCheckError(f"{path} sent an invalid MySQL handshake")
-        _login(connection, greeting, user, password.encode("utf-8", "surrogateescape"))
-        requests = [_framed(0, COM_QUERY + sql.encode("utf-8")) for sql in (*before, statement)]
-        if pipelined:
-            connection.send(b"".join(requests))
-        for request in requests:
-            if not pipelined:
-                connection.send(request)
-            rows = _result(connection)
+        _login(connection, greeting, user, password)
+        _send(connection, 0, COM_QUERY + statement.encode("utf-8"))
+        rows = _result(connection)
         _send(connection, 0, COM_QUIT)
         return rows
 
@@ -103,12 +99,12 @@ def _login(connection: Connection, greeting: bytes, user: str, password: bytes) 
     _send(connection, 1, response)
     # An account can have several authentication plugins. An empty response makes the server try the next one.
     unsupported = b""
-    for _round in range(8):
+    for _round in range(MAX_AUTH_ROUNDS):
         answer, sequence = _packet_with_sequence(connection)
         if answer[0] == OK:
             return
         if answer[0] == ERROR:
-            error = _error(answer)
+            error = parse_error(answer)
             if not unsupported or error.code in TOO_MANY_CONNECTIONS:
                 raise error
             break
@@ -120,14 +116,19 @@ def _login(connection: Connection, greeting: bytes, user: str, password: bytes) 
             reply = scramble(plugin, password, nonce) if password and answer[0] == AUTH_SWITCH else b""
             unsupported = plugin if reply is None else unsupported
             _send(connection, sequence + 1, reply or b"")
-    name = unsupported.decode("ascii", "replace") or "unknown"
-    raise LoginRefused(UNSUPPORTED_PLUGIN, f"database user {user} has an unsupported authentication plugin ({name})")
+    raise unsupported_plugin(user, unsupported)
+
+
+def unsupported_plugin(user: str, plugin: bytes) -> LoginRefused:
+    """Return the error for an account that needs the authentication *plugin*, which is empty if it is unknown."""
+    name = plugin.decode("ascii", "replace") or "unknown"
+    return LoginRefused(UNSUPPORTED_PLUGIN, f"database user {user} has an unsupported authentication plugin ({name})")
 
 
 def _result(connection: Connection) -> list[list[str]]:
     head = _packet(connection)
     if head[0] == ERROR:
-        raise _error(head)
+        raise parse_error(head)
     if head[0] == OK:
         return []
     columns = head[0]
@@ -138,7 +139,7 @@ def _result(connection: Connection) -> list[list[str]]:
     while True:
         packet = _packet(connection)
         if packet[0] == ERROR:
-            raise _error(packet)
+            raise parse_error(packet)
         if packet[0] == END and len(packet) < 9:
             return rows
         try:
@@ -165,7 +166,8 @@ def _row(packet: bytes, columns: int) -> list[str]:
     return values
 
 
-def _error(packet: bytes) -> SqlError:
+def parse_error(packet: bytes) -> SqlError:
+    """Return the error in the payload of an ERR *packet*, as a LoginRefused if the account is at fault."""
     text = packet[3:].decode("utf-8", "replace")
     code = int.from_bytes(packet[1:3], "little")
     error_type = LoginRefused if code in (*WRONG_CREDENTIALS, UNSUPPORTED_PLUGIN, *UNUSABLE_ACCOUNT) else SqlError
@@ -173,11 +175,7 @@ def _error(packet: bytes) -> SqlError:
 
 
 def _send(connection: Connection, sequence: int, payload: bytes) -> None:
-    connection.send(_framed(sequence, payload))
-
-
-def _framed(sequence: int, payload: bytes) -> bytes:
-    return len(payload).to_bytes(3, "little") + bytes([sequence & 0xFF]) + payload
+    connection.send(len(payload).to_bytes(3, "little") + bytes([sequence & 0xFF]) + payload)
 
 
 def _packet_with_sequence(connection: Connection) -> tuple[bytes, int]:

@@ -1,4 +1,4 @@
-"""Password authentication for the MySQL client.
+"""Password authentication for the depth-0 monitor, which needs it with the parameter ``credentials_file``.
 
 https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_connection_phase_authentication_methods.html
 """

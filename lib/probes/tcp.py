@@ -120,7 +120,9 @@ class Connection:
 
 
 AMQP_HEADER = b"AMQP\x00\x00\x09\x01"
-METHOD_FRAME, CONNECTION, START = 1, 10, 10
+METHOD_FRAME = 1
+CONNECTION = 10
+START = 10
 
 
 def amqp_start(host: Host, address: tuple[str, int], deadline: Deadline) -> None:
@@ -128,7 +130,8 @@ def amqp_start(host: Host, address: tuple[str, int], deadline: Deadline) -> None
     with Connection(host, address, deadline) as connection:
         connection.send(AMQP_HEADER)
         frame = connection.exactly(11)
-        class_id, method_id = int.from_bytes(frame[7:9], "big"), int.from_bytes(frame[9:11], "big")
+        class_id = int.from_bytes(frame[7:9], "big")
+        method_id = int.from_bytes(frame[9:11], "big")
         if frame[0] != METHOD_FRAME or (class_id, method_id) != (CONNECTION, START):
             raise HealthCheckError(f"{connection.label} did not reply with AMQP Connection.Start")
 

@@ -59,7 +59,8 @@ class TlsConnection:
     def __init__(self, connection: Connection, context: ssl.SSLContext, server_name: str = "") -> None:
         self.label = connection.label
         self._connection = connection
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
         self._channel = context.wrap_bio(self._incoming, self._outgoing, server_hostname=server_name or None)
         self._until_done(self._channel.do_handshake)
 

@@ -10,7 +10,8 @@ import _socket
 import errno
 import sys
 
-ANY_IPV4, ANY_IPV6 = "0.0.0.0", "::"
+ANY_IPV4 = "0.0.0.0"
+ANY_IPV6 = "::"
 HOST_NAME_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-"
 _IPV4_MAPPED = bytes(10) + b"\xff\xff"
 _LOOPBACK_FOR = {"*": "127.0.0.1", ANY_IPV4: "127.0.0.1", ANY_IPV6: "::1"}

@@ -4,6 +4,9 @@ Attributes are private (``attrd_updater --private``): all nodes can read them, t
 and changing them does not trigger a transition.
 """
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.rc import ERR_GENERIC, OcfError
@@ -100,7 +103,8 @@ def parse_query(text: str) -> dict[str, str]:
     values = {}
     for line in text.splitlines():
         fields = dict(part.split("=", 1) for part in line.split('" ') if "=" in part)
-        host, value = fields.get("host", "").strip('"'), fields.get("value", "").strip('"')
+        host = fields.get("host", "").strip('"')
+        value = fields.get("value", "").strip('"')
         if host and value:
             values[host] = value
     return values

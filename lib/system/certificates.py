@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import base64
 import re
-from datetime import UTC, datetime
+from datetime import UTC
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -24,32 +23,22 @@ def read_expiry(host: Host, path: str, *, is_ca: bool) -> float:
 
 
 def expiry_times(pem: bytes) -> list[float]:
-    """Return the Unix time at which each certificate in *pem* expires. Raises ValueError if one is malformed.
+    """Return the Unix time at which each certificate in *pem* expires.
 
-    The standard library has no public parser. The structure is that of RFC 5280, section 4.1.
+    Raises:
+        ValueError: One is malformed.
+        ModuleNotFoundError: The library cryptography is not installed.
     """
+    # The doctor also runs on nodes that have no libraries yet, and a sentinel without TLS need not load this one.
+    from cryptography import x509  # noqa: PLC0415
+
     times = []
-    for text in re.findall(rb"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", pem, re.DOTALL):
+    # Debian 12 has cryptography 38. load_pem_x509_certificates() came with version 39, and not_valid_after_utc with 42.
+    for block in re.findall(rb"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", pem, re.DOTALL):
         try:
-            fields = _elements(_elements(_elements(base64.b64decode(text))[0][1])[0][1])
-            # Only the version is optional. The serial number, the algorithm and the issuer follow it.
-            tag, value = _elements(fields[4 if fields[0][0] == 0xA0 else 3][1])[1]
-        except IndexError:
-            raise ValueError("truncated certificate") from None
-        century = b"" if tag == 0x18 else b"20" if value < b"50" else b"19"
-        expiry = datetime.strptime((century + value).decode(), "%Y%m%d%H%M%SZ")
-        times.append(expiry.replace(tzinfo=UTC).timestamp())
+            certificate = x509.load_pem_x509_certificate(block)
+        except x509.InvalidVersion as error:
+            raise ValueError(str(error)) from None
+        expiry = getattr(certificate, "not_valid_after_utc", None) or certificate.not_valid_after.replace(tzinfo=UTC)
+        times.append(expiry.timestamp())
     return times
-
-
-def _elements(der: bytes) -> list[tuple[int, bytes]]:
-    """Split *der* into (tag, content) pairs."""
-    elements = []
-    while der:
-        start, length = 2, der[1]
-        if length > 0x80:
-            start += length - 0x80
-            length = int.from_bytes(der[2:start], "big")
-        elements.append((der[0], der[start : start + length]))
-        der = der[start + length :]
-    return elements

@@ -5,10 +5,9 @@
 
 from __future__ import annotations
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from xml.etree.ElementTree import Element
+import re
+from collections.abc import Iterator
+from xml.etree.ElementTree import Element
 
 TRUE = ("true", "on", "yes", "y", "1")
 FALSE = ("false", "off", "no", "n", "0")
@@ -32,8 +31,6 @@ def fencing_enabled(cib: Element) -> bool:
 
 def accepts_new_property_names(dc_version: str) -> bool:
     """Return whether a DC reads the names of Pacemaker 3.0.2. That is assumed unless *dc_version* is an older one."""
-    import re
-
     version = re.match(r"(\d{1,4})\.(\d{1,4})\.(\d{1,4})", dc_version)
     return version is None or tuple(map(int, version.groups())) >= (3, 0, 2)
 

@@ -39,7 +39,8 @@ class DiskProbe:
     def check(self, timeout: float) -> None:
         """Wait up to *timeout* seconds for a write. Raises DiskProblem."""
         if self._thread is None or not self._thread.is_alive():
-            self._started, self._error = time.monotonic(), None
+            self._started = time.monotonic()
+            self._error = None
             self._thread = threading.Thread(target=self._write, name="disk check", daemon=True)
             self._thread.start()
         self._thread.join(timeout)

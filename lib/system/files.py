@@ -3,6 +3,9 @@
 :mod:`quorate.lib.system.paths` decides what may be accessed. ``quorate.lib.system.host.Files`` documents the methods.
 """
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 import errno

@@ -1,7 +1,7 @@
-"""The interface through which agents access the host. :class:`RealHost` implements it, and tests use a fake.
+"""The interface through which agents access the host. :class:`RealHost` implements it, and tests use a fake."""
 
-Heavy modules such as ``subprocess`` and ``pwd`` are imported where they are used, to keep depth-0 monitors cheap.
-"""
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
 
 from __future__ import annotations
 

@@ -31,12 +31,14 @@ def interface_for(host: Host, address: str) -> str:
     """Return the interface that is directly connected to the smallest subnet with the numeric *address*, or ""."""
     packed = _socket.inet_pton(family(address), address)
     wanted = int.from_bytes(packed, "big")
-    best, longest = "", 0
+    best = ""
+    longest = 0
     for interface, network, prefix, flags in _ipv6_routes(host) if is_ipv6(address) else _ipv4_routes(host):
         host_bits = 8 * len(packed) - prefix
         is_direct = not flags & (_RTF_GATEWAY | _RTF_REJECT)
         if is_direct and prefix > longest and wanted >> host_bits == network >> host_bits:
-            best, longest = interface, prefix
+            best = interface
+            longest = prefix
     return best
 
 

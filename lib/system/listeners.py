@@ -10,9 +10,14 @@ import sys
 
 from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, format_address
 
-NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, DUMP_REQUEST = 4, 20, 0x301
-TCP_LISTEN, INET_DIAG_SKV6ONLY = 10, 11
-HEADER_SIZE, REQUEST_SIZE, REPLY_SIZE = 16, 56, 72
+NETLINK_SOCK_DIAG = 4
+SOCK_DIAG_BY_FAMILY = 20
+DUMP_REQUEST = 0x301
+TCP_LISTEN = 10
+INET_DIAG_SKV6ONLY = 11
+HEADER_SIZE = 16
+REQUEST_SIZE = 56
+REPLY_SIZE = 72
 
 
 class Listener:
@@ -36,7 +41,8 @@ def query(port: int) -> list[Listener]:
             continue
         for reply in replies:
             address = format_address(reply[8:12] if family == _socket.AF_INET else reply[8:24])
-            uid, inode = _number(reply[64:68]), _number(reply[68:72])
+            uid = _number(reply[64:68])
+            inode = _number(reply[68:72])
             listeners.append(Listener(address, uid, inode))
             if address == ANY_IPV6 and not _is_ipv6_only(reply[REPLY_SIZE:]):
                 listeners.append(Listener(ANY_IPV4, uid, inode))

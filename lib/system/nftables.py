@@ -8,10 +8,15 @@ from __future__ import annotations
 import _socket
 import sys
 
-NETLINK_NETFILTER, NFPROTO_INET, NFPROTO_ARP = 12, 1, 3
-NLMSG_ERROR, NLMSG_DONE = 2, 3
-GET_TABLE, GET_RULE = 0xA01, 0xA07
-ACKNOWLEDGED_REQUEST, DUMP_REQUEST = 0x5, 0x301
+NETLINK_NETFILTER = 12
+NFPROTO_INET = 1
+NFPROTO_ARP = 3
+NLMSG_ERROR = 2
+NLMSG_DONE = 3
+GET_TABLE = 0xA01
+GET_RULE = 0xA07
+ACKNOWLEDGED_REQUEST = 0x5
+DUMP_REQUEST = 0x301
 # NFTA_TABLE_NAME and NFTA_RULE_TABLE have the same number.
 TABLE_ATTRIBUTE = 1
 # struct nlmsghdr and struct nfgenmsg. The latter has a counter that changes with any table.

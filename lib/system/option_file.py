@@ -9,7 +9,8 @@ _SPACE = " \t\r"
 
 def client_options(text: str) -> dict[str, str]:
     """Return the options that the command-line client would read. The last value wins. ``!include`` is ignored."""
-    options, group = {}, ""
+    options = {}
+    group = ""
     for line in text.split("\n"):
         line = _without_comment(line).strip(_SPACE)
         name, equals, value = line.partition("=")
@@ -21,7 +22,8 @@ def client_options(text: str) -> dict[str, str]:
 
 
 def _without_comment(line: str) -> str:
-    quote, escaped = "", False
+    quote = ""
+    escaped = False
     for index, character in enumerate(line):
         if character in (quote or "'\"") and not escaped:
             quote = "" if quote else character
@@ -34,7 +36,8 @@ def _without_comment(line: str) -> str:
 def _unquote(value: str) -> str:
     if len(value) > 1 and value[0] == value[-1] and value[0] in "'\"":
         value = value[1:-1]
-    result, characters = "", iter(value)
+    result = ""
+    characters = iter(value)
     for character in characters:
         following = next(characters, "") if character == "\\" else ""
         result += _ESCAPES.get(following, character + following)

@@ -8,6 +8,9 @@ Each component is opened with ``O_PATH | O_NOFOLLOW`` relative to the previous o
 descriptors, so replacing a component between a check and its use has no effect. Only mode bits grant access, not ACLs.
 """
 
+# A depth-0 monitor loads this module, so what it does not need is imported in the functions.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 import errno
@@ -122,7 +125,8 @@ def resolve(path: str, *, trust_root_entries: bool = False) -> Resolved:
                     controllers = set()
                 if link_controllers and _is_on_kernel_file_system(entry):
                     raise UnsafePathError(path, "an unprivileged user's link leads to /proc or /sys")
-                fd, child, parent = child, fd, entry
+                fd, child = child, fd
+                parent = entry
             finally:
                 os.close(child)
         return Resolved(path, fd, controllers | link_controllers)
@@ -181,7 +185,8 @@ def _has_access(principal: Principal, status: os.stat_result, access: int) -> bo
     uid, gid = principal
     if uid == status.st_uid:
         return True
-    as_member, as_other = status.st_mode >> 3 & access == access, status.st_mode & access == access
+    as_member = status.st_mode >> 3 & access == access
+    as_other = status.st_mode & access == access
     if as_member == as_other:
         return as_other
     return as_member if status.st_gid in ([gid] if uid == UNSET else _groups(uid)) else as_other
@@ -199,7 +204,9 @@ def _groups(uid: int) -> list[int]:
 
 def _describe(principal: Principal) -> str:
     uid, gid = principal
-    return f"uid {uid}" if uid != UNSET else f"gid {gid}" if gid != UNSET else "any user"
+    if uid != UNSET:
+        return f"uid {uid}"
+    return f"gid {gid}" if gid != UNSET else "any user"
 
 
 def _components(path: str) -> list[str]:

@@ -50,8 +50,6 @@ class PortBlock:
     expires *lifetime* seconds after it was added.
     """
 
-    __slots__ = ("_addresses", "_bind", "_comment", "_host", "_inserted", "_lifetime", "_log", "_loopback", "_port")
-
     def __init__(
         self, host: Host, log: Log, instance: str, port: int, bind: str, *, lifetime: float, loopback: bool = False
     ) -> None:
@@ -103,7 +101,8 @@ class PortBlock:
         until = Deadline(self._host.clock, max(deadline.remaining(), MIN_REMOVAL_TIMEOUT))
         for program in PROGRAMS:
             for _ in range(REMOVAL_ATTEMPTS):
-                if self._remove_rules(program, until):
+                is_done = self._remove_rules(program, until)
+                if is_done:
                     self._inserted.pop(program, None)
                     break
             else:
@@ -116,8 +115,10 @@ class PortBlock:
         listing = self._run(program, ["-S", "INPUT"], deadline)
         # iptables cannot list a chain that contains native nftables rules.
         rules = rules_with_comment(listing.out, self._comment) if listing.rc == 0 else self._inserted.get(program, [])
-        results = [self._run(program, ["-D", *rule], deadline) for rule in rules]
-        return all(result.rc not in BUSY for result in (listing, *results))
+        results = [listing]
+        for rule in rules:
+            results.append(self._run(program, ["-D", *rule], deadline))
+        return all(result.rc not in BUSY for result in results)
 
     def drain(self, deadline: Deadline, close_idle: Callable[[Deadline], None] | None = None) -> int:
         """Wait for the connections to the blocked addresses to close. Return how many remain at the deadline.
@@ -142,7 +143,8 @@ def rules_with_comment(listing: str, comment: str) -> list[list[str]]:
     """Return the REJECT rules in the output of ``iptables -S`` that have exactly *comment*, as arguments for ``-D``."""
     if comment not in listing:
         return []
-    import shlex
+    # A probe of a running service gets here only if a rule is left, and shlex is slow to import.
+    import shlex  # noqa: PLC0415
 
     rules = []
     for line in listing.splitlines():

@@ -1,4 +1,4 @@
-"""Inspect and terminate processes. :mod:`quorate.lib.system.ownership` decides which ones belong to a resource.
+"""Inspect processes. :mod:`quorate.lib.system.ownership` decides which ones belong to a resource.
 
 A process is identified by its pid and its start time, so that a reused pid is never mistaken for it.
 """
@@ -7,18 +7,15 @@ from __future__ import annotations
 
 import os
 
-from quorate.lib.rc import ERR_GENERIC, OcfError
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
 BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 TAG = "QUORATE_INSTANCE"
-SIGKILL, SIGTERM, SIGCONT = 9, 15, 18
+SIGKILL = 9
+SIGTERM = 15
+SIGCONT = 18
 POLL_INTERVAL = 0.1
 
 
@@ -28,7 +25,7 @@ class Process:
     __slots__ = ("comm", "parent", "pid", "session", "start", "state", "threads")
 
     def __init__(
-        self, pid: int, comm: str, state: str, parent: int, session: int, start: int, threads: int = 1
+        self, pid: int, comm: str, state: str, *, parent: int, session: int, start: int, threads: int = 1
     ) -> None:
         self.pid = pid
         self.comm = comm
@@ -84,7 +81,15 @@ def parse_stat(text: str) -> Process:
     head, _, tail = text.rpartition(")")
     pid, _, comm = head.partition(" (")
     fields = tail.split()
-    return Process(int(pid), comm, fields[0], int(fields[1]), int(fields[3]), int(fields[19]), int(fields[17]))
+    return Process(
+        int(pid),
+        comm,
+        fields[0],
+        parent=int(fields[1]),
+        session=int(fields[3]),
+        start=int(fields[19]),
+        threads=int(fields[17]),
+    )
 
 
 def read_process(host: Host, pid: int) -> Process | None:
@@ -109,7 +114,8 @@ def descendants(host: Host, pid: int) -> list[Process]:
 
     The list is empty on a kernel without CONFIG_PROC_CHILDREN.
     """
-    processes, parents = [], [pid]
+    processes = []
+    parents = [pid]
     while parents:
         parent = parents.pop()
         try:
@@ -142,41 +148,3 @@ def describe(processes: list[Process]) -> str:
         return "no process"
     first = f"{processes[0].comm} (pid {processes[0].pid})"
     return first if len(processes) == 1 else f"{first} and {len(processes) - 1} more"
-
-
-def terminate(
-    host: Host, find: Callable[[], list[Process]], main: int, deadline: Deadline, graceful_share: float
-) -> None:
-    """Terminate all processes returned by *find*, and wait until they are gone.
-
-    SIGTERM goes to the pid *main* first, and to the others once it has exited. SIGKILL follows after the fraction
-    *graceful_share* of the remaining time. Raises OcfError(ERR_GENERIC) if a process remains at the deadline.
-    """
-    kill_after = deadline.share(graceful_share)
-    remaining = find()
-    if not remaining:
-        return
-    targets = [p for p in remaining if p.pid == main] or remaining
-    for process in targets:
-        host.kill(process.pid, SIGTERM)
-    for process in remaining:
-        # A suspended process handles neither SIGTERM nor its parent's shutdown request until it is resumed.
-        if process in targets or process.stopped:
-            host.kill(process.pid, SIGCONT)
-    while remaining and not kill_after.passed():
-        host.clock.sleep(POLL_INTERVAL)
-        remaining = find()
-        if remaining and targets and all(process.pid != main for process in remaining):
-            # The main process has exited. Leftovers such as epmd would otherwise keep running.
-            for process in remaining:
-                host.kill(process.pid, SIGTERM)
-                host.kill(process.pid, SIGCONT)
-            targets = []
-    while remaining:
-        # Search again after each round, because an exiting parent may still fork.
-        for process in remaining:
-            host.kill(process.pid, SIGKILL)
-        host.clock.sleep(POLL_INTERVAL / 2)
-        remaining = find()
-        if remaining and deadline.passed():
-            raise OcfError(ERR_GENERIC, f"{describe(remaining)} still running after SIGKILL")

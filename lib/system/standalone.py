@@ -6,8 +6,6 @@ from __future__ import annotations
 class StandaloneAttributes:
     """Implements ``host.Attributes`` in memory, as a single-node cluster that always has quorum."""
 
-    __slots__ = ("_node", "_values")
-
     def __init__(self, node: str) -> None:
         self._node = node
         self._values: dict[str, str] = {}

@@ -20,8 +20,10 @@ from tests.support.lab import sentinels
 
 PROVIDERS_DIR = "/usr/lib/ocf/resource.d"
 BASELINE = ("/usr/bin/python3", "-I", "-S", "-c", "pass")
-RUNS, HEARTBEAT_RUNS = 40, 5
-META_DATA_LIMIT, MONITOR_LIMIT = 3.0, 2.0
+RUNS = 40
+HEARTBEAT_RUNS = 5
+META_DATA_LIMIT = 3.0
+MONITOR_LIMIT = 2.0
 # agents/launcher uses a health lease only if the check level is the string "0". The agent parses "00" as depth 0 too.
 IGNORE_LEASE = {"OCF_CHECK_LEVEL": "00"}
 
@@ -74,7 +76,15 @@ def measure(lab: ClusterUnderTest, progress: Progress) -> list[Cost]:
             result = json.loads(lab.exec(node, ["/usr/bin/python3", "-c", _SCRIPT], stdin=work, timeout=300).out)
         if result["rc"] != call.expected_rc:
             raise Failed(f"node {node}: cannot measure {label}: exit code {result['rc']}, expected {call.expected_rc}")
-        costs.append(Cost(label, result["cpu_ms"], result["baseline_ms"], result["ratio"], call.limit))
+        costs.append(
+            Cost(
+                action=label,
+                cpu_ms=result["cpu_ms"],
+                baseline_ms=result["baseline_ms"],
+                ratio=result["ratio"],
+                limit=call.limit,
+            )
+        )
     return costs
 
 
@@ -111,7 +121,8 @@ def _quorate_invocations(lab: ClusterUnderTest) -> Iterator[_Invocation]:
         if agent.name == "carrier":
             given["addresses"] = " ".join(address for _, address in lab.topology.frontend.addresses)
         env = _monitor_environment(lab, agent.name, given)
-        path, clone = f"quorate/{agent.name}", f"{agent.name}-clone"
+        path = f"quorate/{agent.name}"
+        clone = f"{agent.name}-clone"
         yield _Invocation(path, "meta-data", env, META_DATA_LIMIT)
         if clone in clones:
             yield _Invocation(path, "monitor", env | IGNORE_LEASE, MONITOR_LIMIT)

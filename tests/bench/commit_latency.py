@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager
 
 from sqlalchemy import create_engine
 
-from quorate.admin.workstation.deploy.accounts import sql
+from quorate.admin.workstation.deploy.services.accounts import sql
 from quorate.admin.workstation.progress import Progress
 from quorate.lab.docker.lab import Lab
 from quorate.lab.workloads.sql import make_database

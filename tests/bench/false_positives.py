@@ -235,7 +235,8 @@ def idle_fraction(before: str, after: str) -> float:
     """Return the fraction of CPU time spent idle or in I/O wait between two readings of ``/proc/stat``."""
     first, last = (_cpu_ticks(text) for text in (before, after))
     spent = [b - a for a, b in zip(first, last, strict=True)]
-    return (spent[3] + spent[4]) / max(1, sum(spent))
+    _user, _nice, _system, idle, iowait, *_ = spent
+    return (idle + iowait) / max(1, sum(spent))
 
 
 def _cpu_ticks(text: str) -> list[int]:
@@ -281,8 +282,9 @@ def fencing_off(lab: ClusterUnderTest) -> Iterator[None]:
 
 
 def _run_node_pauses(limits: tuple[float, float], lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
+    shortest, longest = limits
     with fencing_off(lab):
-        for number, seconds in enumerate(settings.pause_durations(*limits)):
+        for number, seconds in enumerate(settings.pause_durations(shortest, longest)):
             node = lab.nodes[number % len(lab.nodes)]
             progress.detail(f"{node} for {seconds:.2f} s")
             with healed_by(partial(helpers.unfreeze, lab, node)):
@@ -293,7 +295,7 @@ def _run_node_pauses(limits: tuple[float, float], lab: ClusterUnderTest, setting
                 time.sleep(max(0.0, seconds - (time.monotonic() - frozen)))
             time.sleep(OBSERVATION_PERIOD)
             health.wait_serving(lab, _HEALTHY_TIMEOUT)
-    return f"{settings.pauses} pauses of up to {limits[1]:g} s"
+    return f"{settings.pauses} pauses of up to {longest:g} s"
 
 
 def _run_planned_restarts(lab: ClusterUnderTest, settings: Settings, progress: Progress) -> str:
@@ -324,7 +326,8 @@ def random_batches(clones: Sequence[str], nodes: Sequence[str], number: int, rng
         remaining = remaining or rng.sample(clones, len(clones))
         size = min(number, len(nodes), len(remaining))
         yield list(zip(remaining[:size], rng.sample(nodes, size), strict=True))
-        remaining, number = remaining[size:], number - size
+        remaining = remaining[size:]
+        number = number - size
 
 
 def stop_and_start(lab: ClusterUnderTest, instances: Instances) -> None:
@@ -423,7 +426,8 @@ def _measure_phase(
         counters_before = _report_counters(lab) if has_sentinel else {}
         log_positions = {node: actions.log_position(lab, node) for node in lab.nodes}
         proxies_before = _read_proxies(lab)
-        wall, started = time.time(), time.monotonic()
+        wall = time.time()
+        started = time.monotonic()
         description = phase.run(lab, settings, progress)
         seconds = time.monotonic() - started
         time.sleep(OBSERVATION_PERIOD)
@@ -437,17 +441,19 @@ def _measure_phase(
     if phase.stops_database:
         withdrawn = tuple(line for line in withdrawn if "(non-Primary)" not in line)
     return Result(
-        phase.name,
-        description,
-        seconds,
-        format_events(actions.reported_failures(events)),
-        _count_new_reports(counters_before, _report_counters(lab)) if has_sentinel else 0,
-        format_events(actions.other_failures(events, ignored)),
-        fail_counts(lab.cib(), ignored),
-        len(ops),
-        sum(op.outcome != OK for op in ops),
-        withdrawn,
-        () if phase.stops_database else database_changes(withdrawn, proxies_before, _read_proxies(lab)),
+        phase=phase.name,
+        description=description,
+        seconds=seconds,
+        false_positives=format_events(actions.reported_failures(events)),
+        sentinel_reports=_count_new_reports(counters_before, _report_counters(lab)) if has_sentinel else 0,
+        other_failures=format_events(actions.other_failures(events, ignored)),
+        fail_counts=fail_counts(lab.cib(), ignored),
+        requests=len(ops),
+        failed_requests=sum(op.outcome != OK for op in ops),
+        withdrawals=withdrawn,
+        database_changes=()
+        if phase.stops_database
+        else database_changes(withdrawn, proxies_before, _read_proxies(lab)),
     )
 
 

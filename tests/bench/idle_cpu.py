@@ -74,7 +74,8 @@ def attribute_cpu(node: str, before: Sample, after: Sample, total: float) -> Cos
     actions = sentinel = cluster = services = 0.0
     rss = 0
     for first, last in survivors:
-        own, children = last.own - first.own, last.children - first.children
+        own = last.own - first.own
+        children = last.children - first.children
         if is_sentinel(last):
             sentinel += own + children
             rss = last.rss
@@ -86,7 +87,16 @@ def attribute_cpu(node: str, before: Sample, after: Sample, total: float) -> Cos
             cluster += own + (children if last.command == _FENCER else 0.0)
         else:
             services += own
-    return Cost(node, seconds, total, actions / seconds, sentinel / seconds, cluster / seconds, services / seconds, rss)
+    return Cost(
+        node=node,
+        seconds=seconds,
+        total=total,
+        actions=actions / seconds,
+        sentinel=sentinel / seconds,
+        cluster=cluster / seconds,
+        services=services / seconds,
+        sentinel_rss=rss,
+    )
 
 
 def table(costs: Sequence[Cost]) -> Table:
@@ -122,9 +132,11 @@ def measure(lab: Lab, seconds: float, progress: Progress | None = None) -> list[
 def _measure_node(lab: Lab, node: str, seconds: float) -> Cost:
     """Sample the processes outside the timed interval, so that sampling does not add to the total."""
     before = sample(lab, node)
-    began, used = time.monotonic(), _container_cpu_seconds(lab, node)
+    began = time.monotonic()
+    used = _container_cpu_seconds(lab, node)
     time.sleep(seconds)
-    ended, later = time.monotonic(), _container_cpu_seconds(lab, node)
+    ended = time.monotonic()
+    later = _container_cpu_seconds(lab, node)
     return attribute_cpu(node, before, sample(lab, node), (later - used) / (ended - began))
 
 

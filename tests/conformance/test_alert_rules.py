@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.sentinel.status import metrics
+from quorate.agents.sentinel.metrics import Metrics
 
 FOLDER = Path(__file__).parents[2] / "examples" / "prometheus"
 
@@ -21,9 +21,9 @@ def test_promtool_accepts_the_rules(argv: list[str]) -> None:
 
 
 def test_rules_use_only_metrics_that_the_sentinel_exports() -> None:
-    exported = set(
-        re.findall(r"# TYPE (\w+)", metrics({"watched": [], "stalls": 0, "node": "", "readiness": {}}, {}, {}))
-    )
+    status = {"watched": [], "stalls": 0, "node": "", "readiness": {}}
+    page = Metrics(status=status, report_counts={}, expiry_times={}).render()
+    exported = set(re.findall(r"# TYPE (\w+)", page))
     # The agents name their gauges where they measure them.
     for path in ("galera/readiness.py", "rabbitmq/checks/amqp_check.py"):
         source = (FOLDER.parents[1] / "agents" / path).read_text(encoding="utf-8")

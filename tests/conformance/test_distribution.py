@@ -47,7 +47,8 @@ def test_the_package_passes_lintian_and_documents_every_parameter(tmp_path: Path
 
 @pytest.mark.slow
 def test_a_wheel_built_from_the_sdist_works_without_the_checkout(tmp_path: Path) -> None:
-    clone, venv = tmp_path / "clone", tmp_path / "venv"
+    clone = tmp_path / "clone"
+    venv = tmp_path / "venv"
     ignored = shutil.ignore_patterns(".git", ".venv", ".state", ".*_cache", "*.egg-info", "chaos-*")
     shutil.copytree(ROOT, clone, symlinks=True, ignore=ignored)
     run(sys.executable, "-m", "build", "--outdir", tmp_path, clone)

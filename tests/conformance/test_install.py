@@ -29,6 +29,7 @@ from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, SERVICE_CLASSES, l
 from quorate.agents.sentinel.act.health_lease import LEASE, HealthLeases
 from quorate.lib.ocf.watch_records import SOCKET, read
 from quorate.lib.system.host import RealHost
+from tests.support.agent_matrices import slow_if_alike
 
 ROOT = Path(__file__).parents[2]
 PYTHON = "/usr/bin/python3" if os.access("/usr/bin/python3", os.X_OK) else sys.executable
@@ -99,12 +100,7 @@ HEAVY = {
 }
 
 every_agent = pytest.mark.parametrize("name", NAMES)
-# OpenStack's agents share their code, so `make test` runs only one for each way of serving.
-ALIKE = {agent.name for agent in AGENTS if issubclass(agent, HttpService | RpcService)}
-ALIKE -= {"keystone", "dashboard", "nova-conductor"}
-every_kind_of_agent = pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=pytest.mark.slow) if name in ALIKE else name for name in NAMES]
-)
+every_kind_of_agent = pytest.mark.parametrize("name", slow_if_alike(NAMES))
 
 
 @pytest.fixture(scope="session")
@@ -139,9 +135,9 @@ def launch(tree: Path, name: str, *argv: str, **environ: str) -> subprocess.Comp
 def test_the_lists_of_agents_agree() -> None:
     assert sorted(CLASSES) == NAMES
     assert len(BY_NAME) == len(AGENTS)
-    for name, class_name in CLASSES.items():
-        assert BY_NAME[name].__name__ == class_name[1]
-        assert BY_NAME[name].__module__ == class_name[0]
+    for name, (module, class_name) in CLASSES.items():
+        assert BY_NAME[name].__name__ == class_name
+        assert BY_NAME[name].__module__ == module
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -182,7 +178,8 @@ def test_the_auth_plugin_replaces_only_keystones_internal_endpoint(tree: Path, m
     monkeypatch.syspath_prepend(tree / SITE)
     monkeypatch.setattr("sys.dont_write_bytecode", True)
     (entry_point,) = entry_points(group=loading.PLUGIN_NAMESPACE, name="quorate_password")
-    local, floating = "http://127.0.0.1:5000/v3", "http://192.0.2.21:5000/v3"
+    local = "http://127.0.0.1:5000/v3"
+    floating = "http://192.0.2.21:5000/v3"
     plugin = entry_point.load()().load_from_options(auth_url=local, user_id="nova", password="secret")
     endpoints = [{"interface": interface, "url": floating} for interface in ("internal", "public")]
     catalog = [{"type": kind, "endpoints": endpoints} for kind in ("identity", "image")]
@@ -199,26 +196,31 @@ def test_the_auth_plugin_replaces_only_keystones_internal_endpoint(tree: Path, m
 @every_agent
 def test_meta_data_needs_nothing(tree: Path, name: str) -> None:
     result = launch(tree, name, "meta-data")
-    assert (result.returncode, result.stderr) == (0, "")
+    assert result.returncode == 0
+    assert result.stderr == ""
     assert f'<resource-agent name="{name}" version="{__version__}">' in result.stdout
     assert "<version>1.1</version>" in result.stdout
 
 
 @pytest.mark.root  # some agents use /run/quorate
 @every_kind_of_agent
-@pytest.mark.parametrize("parameters", ["none", "garbage"])
+@pytest.mark.parametrize("parameters", [pytest.param("none", marks=pytest.mark.slow), "garbage"])
 def test_probe_and_stop_on_a_node_without_the_service(tree: Path, name: str, parameters: str) -> None:
     given = {"OCF_RESOURCE_INSTANCE": instance()}
     if parameters == "garbage":
         given |= {f"OCF_RESKEY_{p.name}": "\x01no such thing\n" for p in BY_NAME[name].parameters}
     probe = launch(tree, name, "monitor", OCF_RESKEY_CRM_meta_interval="0", **given)
-    assert (probe.returncode, probe.stdout, probe.stderr) == (7, "", "")
+    assert probe.returncode == 7
+    assert probe.stdout == ""
+    assert probe.stderr == ""
     for _ in range(2):
         stop = launch(tree, name, "stop", **given)
-        assert (stop.returncode, stop.stdout, stop.stderr) == (0, "", "")
+        assert stop.returncode == 0
+        assert stop.stdout == ""
+        assert stop.stderr == ""
 
 
-@every_agent
+@every_kind_of_agent
 def test_manual_monitor_without_parameters(tree: Path, name: str) -> None:
     # Unlike a probe, this fails if a required parameter is missing.
     required = any(p.required for p in BY_NAME[name].parameters)
@@ -231,12 +233,13 @@ def test_manual_monitor_without_parameters(tree: Path, name: str) -> None:
 def test_invalid_arguments_print_usage(tree: Path, name: str) -> None:
     for argv in (["dance"], [], ["start", "now"]):
         result = launch(tree, name, *argv)
-        assert (result.returncode, result.stdout) == (3, "")
+        assert result.returncode == 3
+        assert result.stdout == ""
         assert result.stderr.startswith(f"usage: {name} {{start|stop|monitor")
 
 
 # The carrier check has no numeric parameter.
-@pytest.mark.parametrize("name", [name for name in NAMES if name != "carrier"])
+@pytest.mark.parametrize("name", slow_if_alike([name for name in NAMES if name != "carrier"]))
 def test_invalid_parameter_gives_one_exit_reason(tree: Path, name: str) -> None:
     port = {"sentinel": "metrics_port", "ovs-redirect": "priority", "sriov-vfs": "count"}.get(name, "port")
     port = "check_timeout" if name == "haproxy" else port
@@ -257,11 +260,14 @@ RECURRING = {"OCF_RESKEY_CRM_meta_interval": "10000", "OCF_RESKEY_CRM_meta_timeo
 @pytest.fixture
 def leased(tree: Path, tmp_path: Path) -> tuple[Path, Path]:
     """Return a copy of the installation that reads leases from a temporary directory, and that directory."""
-    shutil.copytree(tree / "usr", tmp_path / "usr", symlinks=True)
+    shutil.copytree(tree / "usr", tmp_path / "usr", symlinks=True, copy_function=os.link)
     agent = tmp_path / "usr/lib/ocf/resource.d/quorate/keystone"
     text = agent.read_text()
     assert LEASE.directory() in text
+    # The file is a hard link to the one that the other tests run.
+    agent.unlink()
     agent.write_text(text.replace(LEASE.directory(), str(tmp_path / "leases")))
+    agent.chmod(0o755)
     (tmp_path / "leases").mkdir()
     return tmp_path, tmp_path / "leases"
 
@@ -274,12 +280,15 @@ def test_lease_skips_only_the_recurring_depth_0_monitor(leased: tuple[Path, Path
     leases = HealthLeases(RealHost(), str(directory.parent))
     leases.renew("k")
     result = launch(tree, "keystone", "monitor", **given)
-    assert (result.returncode, result.stdout, result.stderr) == (0, "", "")
+    assert result.returncode == 0
+    assert result.stdout == ""
+    assert result.stderr == ""
     for other in (
         {"OCF_CHECK_LEVEL": "10"},
         {"OCF_RESKEY_CRM_meta_interval": "0"},
         {"OCF_RESOURCE_INSTANCE": "another"},
     ):
+        leases.renew("k")
         assert launch(tree, "keystone", "monitor", **{**given, **other}).returncode == 7, other
     assert launch(tree, "keystone", "stop", **given).returncode == 0
     leases.revoke("k")
@@ -308,6 +317,9 @@ sys.path.insert(0, root + '/lib')
 if run:
     import quorate.lib.ocf.declare
     quorate.lib.ocf.declare.RUN_DIR = run
+if 'WITHOUT_LIBRARIES' in os.environ:
+    import quorate.lib.system
+    quorate.lib.system.enable_site_packages = lambda: None
 program = root + '/lib/quorate/agents/__main__.py'
 sys.argv = [program, path, *argv]
 try:
@@ -380,6 +392,30 @@ def test_probe_of_a_stopped_service_loads_nothing_heavy(tree: Path, tmp_path: Pa
     assert rc == 7
     # Searching for processes without a pid file requires the uid of the service account.
     assert_light(tree, {module: path for module, path in dict(loaded).items() if module != "pwd"})
+
+
+@every_kind_of_agent
+@pytest.mark.root
+def test_probe_and_stop_need_no_library(tree: Path, tmp_path: Path, name: str) -> None:
+    environ = {
+        "WITHOUT_LIBRARIES": "yes",
+        "OCF_RESOURCE_INSTANCE": instance(),
+        "OCF_RESKEY_CRM_meta_interval": "0",
+        "OCF_RESKEY_CRM_meta_on_node": "n1",
+        "OCF_RESKEY_peers": "n1=127.0.0.1",
+        # Pacemaker's tools would spend seconds on connecting to a cluster.
+        "PATH": "/nonexistent",
+    }
+    probe_rc, _ = spy(tree, tmp_path, name, "monitor", run=str(tmp_path), **environ)
+    assert probe_rc == 7
+    stop_rc, _ = spy(tree, tmp_path, name, "stop", run=str(tmp_path), **environ)
+    assert stop_rc == 0
+
+
+def test_building_the_package_needs_no_library() -> None:
+    """A workstation builds it with the system's Python, which does not see the libraries from pip."""
+    script = "from quorate.admin.installer import __main__, contents; contents.system_files()"
+    subprocess.run([PYTHON, "-BESc", script], cwd=ROOT / ".src", check=True)
 
 
 def packet(sequence: int, payload: bytes) -> bytes:
@@ -476,7 +512,7 @@ class Listener:
         return {"OCF_RESKEY_port": port, "OCF_RESKEY_management_port": port, "OCF_RESKEY_bind": "127.0.0.1"}
 
 
-@pytest.fixture(params=SERVICE_CLASSES)
+@pytest.fixture(params=slow_if_alike(SERVICE_CLASSES))
 def service(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[str, Listener]]:
     listener = Listener(request.param, tmp_path)
     yield request.param, listener
@@ -529,7 +565,8 @@ def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
     assert path.parent.stat().st_mode & 0o777 == 0o700
     written = read(str(path.parent), resource)
     assert written is not None
-    assert (written.agent, written.pid) == (name, os.getpid())
+    assert written.agent == name
+    assert written.pid == os.getpid()
     assert set(written.parameters) <= {p.name for p in BY_NAME[name].parameters}
     rc, loaded = monitor(tree, tmp_path, name, resource, listener)
     assert rc == 0
@@ -538,17 +575,19 @@ def test_a_monitor_without_a_record_for_the_sentinel_writes_one_once(
 
 
 def test_an_alias_monitor_that_finds_no_change_loads_nothing_heavy(tree: Path, tmp_path: Path) -> None:
-    listener, resource = Listener("dns-alias", tmp_path), instance()
+    listener = Listener("dns-alias", tmp_path)
+    resource = instance()
     (tmp_path / f"run/{resource}.alias").write_text("(5, [], ['192.0.2.1'])")
     given = {"name": "api.test", "zone": "test", "server": "127.0.0.1", "addresses": "n1=192.0.2.1"}
     given["CRM_meta_on_node"] = "n1"
     environ = {f"OCF_RESKEY_{key}": value for key, value in given.items()} | listener.parameters() | RECURRING
     with listener.socket:
         rc, loaded = spy(
-            tree, tmp_path, "dns-alias", "monitor", str(tmp_path / "run"), OCF_RESOURCE_INSTANCE=resource, **environ
+            tree, tmp_path, "dns-alias", "monitor", run=str(tmp_path / "run"), OCF_RESOURCE_INSTANCE=resource, **environ
         )
         listener.socket.shutdown(socket.SHUT_RDWR)
-    assert (rc, listener.connections) == (0, 1)
+    assert rc == 0
+    assert listener.connections == 1
     assert_light(tree, dict(loaded))
 
 
@@ -567,7 +606,7 @@ def monitor(tree: Path, tmp_path: Path, name: str, resource: str, listener: List
         tmp_path,
         name,
         "monitor",
-        str(tmp_path / "run"),
+        run=str(tmp_path / "run"),
         OCF_RESOURCE_INSTANCE=resource,
         OCF_RESKEY_CRM_meta_interval="10000",
         OCF_RESKEY_CRM_meta_timeout="20000",
@@ -589,17 +628,19 @@ def command(tree: Path, *argv: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize("argv", [[], ["dance"], ["status", "--xml"], ["daemon", "--watch"]])
 def test_sentinel_prints_usage_for_invalid_arguments(tree: Path, argv: list[str]) -> None:
     result = command(tree, *argv)
-    assert (result.returncode, result.stdout) == (2, "")
+    assert result.returncode == 2
+    assert result.stdout == ""
     assert result.stderr.startswith("usage: quorate-sentinel ")
-    # For the daemon, a second line names the bad option.
-    assert result.stderr.count("\n") == (2 if argv[:1] == ["daemon"] else 1)
+    # The second line names the mistake.
+    assert result.stderr.count("\n") == 2
 
 
 @pytest.mark.skipif(os.path.exists(SOCKET), reason="a sentinel runs on this machine")
 def test_status_without_a_sentinel_prints_one_error_line(tree: Path) -> None:
     for argv in (["status"], ["status", "--json"]):
         result = command(tree, *argv)
-        assert (result.returncode, result.stdout) == (1, "")
+        assert result.returncode == 1
+        assert result.stdout == ""
         assert result.stderr.count("\n") == 1
         assert "Traceback" not in result.stderr
 

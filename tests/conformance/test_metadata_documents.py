@@ -8,10 +8,11 @@ import pytest
 from lxml import etree
 
 from quorate import __version__
-from quorate.agents.registry import AGENTS
-from quorate.cib.formats.secret import objection
+from quorate.cib.formats.secret import refusal_reason
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.metadata import render
+from tests.support.agent_matrices import every_agent
+from tests.support.agent_metadata import document
 
 # Debian 12 has only the OCF 1.0 DTD. tests/lab/test_ocf_schema.py validates against the schema of 1.1.
 DTD = Path("/usr/share/resource-agents/ra-api-1.dtd")
@@ -37,12 +38,6 @@ ACTIONS_1_0 = {
 TYPES_1_0 = {"string", "integer", "boolean", "time"}
 TYPES_1_1 = {"string", "integer", "boolean", "select"}
 
-every_agent = pytest.mark.parametrize("agent", AGENTS, ids=lambda a: a.name)
-
-
-def document(agent: type[Agent], api: str) -> etree._Element:
-    return etree.fromstring(render(agent, __version__, api).encode(), etree.XMLParser(load_dtd=False, no_network=True))
-
 
 @every_agent
 @pytest.mark.skipif(not DTD.exists(), reason="the resource-agents package is not installed here")
@@ -67,7 +62,8 @@ def test_the_1_0_form_holds_nothing_newer(agent: type[Agent]) -> None:
 def test_structure_of_the_1_1_form(agent: type[Agent]) -> None:
     root = document(agent, "1.1")
     assert root.tag == "resource-agent"
-    assert (root.get("name"), root.get("version")) == (agent.name, __version__)
+    assert root.get("name") == agent.name
+    assert root.get("version") == __version__
     assert root.findtext("version") == "1.1"
     assert (root.findtext("shortdesc") or "").strip()
     assert "\n" not in (root.findtext("shortdesc") or "")
@@ -121,4 +117,4 @@ def test_queued_monitors_fit_within_cluster_delay(agent: type[Agent]) -> None:
 @every_agent
 def test_no_parameter_is_named_like_a_secret(agent: type[Agent]) -> None:
     """The CIB generator would reject such a parameter, even though its value is only a path."""
-    assert [p.name for p in agent.parameters if objection(p.name, "/etc/x") is not None] == []
+    assert [p.name for p in agent.parameters if refusal_reason(p.name, "/etc/x") is not None] == []

@@ -11,6 +11,7 @@ import pytest
 
 from tests.record.junit import checkout_state
 from tests.record.summary import ROOT, Run, conclusions, latest, read_junit
+from tests.support.matrix import slow_if_repeated
 
 PYTEST = f"{sys.executable} -m pytest --junit-xml out/core.xml --override-ini junit_suite_name=core"
 FILES = {
@@ -19,7 +20,20 @@ FILES = {
     "conftest.py": "from tests.record.junit import Recorder\ndef pytest_configure(config): Recorder.register(config)\n",
     "test_it.py": "import os, pytest\ndef test_a(): pass\ndef test_b(): exec(os.environ.get('BODY', ''))\n",
 }
-RUN = Run("core", "1.0", "abc", "code", False, True, 2, 0, 0, 60, "2000-01-01", "Xeon")
+RUN = Run(
+    part="core",
+    version="1.0",
+    commit="abc",
+    code="code",
+    dirty=False,
+    complete=True,
+    passed=2,
+    failed=0,
+    skipped=0,
+    seconds=60,
+    started="2000-01-01",
+    processor="Xeon",
+)
 
 
 def commit(root: Path, files: dict[str, str]) -> dict[str, str]:
@@ -33,25 +47,30 @@ def commit(root: Path, files: dict[str, str]) -> dict[str, str]:
 
 @pytest.mark.parametrize(
     ("command", "result"),
-    [
-        ("make", "passed"),
-        ("make WORKERS='-p xdist.plugin -n 1'", "passed"),
-        ("BODY='assert 0' make", "failed"),
-        (f"{PYTEST} -k test_a", "incomplete"),
-        ("PYTEST_ADDOPTS='-k test_a' make", "incomplete"),
-        ("make UNLESS_ROOT='-k test_a'", "incomplete"),
-        ("BODY='raise KeyboardInterrupt' make", "incomplete"),
-        ("BODY='pytest.exit(returncode=0)' make", "incomplete"),
-        ("make; BODY='os._exit(0)' make", "incomplete"),
-        ("""BODY='open("new.py", "w").close()' make""", "uncommitted code"),
-    ],
+    slow_if_repeated(
+        [
+            ("make", "passed"),
+            ("make WORKERS='-p xdist.plugin -n 1'", "passed"),
+            ("BODY='assert 0' make", "failed"),
+            (f"{PYTEST} -k test_a", "incomplete"),
+            ("PYTEST_ADDOPTS='-k test_a' make", "incomplete"),
+            ("make UNLESS_ROOT='-k test_a'", "incomplete"),
+            ("BODY='raise KeyboardInterrupt' make", "incomplete"),
+            ("BODY='pytest.exit(returncode=0)' make", "incomplete"),
+            ("make; BODY='os._exit(0)' make", "incomplete"),
+            ("""BODY='open("new.py", "w").close()' make""", "uncommitted code"),
+        ],
+        column=1,
+    ),
 )
 def test_result_of_a_run(command: str, result: str, tmp_path: Path) -> None:
     state = commit(tmp_path, FILES)
     environment = {"PATH": "/usr/bin:/bin", "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     subprocess.run(["sh", "-c", command], cwd=tmp_path, env=environment, check=False)
     run = read_junit(tmp_path / "out/core.xml")
-    assert (run.part, run.commit, run.result) == ("core", state["commit"], result)
+    assert run.part == "core"
+    assert run.commit == state["commit"]
+    assert run.result == result
 
 
 def test_documentation_is_not_code(tmp_path: Path) -> None:

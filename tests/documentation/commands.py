@@ -18,6 +18,7 @@ from quorate.admin.commands import COMMANDS, load_command
 from quorate.agents.registry import AGENTS
 from quorate.cli.main import quorate_command
 from quorate.lab.chaos import scenarios, schedule
+from tests.bench.command import bench
 from tests.documentation.pages import ROOT
 from tests.record.summary import parts
 
@@ -103,12 +104,14 @@ def _command_mistakes(name: str, words: list[str], known: dict[str, Syntax]) -> 
     if name not in known:
         yield from _unknown([name], known, "there is no command")
         return
-    syntax, arguments = known[name], []
+    syntax = known[name]
+    arguments = []
     while words and (word := words.pop(0)) != "--":
         option, equals, value = word.partition("=")
         if option in syntax.options:
             count = 0 if equals else syntax.options[option]
-            values, words = [value] if equals else words[:count], words[count:]
+            values = [value] if equals else words[:count]
+            words = words[count:]
             yield from _unknown(values, syntax.choices.get(option, ()), f"{name} {option} does not accept")
         elif re.match("--?[a-zA-Z]", word):
             yield f"{name} has no {option}"
@@ -140,15 +143,14 @@ def _make_mistakes(words: list[str]) -> Iterator[str]:
             for target in parts().keys() & words:
                 yield from _unknown(value.split(), parts()[target], f"make {target} has no part")
         elif variable == "ARGS" and "bench" in words:
-            from tests.bench.command import bench
-
             yield from _command_mistakes("bench", value.split(), dict(_click_syntaxes("bench", bench)))
 
 
 def _simple_command_mistakes(words: list[str]) -> Iterator[str]:
     wrapped = False
     for index, word in enumerate(words):
-        program, rest = re.sub(r"^\S*bin/", "", word), words[index + 1 :]
+        program = re.sub(r"^\S*bin/", "", word)
+        rest = words[index + 1 :]
         if program == "make":
             yield from _make_mistakes(rest)
             return

@@ -35,7 +35,8 @@ def yaml_mistakes(text: str) -> Iterator[str]:
     is_complete = isinstance(document, dict) and {"nodes", "services"} <= document.keys() and "base" not in document
     problems = []
     with tempfile.TemporaryDirectory() as directory:
-        block, context = Path(directory, "block"), Path(directory, "context")
+        block = Path(directory, "block")
+        context = Path(directory, "context")
         block.write_text(re.sub(r"(?m)^base:.*", "", text))
         for overlay in CONTEXTS:
             context.write_text(overlay)
@@ -54,7 +55,8 @@ def yaml_mistakes(text: str) -> Iterator[str]:
 
 def _parameter_mistakes(agent: str, words: list[str]) -> Iterator[str]:
     declared = {parameter.name: parameter for parameter in registry.load(agent).parameters}
-    section, given = "params", set()
+    section = "params"
+    given = set()
     for word in words:
         name, equals, value = word.partition("=")
         if word in _SECTIONS:

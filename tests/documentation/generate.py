@@ -82,6 +82,14 @@ def _agents() -> Iterator[str]:
         )
 
 
+def _agent_index() -> Iterator[str]:
+    lines = [_table(("Agent", "File", "Purpose"), ())]
+    for agent in sorted(AGENTS, key=lambda agent: agent.name):
+        path = agent.__module__.removeprefix("quorate.agents.").replace(".", "/") + ".py"
+        lines.append(f"| `ocf:quorate:{agent.name}` | [`{path}`]({path}) | {_escape(agent.shortdesc)} |")
+    yield "\n".join(lines)
+
+
 def _command(command: click.Command, name: str, parent: click.Context | None = None) -> Iterator[str]:
     context = click.Context(command, parent, name, terminal_width=HELP_WIDTH, **command.context_settings)
     heading = "###" if parent and parent.parent else "##"
@@ -161,12 +169,14 @@ def _known_failures() -> Iterator[str]:
 
 
 def _tests() -> Iterator[str]:
-    runs, parts = summary.load(), summary.parts()
+    runs = summary.load()
+    parts = summary.parts()
     yield from summary.conclusions(runs, parts, quorate.__version__)
     yield _table(summary.COLUMNS, summary.rows(runs, parts))
 
 
 GENERATORS = {
+    "agent-index": _agent_index,
     "agents": _agents,
     "cli": _cli,
     "known-failures": _known_failures,

@@ -21,7 +21,7 @@ _PARSER = MarkdownIt().enable("table")
 
 def pages() -> list[Path]:
     """Return the Markdown files, except the changelog, which also names what no longer exists."""
-    found = {*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/**/*.md")}
+    found = {*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/**/*.md"), ROOT / "agents/README.md"}
     return sorted(found - {ROOT / "CHANGELOG.md"})
 
 

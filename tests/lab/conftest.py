@@ -17,11 +17,10 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import apt, layers
 from tests.support.lab import ndb_machine, parts, sentinels
 from tests.support.lab.agent_actions import maintenance_mode
+from tests.support.lab.environment import NAME, SUBNET
 from tests.support.lab.release import RELEASE, TOPOLOGY
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-NAME = os.environ.get("QUORATE_LAB") or layout.DEFAULT_NAME
-SUBNET = os.environ.get("QUORATE_SUBNET") or None
 # Seconds to build the images and compile MySQL Cluster, which takes 15 minutes on two fast cores.
 BUILD_TIME = 2700
 
@@ -92,7 +91,8 @@ def maintenance(lab: Lab) -> Iterator[Lab]:
 @pytest.fixture(scope="session")
 def heartbeat_lab() -> Iterator[Lab]:
     """A temporary lab with the ocf:heartbeat agents. A test that changes the agents must change them back."""
-    name, subnet = "heartbeat", "172.30.80.0/24"
+    name = "heartbeat"
+    subnet = "172.30.80.0/24"
     opened = open_lab(name, engine.connect(), paths.HEARTBEAT_TOPOLOGY, subnet)
     try:
         bringup.up(opened, apt.DEFAULT_RELEASE, layout.topology_text(paths.HEARTBEAT_TOPOLOGY, subnet))

@@ -174,7 +174,7 @@ def test_rabbitmq_starts_without_an_absent_member(poweroff_lab: Lab) -> None:
     lab = poweroff_lab
     queues = {"led-by-the-lost": REPLICATED_TYPE, "led-by-another": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
-        fill(lab, "n1" if queue == "led-by-another" else ABSENT, queue, MESSAGES, kind)
+        fill(lab, "n1" if queue == "led-by-another" else ABSENT, queue, count=MESSAGES, kind=kind)
     lab.settle(180)
     for node in SURVIVORS:
         # Suspend the survivors. If they saw the node leave, they would not wait for it.
@@ -223,7 +223,7 @@ def test_broker_boots_without_its_mnesia_master_node(lab: Lab) -> None:
 @pytest.mark.timeout(600)
 def test_member_removed_by_the_forget_command_joins_as_new(poweroff_lab: Lab) -> None:
     lab = poweroff_lab
-    fill(lab, "n1", "quorum-queue", MESSAGES, "quorum")
+    fill(lab, "n1", "quorum-queue", count=MESSAGES, kind="quorum")
     lab.power.off(ABSENT)
     await_fenced(lab, ABSENT)
     await_members(lab, SURVIVORS)
@@ -245,7 +245,7 @@ def test_member_with_obsolete_or_missing_data_joins_as_new(poweroff_lab: Lab, ca
     """The agent is not informed: the operator used rabbitmqctl directly, or replaced the disk."""
     lab = poweroff_lab
     for queue, kind in {"quorum-queue": "quorum", "replicated": REPLICATED_TYPE}.items():
-        fill(lab, "n1", queue, MESSAGES, kind)
+        fill(lab, "n1", queue, count=MESSAGES, kind=kind)
     lab.power.off(ABSENT)
     await_fenced(lab, ABSENT)
     await_members(lab, SURVIVORS)
@@ -272,7 +272,7 @@ def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns
     lab = poweroff_lab
     queues = {"grew": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
-        fill(lab, "n2", queue, 10, kind)
+        fill(lab, "n2", queue, count=10, kind=kind)
     lab.power.off("n1")
     await_fenced(lab, "n1")
     await_members(lab, ("n2", "n3"))

@@ -55,7 +55,8 @@ def test_every_tool_reads_the_metadata(shared_lab: Lab, name: str) -> None:
 def test_ocf_1_0_metadata_matches_the_dtd(shared_lab: Lab, name: str) -> None:
     shell = f"OCF_RA_VERSION_MINOR=0 /usr/lib/ocf/resource.d/quorate/{name} meta-data | xmllint --noout --valid -"
     result = shared_lab.exec(NODE, ["sh", "-c", f"cd /usr/share/resource-agents && {shell}"], check=False)
-    assert (result.rc, result.err) == (0, "")
+    assert result.rc == 0
+    assert result.err == ""
 
 
 @pytest.mark.parametrize("name", INSTALLED)
@@ -70,10 +71,8 @@ def test_monitor_fails_if_erlang_schedulers_are_blocked(maintenance: Lab) -> Non
     maintenance.exec(NODE, ["rabbitmqctl", "-q", "eval", block], timeout=30)
     time.sleep(2)
     result = run_action(maintenance, "rabbitmq", "monitor")
-    assert (result.rc, exit_reason(result)) == (
-        ERR_GENERIC,
-        "127.0.0.1:5672 accepted the connection but did not answer within 5.0 s",
-    )
+    assert result.rc == ERR_GENERIC
+    assert exit_reason(result) == "127.0.0.1:5672 accepted the connection but did not answer within 5.0 s"
     # Wait for the block to end. Otherwise the reprobe finds a failure while recovery is still disabled.
     deadline = time.monotonic() + 20
     while run_action(maintenance, "rabbitmq", "monitor").rc != SUCCESS:
@@ -146,7 +145,8 @@ def test_validate_reports_invalid_parameters(shared_lab: Lab) -> None:
         ("dashboard", {"binary": "/none"}, ERR_INSTALLED, "/none is not installed on this host (parameter binary)"),
     ):
         result = run_action(lab, name, "validate-all", params=params)
-        assert (result.rc, exit_reason(result)) == (rc, expected)
+        assert result.rc == rc
+        assert exit_reason(result) == expected
         assert result.out == ""
 
 
@@ -205,7 +205,8 @@ def test_probe_and_stop_work_where_the_service_is_not_installed(shared_lab: Lab)
             # These two read their binary and configuration only without systemd. The unit identifies their server.
             unit = {"OCF_RESKEY_unit": "none.service"} if name in ("haproxy", "memcached") else {}
             result = shared_lab.exec(NODE, [agent, action], env={**env, **missing, **unit}, check=False)
-            assert (result.rc, result.err) == (rc, ""), (name, action)
+            assert result.rc == rc, (name, action)
+            assert result.err == "", (name, action)
 
 
 def test_no_secret_in_a_process_list_a_log_or_the_cib(lab: Lab) -> None:

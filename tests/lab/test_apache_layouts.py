@@ -12,7 +12,8 @@ from tests.support.lab.openstack import CA, CERTIFICATE_NAME, Resource, status
 from tests.support.lab.pacemaker_shell import start_pacemaker
 from tests.support.lab.sandbox import Sandbox
 
-IDENTITY, LOGIN = "http://localhost:5000/v3", "http://localhost/horizon/auth/login/"
+IDENTITY = "http://localhost:5000/v3"
+LOGIN = "http://localhost/horizon/auth/login/"
 BREAK_HORIZON = "echo 'raise RuntimeError' > /usr/share/openstack-dashboard/wsgi.py"
 RESOURCES = """
 crm -F configure load update - <<END
@@ -63,7 +64,8 @@ def test_a_redirect_to_https_does_not_hide_a_broken_horizon(node: Sandbox) -> No
         sed -i 's,certs/ssl-cert.*,test/api.crt,; s,private/ssl-cert.*,test/api.pem,' sites-available/*-ssl.conf
         echo 'ALLOWED_HOSTS = ["{CERTIFICATE_NAME}"]' > /etc/openstack-dashboard/local_settings.d/_9999_test.py
     """)
-    direct, redirected = Resource(node, "dashboard"), Resource(node, "dashboard", port="80")
+    direct = Resource(node, "dashboard")
+    redirected = Resource(node, "dashboard", port="80")
     direct.expect("start")
     direct.expect("monitor", ca_file=CA, host_header=CERTIFICATE_NAME)
     redirected.expect("monitor")
@@ -77,7 +79,8 @@ def test_a_redirect_to_https_does_not_hide_a_broken_horizon(node: Sandbox) -> No
 
 def test_resources_in_one_apache_stop_and_recover_independently(node: Sandbox) -> None:
     node.sh(openstack.KEYSTONE_SITE + openstack.HORIZON_DAEMON_MODE)
-    keystone, dashboard = Resource(node, "keystone", unit="apache2"), Resource(node, "dashboard")
+    keystone = Resource(node, "keystone", unit="apache2")
+    dashboard = Resource(node, "dashboard")
     keystone.expect("probe", NOT_RUNNING)
     dashboard.expect("probe", NOT_RUNNING)
     keystone.expect("start")
@@ -121,7 +124,8 @@ def test_a_running_shared_apache_is_adopted(node: Sandbox) -> None:
           /etc/apache2/sites-enabled/keystone.conf
         apache2ctl start
     """)
-    keystone, dashboard = Resource(node, "keystone", unit="apache2"), Resource(node, "dashboard")
+    keystone = Resource(node, "keystone", unit="apache2")
+    dashboard = Resource(node, "dashboard")
     wait_for(node, "curl -fs localhost/identity/v3")
     together("probe", keystone, dashboard)
     pid = keystone.pid()
@@ -152,7 +156,8 @@ def test_the_sentinel_watches_each_resource_of_a_shared_apache(systemd_sandbox: 
     watched = "[ -e /run/quorate/leases/keystone -a -e /run/quorate/leases/dashboard ]"
     wait_for(node, watched)
     node.sh("crm_resource -r keystone --meta -p target-role -v Stopped; crm_resource --wait; sleep 10")
-    assert (status(node, IDENTITY), status(node, LOGIN)) == (503, 200)
+    assert status(node, IDENTITY) == 503
+    assert status(node, LOGIN) == 200
     node.sh("crm_resource -r keystone --meta -d target-role; crm_resource --wait")
     assert "fail-count" not in node.sh("cibadmin -Q -o status")
     # The monitors run hourly, so only the sentinel can notice these.
@@ -161,4 +166,5 @@ def test_the_sentinel_watches_each_resource_of_a_shared_apache(systemd_sandbox: 
         node.sh(f"kill -{signal} {pid}")
         wait_for(node, f"! grep -qs '^{pid} ' /run/quorate/*.pid && {watched}")
         node.sh("crm_resource --wait")
-        assert (status(node, IDENTITY), status(node, LOGIN)) == (200, 200)
+        assert status(node, IDENTITY) == 200
+        assert status(node, LOGIN) == 200

@@ -22,7 +22,8 @@ def test_keystone_with_certificates_serves_https(node: Sandbox) -> None:
     keystone = Resource(node, "keystone")
     keystone.expect("probe", NOT_RUNNING)
     keystone.expect("start")
-    assert (status(node, "https://localhost:5000/v3"), status(node, "http://localhost:5000/v3")) == (200, 0)
+    assert status(node, "https://localhost:5000/v3") == 200
+    assert status(node, "http://localhost:5000/v3") == 0
     for action, rc in (("monitor", NOT_RUNNING), ("stop", SUCCESS)):
         assert node.agent("keystone", action, instance="other", binary="/none", config="/none").rc == rc
         assert node.agent("keystone", action, instance="other", port="5001").rc == rc
@@ -36,7 +37,8 @@ def test_keystone_with_certificates_serves_https(node: Sandbox) -> None:
 
     moved = Resource(node, "keystone", bind="fd00::1", port="5443")
     moved.expect("start")
-    assert (status(node, "https://[fd00::1]:5443/v3"), status(node, "https://[::1]:5443/v3")) == (200, 0)
+    assert status(node, "https://[fd00::1]:5443/v3") == 200
+    assert status(node, "https://[::1]:5443/v3") == 0
     moved.expect("monitor")
     moved.expect("stop")
     assert status(node, "https://[fd00::1]:5443/v3") == 0
@@ -47,7 +49,8 @@ def test_nova_api_under_uwsgi_and_standalone(node: Sandbox) -> None:
     node.sh("""echo 'DAEMON_ARGS=$(echo "$DAEMON_ARGS" | sed "s/ :/ 192.0.2.1:/")' > /etc/default/nova-api""")
     nova = Resource(node, "nova-api")
     nova.expect("start")
-    assert (status(node, "http://192.0.2.1:8774/"), status(node, "http://127.0.0.1:8774/")) == (200, 0)
+    assert status(node, "http://192.0.2.1:8774/") == 200
+    assert status(node, "http://127.0.0.1:8774/") == 0
     nova.expect("monitor")
     nova.expect("monitor", DEGRADED, tls="true", check_timeout="5")
     nova.expect("stop")

@@ -84,7 +84,8 @@ def healed(lab: Lab) -> Iterator[Lab]:
 def test_injected_defects_appear_in_audits_events_and_logs(healed: Lab, tmp_path: Path) -> None:
     lab = healed
     before = lab.cib()
-    offsets, began = run_logs.log_offsets(lab), time.time()
+    offsets = run_logs.log_offsets(lab)
+    began = time.time()
     with ExitStack() as stack:
         for inject, heal in DEFECTS.values():
             stack.enter_context(injected(lab, inject, heal))

@@ -1,4 +1,4 @@
-"""A short run of each benchmark. ``amqp-scale`` has its own in test_amqp_scale."""
+"""A short run of each benchmark. That of ``amqp-scale`` is in test_amqp_scale, and ``commit-latency`` in test_ndb."""
 
 from __future__ import annotations
 

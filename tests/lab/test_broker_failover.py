@@ -14,7 +14,8 @@ from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import channel
 from tests.support.lab.release import needs_mirrors
 
-DELETED, KEPT = "deleted_fanout_1", "kept_fanout_1"
+DELETED = "deleted_fanout_1"
+KEPT = "kept_fanout_1"
 CLASSIC = {"x-queue-type": "classic", "x-expires": 60_000}
 
 
@@ -76,7 +77,8 @@ def test_a_declaration_sleeps_until_the_dead_queue_is_gone_and_ends_with_its_cli
         code = "[process_info(Each, current_function) || Each <- rabbit_channel:list_local()]"
         lab.wait_for(lambda: [f"not {count} asleep"] * (evaluate(code).count("quorate_failover") != count), 20)
 
-    patient, leaving = channel(lab, "n1"), channel(lab, "n1")
+    patient = channel(lab, "n1")
+    leaving = channel(lab, "n1")
     dead = 'amqqueue:new(Name, spawn(fun() -> ok end), false, false, none, [], <<"/">>, #{}, rabbit_classic_queue)'
     evaluate(f"mnesia:dirty_write(rabbit_queue, amqqueue:set_state({dead}, live))")
     with ThreadPoolExecutor() as pool:
@@ -107,7 +109,8 @@ def test_pacemaker_recovers_other_resources_while_a_broker_boots_slowly(lab: Lab
     try:
         lab.exec("n2", ["pkill", "-KILL", "-x", "beam.smp"])
         lab.wait_for(lambda: ["no degraded monitor"] * ("restoring its queue" not in str(lab.health().failures)), 120)
-        broker, cache = pid("n2", "beam.smp"), pid("n3", "memcached")
+        broker = pid("n2", "beam.smp")
+        cache = pid("n3", "memcached")
         lab.exec("n3", ["pkill", "-KILL", "-x", "memcached"])
         lab.wait_for(lambda: ["memcached was not recovered"] * (pid("n3", "memcached") in ("", cache)), 30)
         assert is_booting()

@@ -30,8 +30,11 @@ def test_nothing_is_restarted_and_the_status_has_a_verdict(lab: Lab) -> None:
                 time.sleep(10)
         return f"{len(samples)} samples"
 
-    before, settings = pids(), Settings(saturation_s=float(os.environ.get("QUORATE_BUSY_SECONDS", "600")))
+    before = pids()
+    settings = Settings(saturation_s=float(os.environ.get("QUORATE_BUSY_SECONDS", "600")))
     (result,) = measure(lab, settings, phases=[Phase("busy host", sample_under_load)])
     print(Counter(summary for _, summary in samples), *result.failure_lines(), sep="\n")
-    assert (pids(), result.false_positives, result.fail_counts) == (before, (), ())
+    assert pids() == before
+    assert result.false_positives == ()
+    assert result.fail_counts == ()
     assert [summary for verdict, summary in samples if verdict is Verdict.UNKNOWN] == []

@@ -30,7 +30,7 @@ from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
-from quorate.lab.faults.process import Signal
+from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.layout import GATEWAY
 from quorate.lab.report.model import read_report
 
@@ -79,7 +79,8 @@ def wait_for(path: Path, text: str, seconds: float = 120.0) -> None:
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_an_interrupted_run_heals_and_reports(lab: Lab, tmp_path: Path, number: signal.Signals) -> None:
     """Use a partition, which lasts until it is healed. Pacemaker could replace a hung service at any time."""
-    directory, name = tmp_path / "out", "partition-bridge-tcp-25672"
+    directory = tmp_path / "out"
+    name = "partition-bridge-tcp-25672"
     command = [str(Path(sys.executable).with_name("quorate"))]
     command += ["chaos", "run", "--name", lab.name, name, "--report", str(directory)]
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
@@ -162,7 +163,8 @@ class Relay:
             try:
                 while waiting.get_map():
                     for key, _ in waiting.select():
-                        source, target = key.fileobj, key.data
+                        source = key.fileobj
+                        target = key.data
                         assert isinstance(source, socket.socket)
                         data = source.recv(65536)
                         if data:
@@ -201,7 +203,7 @@ class DockerOutage:
 
     @contextmanager
     def inject(self, lab: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        with Signal("KILL", "galera").inject(lab, rng) as injected:
+        with Signal(SignalName.KILL, "galera").inject(lab, rng) as injected:
             self._relay.close()
             yield injected
 

@@ -119,7 +119,9 @@ def test_a_row_can_be_updated_after_another_session_has_changed_it(lab: Lab) -> 
 def test_exec_returns_stdout_stderr_and_exit_code(lab: Lab) -> None:
     script = "cat; printf err >&2; exit 7"
     result = lab.exec("n2", ["sh", "-c", script], stdin="some input", env={"X": "1"}, check=False)
-    assert (result.rc, result.out, result.err) == (7, "some input", "err")
+    assert result.rc == 7
+    assert result.out == "some input"
+    assert result.err == "err"
     with pytest.raises(Failed, match=r"node n2: `sh -c .* exited with code 7: err"):
         lab.exec("n2", ["sh", "-c", script], stdin="")
 
@@ -155,9 +157,9 @@ def test_gateway_fences_only_nodes_of_its_own_lab(lab: Lab) -> None:
     foreign = lab.client.containers.run(image, ["sleep", "300"], detach=True, labels=labels, network_mode="none")
     try:
         for plug in ("foreign", str(foreign.name), str(foreign.id), "gateway", lab.layout.gateway_container):
-            result = fence(lab, "off", plug)
-            assert result[0] == 1
-            assert "is not a node of the lab" in result[1]
+            rc, output = fence(lab, "off", plug)
+            assert rc == 1
+            assert "is not a node of the lab" in output
         foreign.reload()
         assert foreign.status == "running"
         gateway = lab.client.containers.get(lab.layout.gateway_container)

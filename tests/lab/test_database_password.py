@@ -13,7 +13,9 @@ PASSWORD = r'''"sesame #ü'\\\"="'''
 
 class Database:
     def __init__(self, sandbox: Sandbox, agent: str, **parameters: str) -> None:
-        self.sandbox, self._agent, self._parameters = sandbox, agent, parameters
+        self.sandbox = sandbox
+        self._agent = agent
+        self._parameters = parameters
 
     def expect(self, action: str, rc: int = SUCCESS, reason: str = "", **options: object) -> None:
         values = {"credentials_file": FILE, "CRM_meta_interval": 10000, "timeout": 200, **self._parameters, **options}

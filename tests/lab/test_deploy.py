@@ -20,19 +20,17 @@ import pytest
 from quorate.lab import paths
 from tests.support.browser import check_horizon
 from tests.support.clients import ApiClient, QueueClient, SqlClient, under_load
+from tests.support.lab.deployments import SHARED_HOST, SMALL, THREE, assert_clean
 from tests.support.lab.release import RELEASE
 from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_machines
 
 pytestmark = pytest.mark.timeout(3600)
 
-THREE, FIVE = ("n1", "n2", "n3"), ("n1", "n2", "n3", "n4", "n5")
+FIVE = ("n1", "n2", "n3", "n4", "n5")
 # Not the first three, so that a position in the list changes.
 ODD = ("n1", "n3", "n5")
 BACK_ENDS = ("galera-clone", "memcached-clone", "rabbitmq-clone")
-# All nodes see the load and the processors of the one host.
-SHARED_HOST = "cluster: {options: {load-threshold: 9000%}}\nworkers: {default: 1, keystone: 2, nova-api: 2}\n"
 CHEAP_LOGINS = "openstack: {keystone: {identity: {password_hash_rounds: 4}}}"
-SMALL = "{SERVER_ADDITIONAL_ERL_ARGS: +S 2:2 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}"
 
 
 def settings(galera: str = "") -> str:
@@ -68,20 +66,16 @@ def sql(machines: Machines, node: str, statement: str) -> str:
 
 def horizon_panels(machines: Machines, user: str = "admin") -> list[str]:
     """Open every panel as *user*, who has the administrator's password."""
-    lab, password = machines.lab, (machines.site / "secrets/admin-password").read_text().strip()
-    return check_horizon(lab.client, lab.layout.network, f"http://{NETWORK}10/horizon/", user, password)
-
-
-def assert_clean(machines: Machines) -> None:
-    failures = machines.lab.health().failures
-    assert not failures, failures
-    assert "The cluster matches the topology." in machines.run("deploy", "--dry-run")
+    lab = machines.lab
+    password = (machines.site / "secrets/admin-password").read_text().strip()
+    return check_horizon(lab.client, lab.layout.network, f"http://{NETWORK}10/horizon/", user=user, password=password)
 
 
 def assert_horizon_works(machines: Machines) -> None:
     keystone = ApiClient(machines.site / "clouds.yaml").connect().identity
     password = (machines.site / "secrets/admin-password").read_text().strip()
-    project, user = keystone.create_project(name="web"), keystone.create_user(name="web", password=password)
+    project = keystone.create_project(name="web")
+    user = keystone.create_user(name="web", password=password)
     keystone.assign_project_role_to_user(project, user, keystone.find_role("member"))
     assert "admin/flavors" in horizon_panels(machines)
     assert "project/key_pairs" in horizon_panels(machines, "web")
@@ -104,6 +98,9 @@ class TestCloud:
 
     @pytest.fixture
     def client(self, machines: Machines) -> ApiClient:
+        # A selection of the tests may omit the one that deploys.
+        if not machines.site.exists():
+            machines.deploy(guide_topology())
         return ApiClient(machines.site / "clouds.yaml")
 
     def test_a_machine_with_data_is_refused_and_a_dry_run_changes_nothing(self, machines: Machines) -> None:
@@ -117,7 +114,7 @@ class TestCloud:
         assert f"{NETWORK}1 is in use by the host" in machines.run("deploy", "--yes", rc=2)
         machines.describe(guide_topology())
         plan = machines.run("deploy", "--dry-run")
-        assert "start Corosync and Pacemaker on n1, n2, n3" in plan
+        assert "Start Corosync and Pacemaker on n1, n2, n3" in plan
         assert re.search(r"Correct on n1, n2, n3: .*/etc/hosts", plan)
         assert "127.0.1.1 n1" in machines.lab.exec("n1", ["cat", "/etc/hosts"]).out
         assert pids(machines, "mariadb") == before
@@ -156,7 +153,8 @@ class TestCloud:
         assert "belongs to a cluster whose Corosync key" in machines.run("deploy", "--site", "other", "--yes", rc=2)
 
     def test_slips_and_a_hostile_account_do_no_harm(self, machines: Machines, client: ApiClient) -> None:
-        lab, good = machines.lab, guide_topology()
+        lab = machines.lab
+        good = guide_topology()
         units = ("mariadb", "rabbitmq-server", "keystone", "nova-api", "haproxy", "corosync")
         before = [pids(machines, unit) for unit in units]
         shutil.copytree(machines.site, machines.directory / "stale", dirs_exist_ok=True)
@@ -177,9 +175,6 @@ class TestCloud:
                 assert "belongs to a cluster whose" in machines.run(*command, "--site", "stale", "--yes", rc=2)
             machines.describe(good.replace("config: {", "config: {corosync: {token: 3s}, "))
             assert "corosync rejects" in machines.run("deploy", "--yes", rc=1)
-            machines.describe(good.replace("  keystone: {}", "  keystone: {parameters: {probe_path: /helthcheck}}"))
-            assert "has been undone" in machines.run("deploy", "--yes", rc=1)
-            assert "helthcheck" not in lab.exec("n1", ["cibadmin", "--query", "--scope", "resources"]).out
             machines.deploy(good)
         assert [pids(machines, unit) for unit in units] == before
         assert_clean(machines)
@@ -215,7 +210,8 @@ class TestCloud:
     def test_disabled_fencing_is_reported_and_corrected(self, machines: Machines) -> None:
         machines.lab.exec("n1", ["crm_attribute", "--name", "stonith-enabled", "--update", "false"])
         status = machines.lab.exec("n1", ["quorate-status", "--timeout=60"], timeout=90, check=False)
-        assert (status.rc, "Fencing is disabled" in status.out) == (1, True), status.out
+        assert status.rc == 1, status.out
+        assert "Fencing is disabled" in status.out, status.out
         machines.run("deploy", "--yes")
         assert_clean(machines)
 
@@ -227,7 +223,8 @@ class TestCloud:
                     assert cloud.compute.get_endpoint().startswith(f"http://{address}:8774/")
                     assert list(cloud.compute.servers()) == []
 
-        old, new = f"{NETWORK}10", f"{NETWORK}20"
+        old = f"{NETWORK}10"
+        new = f"{NETWORK}20"
         old_client = ApiClient(machines.site / "clouds.yaml")
         list_servers(old_client, old)
         machines.describe(guide_topology().replace("keystone: 5000", "keystone: 5050").replace(f"{old}/", f"{new}/"))
@@ -236,7 +233,7 @@ class TestCloud:
             assert process.stdout
             for line in process.stdout:
                 print(line, end="", flush=True)
-                if re.search("done +moving the endpoints", line):
+                if re.search("done +Move the endpoints", line):
                     process.kill()
                     break
         assert process.returncode == -9
@@ -249,7 +246,8 @@ class TestCloud:
             assert f"\n  http://{new}:5050/v3" in machines.run("deploy", "--yes", "--allow-outage")
         list_servers(new_client, new)
         addresses = [word for node in THREE for word in machines.lab.exec(node, ["hostname", "-I"]).out.split()]
-        assert (addresses.count(old), addresses.count(new)) == (0, 1)
+        assert addresses.count(old) == 0
+        assert addresses.count(new) == 1
         assert_clean(machines)
 
     def test_the_front_end_moves_back(self, machines: Machines) -> None:
@@ -293,8 +291,29 @@ class TestCloud:
         machines.describe(good)
         assert_clean(machines)
 
+    def test_a_parameter_changes_on_one_node_at_a_time(self, machines: Machines, client: ApiClient) -> None:
+        deployed = (machines.directory / "topology.yaml").read_text()
+        galera = "  galera: {parameters: {options: --table-definition-cache=567}}"
+        with under_load(client):
+            machines.deploy(deployed.replace("  galera: {}", galera))
+        for node in THREE:
+            assert sql(machines, node, "SELECT @@table_definition_cache") == "567"
+        assert_clean(machines)
+
+    def test_a_bad_parameter_is_undone(self, machines: Machines, client: ApiClient) -> None:
+        good = (machines.directory / "topology.yaml").read_text()
+        before = pids(machines, "keystone")
+        with under_load(client):
+            machines.describe(good.replace("  keystone: {}", "  keystone: {parameters: {probe_path: /helthcheck}}"))
+            assert "has been undone" in machines.run("deploy", "--yes", rc=1)
+            assert "helthcheck" not in machines.lab.exec("n1", ["cibadmin", "--query", "--scope", "resources"]).out
+            machines.deploy(good)
+        assert pids(machines, "keystone") == before
+        assert_clean(machines)
+
     def test_each_kind_of_secret_is_rotated(self, machines: Machines, client: ApiClient) -> None:
-        cloud, old = client.connect(), {file: file.read_bytes() for file in machines.site.glob("secrets/*-tls/*")}
+        cloud = client.connect()
+        old = {file: file.read_bytes() for file in machines.site.glob("secrets/*-tls/*")}
         old |= {file: file.read_bytes() for file in machines.site.glob("secrets/nova-*-password")}
         token = cloud.auth_token
         primary = max(int(file.name) for file in machines.site.glob("secrets/fernet-keys/*"))
@@ -367,10 +386,7 @@ class TestCloud:
 
     def test_tls_is_switched_on_and_off_in_one_outage_each(self, machines: Machines) -> None:
         plain = (machines.directory / "topology.yaml").read_text()
-        transition = f"{plain}tls: transition\n"
-        machines.describe(transition)
-        machines.run("deploy", "--yes")
-        for topology, scheme, required in ((f"{plain}tls: all\n", "https", "ANY"), (transition, "http", "")):
+        for topology, scheme, required in ((f"{plain}tls: all\n", "https", "ANY"), (plain, "http", "")):
             machines.describe(topology)
             assert "`tls: all` is switched on or off" in machines.run("deploy", "--yes", rc=2)
             assert f"\n  {scheme}://{NETWORK}10:8774/v2.1" in machines.run("deploy", "--yes", "--allow-outage")
@@ -462,7 +478,7 @@ class TestMembership:
     def test_an_allowed_outage_loses_nothing(self, machines: Machines) -> None:
         machines.describe(self.topology(ODD).replace("config: {", "config: {corosync: {crypto_cipher: aes128}, "))
         with under_load(*self.clients(machines, ODD), max_gap=600):
-            assert "OUTAGE: stop " in machines.run("deploy", "--yes", "--allow-outage")
+            assert "on all nodes at once. [interrupts clients]" in machines.run("deploy", "--yes", "--allow-outage")
         for node in ODD:
             assert "aes128" in machines.lab.exec(node, ["corosync-cmapctl", "-g", "totem.crypto_cipher"]).out
         assert_clean(machines)

@@ -75,7 +75,9 @@ def test_ocf_tester_passes(bind: Bind) -> None:
 
 def test_stops_keep_the_last_record_and_a_start_replaces_it(bind: Bind, nodes: list[Node]) -> None:
     for node, remaining in zip(nodes, (of("n2", "n3"), of("n3"), of("n3")), strict=True):
-        assert (node("monitor").rc, node("stop").rc, node("monitor").rc) == (SUCCESS, SUCCESS, NOT_RUNNING)
+        assert node("monitor").rc == SUCCESS
+        assert node("stop").rc == SUCCESS
+        assert node("monitor").rc == NOT_RUNNING
         assert bind.addresses() == remaining
     nodes[0]("start")
     assert bind.addresses() == of("n1")
@@ -115,7 +117,9 @@ def test_drift_is_repaired_and_foreign_records_stay(bind: Bind, nodes: list[Node
 
 def test_address_is_published_only_while_it_accepts_connections(bind: Bind, nodes: list[Node]) -> None:
     outcome = nodes[0]("monitor", service_port=8080)
-    assert (outcome.rc, "127.0.1.1:8080" in outcome.output, bind.addresses()) == (DEGRADED, True, of("n2", "n3"))
+    assert outcome.rc == DEGRADED
+    assert "127.0.1.1:8080" in outcome.output
+    assert bind.addresses() == of("n2", "n3")
     bind.sandbox.sh("""setsid -f python3 -m http.server --bind 127.0.1.1 8080 >/dev/null 2>&1
         timeout 60 sh -c 'until ss -Hltn | grep -q :8080; do sleep 0.1; done'""")
     assert nodes[0]("monitor", service_port=8080).rc == DEGRADED
@@ -124,7 +128,8 @@ def test_address_is_published_only_while_it_accepts_connections(bind: Bind, node
 
 
 def test_problems_degrade_the_monitor_and_fail_nothing(bind: Bind, nodes: list[Node]) -> None:
-    sandbox, node = bind.sandbox, nodes[0]
+    sandbox = bind.sandbox
+    node = nodes[0]
     secret = parse_key(sandbox.sh(f"cat {KEY}").encode()).secret
     sandbox.sh(f"""cd /root; umask 077
         tsig-keygen quorate-dns-alias >wrong; tsig-keygen other >unknown
@@ -152,4 +157,5 @@ def test_problems_degrade_the_monitor_and_fail_nothing(bind: Bind, nodes: list[N
     outcomes = [nodes[1](action, check_timeout=1) for action in ("monitor", "stop")]
     assert [outcome.rc for outcome in outcomes] == [DEGRADED, SUCCESS]
     bind.signal("CONT")
-    assert (nodes[2]("monitor", server="::1").rc, bind.addresses()) == (SUCCESS, of("n3"))
+    assert nodes[2]("monitor", server="::1").rc == SUCCESS
+    assert bind.addresses() == of("n3")

@@ -50,7 +50,8 @@ STATUS = "crm_mon -1 --failcounts"
 
 class Cluster:
     def __init__(self, nodes: list[Sandbox]) -> None:
-        self.nodes, self.sh = nodes, nodes[0].sh
+        self.nodes = nodes
+        self.sh = nodes[0].sh
         own = [node.sh("ip -4 -o address show eth0").split()[3].partition("/")[0] for node in nodes]
         self.floating = [f"{own[0].rpartition('.')[0]}.{number}" for number in (201, 202, 203)]
         topology = parse_topology(TOPOLOGY.format(*own, *self.floating, zone=ZONE))
@@ -102,7 +103,10 @@ def running(node_image: str) -> Iterator[Cluster]:
         network = client.networks.create(f"quorate-dns-{uuid.uuid4().hex[:8]}", internal=True)
         stack.callback(network.remove)
         nodes = [open_sandbox(client, node_image, name=name, network=network.name) for name in NODES]
-        yield Cluster([stack.enter_context(node) for node in nodes])
+        sandboxes = []
+        for node in nodes:
+            sandboxes.append(stack.enter_context(node))
+        yield Cluster(sandboxes)
 
 
 @pytest.fixture
@@ -150,7 +154,8 @@ def test_drift_is_repaired_except_in_maintenance(cluster: Cluster) -> None:
 
 
 def test_node_in_maintenance_keeps_its_record_without_pacemaker(cluster: Cluster) -> None:
-    serial, node = cluster.bind.serial(), cluster.nodes[2]
+    serial = cluster.bind.serial()
+    node = cluster.nodes[2]
     cluster.sh("crm_attribute --node n3 --name maintenance --update true")
     cluster.settle()
     node.sh("pkill -x pacemakerd; timeout 60 sh -c 'while pidof pacemakerd; do sleep 0.3; done'")

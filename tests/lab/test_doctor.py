@@ -85,7 +85,12 @@ class Cluster:
         print(json.dumps(report["findings"], indent=1))
         assert all(each["fix"] for each in report["findings"])
         severities = {each["severity"] for each in report["findings"]}
-        assert rc == (1 if "error" in severities else 4 if "unknown" in severities else 0)
+        if "error" in severities:
+            assert rc == 1
+        elif "unknown" in severities:
+            assert rc == 4
+        else:
+            assert rc == 0
         return {(each["node"], each["severity"], each["subject"]) for each in report["findings"]}
 
     @contextmanager
@@ -145,11 +150,15 @@ def test_rendered_nodes_are_healthy_and_stay_unchanged(cluster: Cluster) -> None
     node = cluster.nodes["n2"]
     node.sh("touch /root/before")
     rc, report = cluster.doctor(node="n2")
-    assert (rc, report["findings"], report["compared"]) == (0, [], False)
+    assert rc == 0
+    assert report["findings"] == []
+    assert report["compared"] is False
     assert report["nodes"] == {"n2": {"checked": True, "resources_from": "cib"}}
     done = cluster.quorate("doctor --topology topology.yaml --ssh 'ssh -F ssh' --json")
     report = json.loads(done.stdout)
-    assert (done.returncode, report["findings"], report["compared"]) == (0, [], True)
+    assert done.returncode == 0
+    assert report["findings"] == []
+    assert report["compared"] is True
     assert list(report["nodes"]) == list(ADDRESSES)
     assert node.sh("find / -xdev -type f -newer /root/before -not -path '/var/log/*'") == ""
 
@@ -168,7 +177,8 @@ def test_a_node_without_a_cib_is_checked_for_its_installed_services(cluster: Clu
 def test_the_printed_fix_repairs_a_unit(cluster: Cluster, verb: str, unit: str) -> None:
     with cluster.fault("n1", f"systemctl {verb} {unit}", f"systemctl unmask {unit}; systemctl disable {unit}"):
         (finding,) = cluster.doctor("--check units")[1]["findings"]
-        assert (finding["subject"], finding["severity"]) == (unit, "error")
+        assert finding["subject"] == unit
+        assert finding["severity"] == "error"
         cluster.nodes["n1"].sh(finding["fix"])
         assert cluster.findings("--check units") == set()
 
@@ -235,7 +245,8 @@ def test_damaged_metadata_crashes_the_client(cluster: Cluster) -> None:
 
 
 def test_running_servers_are_checked_as_well_as_their_files(cluster: Cluster) -> None:
-    node, checks = cluster.nodes["n1"], "--check galera --check limits --check ports"
+    node = cluster.nodes["n1"]
+    checks = "--check galera --check limits --check ports"
     start = f"""echo '{SMALL_VM}' >>/etc/rabbitmq/rabbitmq-env.conf
         galera_new_cluster; systemctl start haproxy apache2 rabbitmq-server"""
     with cluster.fault("n1", start, "systemctl stop haproxy apache2 rabbitmq-server mariadb"):
@@ -322,7 +333,8 @@ def test_clock_skew(cluster: Cluster) -> None:
         pytest.skip("needs the package libfaketime")
     archive = subprocess.check_output(["tar", "-cC", library.parent, library.name])
     cluster.nodes["n3"].container.put_archive("/usr/lib", archive)
-    path, restart = "/etc/ssh/sshd_config.d/clock.conf", "systemctl restart ssh"
+    path = "/etc/ssh/sshd_config.d/clock.conf"
+    restart = "systemctl restart ssh"
     inject = f"echo SetEnv FAKETIME=-90 LD_PRELOAD=/usr/lib/{library.name} >{path}; {restart}"
     with cluster.fault("n3", inject, f"rm {path}; {restart}"):
         assert cluster.findings("--check clock --host n1 --host n2 --host n3") == {("n3", "error", "skew")}

@@ -35,7 +35,7 @@ from quorate.lab.drill import undo
 from quorate.lab.history import HEALING
 from quorate.lab.report.conclusion import likely_cause
 from quorate.lab.report.model import read_report
-from tests.lab.conftest import NAME, SUBNET
+from tests.support.lab.environment import NAME, SUBNET
 from tests.support.lab.release import RELEASE
 from tests.support.lab.ssh import OPERATOR, WITHOUT_DOCKER, ssh_workstation
 
@@ -48,7 +48,8 @@ rabbitmqctl -q list_users | sort; rabbitmqctl -q list_queues name | grep -v ^quo
 """
 _HOSTS = ("--host=n1", "--host=n2", "--host=n3")
 _TOPOLOGY = paths.LAB / "topologies" / "vip.yaml"
-_ADDRESS, _PASSWORD = "vip-public", "a-planted-password"
+_ADDRESS = "vip-public"
+_PASSWORD = "a-planted-password"
 _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
 
 
@@ -57,7 +58,8 @@ def start(directory: Path, ssh: str, *arguments: str) -> subprocess.Popen[str]:
     argv = [sys.executable, "-c", WITHOUT_DOCKER, "chaos", *arguments, "--ssh", ssh]
     environment = {name: value for name, value in os.environ.items() if not name.startswith("OS_")}
     environment |= {"QUORATE_STATE": str(directory / "state"), "PYTHONUNBUFFERED": "1"}
-    pipe, null = subprocess.PIPE, subprocess.DEVNULL
+    pipe = subprocess.PIPE
+    null = subprocess.DEVNULL
     return subprocess.Popen(
         argv, cwd=directory, env=environment, text=True, stdin=null, stdout=pipe, stderr=subprocess.STDOUT
     )
@@ -126,7 +128,8 @@ class TestFloatingAddress:
 
     def test_verdict_names_planted_mistakes(self, workstation: Workstation) -> None:
         """No service is restarted, so none reads the planted file."""
-        lab, path = workstation.lab, "/etc/nova/nova.conf.d/99-planted.conf"
+        lab = workstation.lab
+        path = "/etc/nova/nova.conf.d/99-planted.conf"
         brokers = ",".join(f"openstack:{_PASSWORD}@{lab.address(node)}:5672" for node in lab.nodes)
         fragment = (
             f"[DEFAULT]\ntransport_url = rabbit://{brokers}/\n"
@@ -176,11 +179,13 @@ class TestFloatingAddress:
             finally:
                 server.shutdown()
         report = read_report(workstation.directory / "other")
-        assert ([weakness.code for weakness in report.weaknesses], report.entries) == (["foreign-cloud"], ())
+        assert [weakness.code for weakness in report.weaknesses] == ["foreign-cloud"]
+        assert report.entries == ()
         assert methods == ["GET"]
 
     def test_verdict_is_passed_after_a_power_off(self, workstation: Workstation) -> None:
-        lab, folder = workstation.lab, workstation.directory / "off"
+        lab = workstation.lab
+        folder = workstation.directory / "off"
         # Each role on a node of its own would cost another power-off.
         dc = lab.health().dc
         for address in ("vip-internal", _ADDRESS):
@@ -190,7 +195,8 @@ class TestFloatingAddress:
                     lab.settle()
                 finally:
                     lab.exec("n1", ["crm_resource", "--clear", "--resource", address])
-        target, cib = holder(lab), lab.cib()
+        target = holder(lab)
+        cib = lab.cib()
         output = workstation.chaos("run", "power-off", "--allow-power", "--confirm=quorate", "--report=off")
         assert "The cluster passed." in output
         entries = read_report(folder).entries
@@ -210,16 +216,20 @@ class TestFloatingAddress:
         assert not list(workstation.directory.glob("chaos-*"))
 
     def test_the_whole_drill_passes_and_leaves_nothing(self, workstation: Workstation) -> None:
-        lab, folder = workstation.lab, workstation.directory / "out"
-        before, cib = objects(lab), lab.cib()
+        lab = workstation.lab
+        folder = workstation.directory / "out"
+        before = objects(lab)
+        cib = lab.cib()
         output = workstation.chaos("run", "--allow-power", "--confirm=quorate", "--report=out", "--seed=1")
         assert not read_report(folder).skipped
         assert not etree.parse(folder / "junit.xml").xpath("//failure | //error")
-        assert (objects(lab), changes(cib, lab.cib())) == (before, [])
+        assert objects(lab) == before
+        assert changes(cib, lab.cib()) == []
         assert not workstation.leaked_passwords(output, "out")
 
     def test_an_alarm_and_a_lock_are_undone(self, workstation: Workstation) -> None:
-        lab, names = workstation.lab, ("memory-alarm-on-other", "locked-table-on-other")
+        lab = workstation.lab
+        names = ("memory-alarm-on-other", "locked-table-on-other")
         alarms = "rabbitmqctl eval '{vm_memory_monitor:get_vm_memory_high_watermark(), rabbit_alarm:get_alarms()}.'"
         before = [lab.exec(node, ["sh", "-c", alarms]).out for node in lab.nodes]
         # Both can stop the clients of all nodes, so the drill does not pass.
@@ -255,7 +265,8 @@ class TestFloatingAddress:
         self, workstation: Workstation, scenario: str, is_injected: str
     ) -> None:
         lab = workstation.lab
-        before, began = objects(lab), int(time.time())
+        before = objects(lab)
+        began = int(time.time())
         with workstation.start("run", scenario, "--confirm", "quorate") as process:
             try:
                 lab.wait_for(lambda: [] if nodes_where(lab, is_injected) or process.poll() else ["no fault yet"], 300)
@@ -282,7 +293,8 @@ class TestFloatingAddress:
 
 def test_a_cluster_with_the_heartbeat_agents_is_measured(heartbeat_lab: Lab, tmp_path: Path) -> None:
     """The login uses sudo. The lab's ``clouds.yaml`` names the address of one node, which the run must find."""
-    lab, names = heartbeat_lab, ["kill-rabbitmq", "kill-galera"]
+    lab = heartbeat_lab
+    names = ["kill-rabbitmq", "kill-galera"]
     options = ["--clouds", str(cloud.write_clouds_yaml(lab)), "--cloud", "demo", "--report", "out", "--seed", "1"]
     before = objects(lab)
     with ssh_workstation(lab, tmp_path):

@@ -18,8 +18,9 @@ from quorate.lab.faults.disk import DiskFull
 from quorate.lab.faults.firewall import Drops, Port, dropping
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.partitions import BRIDGE
-from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.process import Processes, Signal
+from quorate.lab.faults.power import PowerAction, PowerFault
+from quorate.lab.faults.process import Processes, Signal, SignalName
+from quorate.lab.faults.selection import RandomNodes
 
 pytestmark = pytest.mark.usefixtures("polling")
 
@@ -57,7 +58,7 @@ def test_suspended_service_resumes_after_healing(maintenance: Lab) -> None:
     lab = maintenance
     dashboard = services.service("dashboard")
     processes = Processes(dashboard.user, dashboard.commands)
-    with Signal("STOP", "dashboard").inject(lab, random.Random(1)) as injected:
+    with Signal(SignalName.STOP, "dashboard").inject(lab, random.Random(1)) as injected:
         (node,) = injected.nodes
         stopped = lab.exec(node, ["ps", "-o", "stat=", "-C", "apache2"]).out.split()
         assert stopped
@@ -107,11 +108,11 @@ def test_ineffective_partition_raises_not_injected(lab: Lab, monkeypatch: pytest
 
 def test_signal_without_a_target_raises_not_injected(lab: Lab) -> None:
     with pytest.raises(NotInjected, match="there is no process"):
-        Processes("", ("nobody-has-this",)).send_signal(lab, lab.nodes[0], "KILL")
+        Processes("", ("no-such-program",)).send_signal(lab, lab.nodes[0], SignalName.KILL)
 
 
 def test_a_frozen_node_is_unfrozen(lab: Lab) -> None:
-    with PowerFault("pause").inject(lab, random.Random(1)) as injected:
+    with PowerFault(PowerAction.PAUSE).inject(lab, random.Random(1)) as injected:
         (node,) = injected.nodes
         assert lab.power.state(node).status == PAUSED
     assert lab.power.state(node).status != PAUSED
@@ -135,6 +136,8 @@ def test_disk_full_fills_and_frees_the_disk(lab: Lab) -> None:
 
 def test_unavailable_faults_give_a_reason(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Lab, "clones", lambda lab: {"galera-clone": 0})
-    assert Signal("KILL", "galera").unavailable_reason(lab) == ""
-    assert Signal("KILL", "rabbitmq").unavailable_reason(lab) == "rabbitmq is not in the lab's topology"
-    assert "requires 9 nodes, but the lab has 3" in PowerFault("power-off", 9).unavailable_reason(lab)
+    assert Signal(SignalName.KILL, "galera").unavailable_reason(lab) == ""
+    assert Signal(SignalName.KILL, "rabbitmq").unavailable_reason(lab) == "rabbitmq is not in the lab's topology"
+    assert "requires 9 nodes, but the lab has 3" in PowerFault(
+        PowerAction.POWER_OFF, RandomNodes(9)
+    ).unavailable_reason(lab)

@@ -155,14 +155,18 @@ def test_step_5_boot_a_server(centre: DataCentre) -> None:
 
 
 def test_step_6_every_panel_of_horizon_loads(centre: DataCentre) -> None:
-    lab, url = centre.lab, "http://dashboard.cloud.example.org/horizon/"
-    panels = check_horizon(lab.client, lab.layout.network, url, "admin", password(centre), NAME_SERVER)
+    lab = centre.lab
+    url = "http://dashboard.cloud.example.org/horizon/"
+    panels = check_horizon(
+        lab.client, lab.layout.network, url, user="admin", password=password(centre), dns=NAME_SERVER
+    )
     print(panels)
     assert {"project/instances", "project/networks", "admin/hypervisors"} <= set(panels)
 
 
 def test_step_7_a_server_boots_while_a_plug_is_pulled(centre: DataCentre) -> None:
-    lab, machines = centre.lab, centre.lab.require_machines()
+    lab = centre.lab
+    machines = centre.lab.require_machines()
     wait_ok(centre)
     # HAProxy sends all SQL to n1.
     machines.keep_off("n1", unplugged=True)
@@ -179,7 +183,8 @@ def test_step_7_a_server_boots_while_a_plug_is_pulled(centre: DataCentre) -> Non
 
 
 def test_step_8_a_total_power_loss_loses_no_acknowledged_write(centre: DataCentre) -> None:
-    lab, machines = centre.lab, centre.lab.require_machines()
+    lab = centre.lab
+    machines = centre.lab.require_machines()
     wait_ok(centre)
     acknowledged: dict[str, list[str]] = {collection.kind: [] for collection in COLLECTIONS}
     is_off = threading.Event()

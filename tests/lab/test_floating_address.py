@@ -20,7 +20,7 @@ from quorate.lab.faults import helpers
 from quorate.lab.faults.firewall import Drops, dropping
 from quorate.lab.faults.partitions import all_pairs
 from quorate.lab.healing import healed_by
-from tests.lab.conftest import NAME
+from tests.support.lab.environment import NAME
 
 
 def cut_off(lab: Lab, node: str) -> AbstractContextManager[object]:

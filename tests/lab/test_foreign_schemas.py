@@ -121,7 +121,8 @@ def ndb(ndb_image: str) -> Iterator[Server]:
 
 def convert_after_manual_fixes(sql: str) -> Conversion:
     """Remove the keys that ``convert`` refuses, and the defaults that keep it from shrinking a row."""
-    result, connection = conversion(sql), server().connection
+    result = conversion(sql)
+    connection = server().connection
     while result.refusals:
         statements = []
         for table in result.schema.tables:

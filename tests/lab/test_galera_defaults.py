@@ -78,7 +78,8 @@ def stopped_on(lab: Lab, node: str) -> Iterator[None]:
 @pytest.mark.usefixtures("password")
 def test_a_member_that_fails_a_ddl_statement_ends_with_the_same_table(lab: Lab) -> None:
     """Regression: a member without free inodes stayed Synced without the new column, and dropped its values."""
-    table, filler = f"{DATABASE}.col", "/var/lib/mysql/.inodes"
+    table = f"{DATABASE}.col"
+    filler = "/var/lib/mysql/.inodes"
     if int(lab.exec("n3", ["stat", "--file-system", "--format=%d", "/var/lib/mysql"]).out) > 300_000:
         pytest.skip("this lab has no data disks")
     sql(lab, "n1", f"CREATE TABLE {table} (i INT PRIMARY KEY)")

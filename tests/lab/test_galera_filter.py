@@ -11,7 +11,9 @@ from tests.support.lab.recovery import wait_until
 from tests.support.lab.sandbox import Sandbox
 
 PORTS = (4444, 4567, 4568)
-REMOTE, NOVA, MYSQL = "nsenter --net=/run/netns/remote", "runuser -u nova --", "runuser -u mysql --"
+REMOTE = "nsenter --net=/run/netns/remote"
+NOVA = "runuser -u nova --"
+MYSQL = "runuser -u mysql --"
 
 
 class Network:

@@ -68,7 +68,8 @@ def test_the_node_keeps_its_data_and_returns_once_corrected(lab: Lab, password: 
     finally:
         lab.exec("n3", ["rm", OPTION_FILE])
     health.wait_serving(lab)
-    assert (rows(lab, "n3", password), sql(lab, "n3", "SELECT COUNT(*) FROM legacy")) == (5, "1")
+    assert rows(lab, "n3", password) == 5
+    assert sql(lab, "n3", "SELECT COUNT(*) FROM legacy") == "1"
     sql(lab, "n3", "DROP TABLE legacy")
 
 

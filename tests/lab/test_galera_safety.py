@@ -24,7 +24,8 @@ from tests.support.lab.tables import (
 # The sentinel would restart suspended servers while their state files are being damaged.
 pytestmark = pytest.mark.usefixtures("polling")
 
-GRASTATE, GVWSTATE = "/var/lib/mysql/grastate.dat", "/var/lib/mysql/gvwstate.dat"
+GRASTATE = "/var/lib/mysql/grastate.dat"
+GVWSTATE = "/var/lib/mysql/gvwstate.dat"
 UPGRADE_INFO = "/var/lib/mysql/*_upgrade_info"
 # A joiner's first connection can stall in the login until the server's connect_timeout, which outlasts the upgrade.
 FREEZE_IN_UPGRADE = """

@@ -39,8 +39,10 @@ config:
     innodb_log_file_size: 8M
 """
 LOG = "/var/log/mysql/error.log"
-SST, IST = 4444, 4568
-MEMBER, FOREIGN = f"{MYSQL_DIRECTORY}/galera", "/tmp/foreign"
+SST = 4444
+IST = 4568
+MEMBER = f"{MYSQL_DIRECTORY}/galera"
+FOREIGN = "/tmp/foreign"
 
 
 class Cluster:
@@ -51,7 +53,7 @@ class Cluster:
         self.nodes: dict[str, Sandbox] = {}
         self.rows = 0
 
-    def install(self, name: str, tls: str = "replication", site: Path | None = None, option: str = "") -> Outcome:
+    def install(self, name: str, tls: str = "all", site: Path | None = None, option: str = "") -> Outcome:
         site = site or self.site
         render_to(parse_topology(f"{TOPOLOGY}tls: {tls}" if tls else TOPOLOGY), site)
         self.put(name, "/root/install.sh", (site / "nodes" / name / "install.sh").read_bytes())
@@ -107,21 +109,25 @@ class Cluster:
     def has_all_rows(self, name: str) -> bool:
         return self.sql(name, "SET wsrep_sync_wait = 1; SELECT COUNT(*) FROM d.t") == str(self.rows)
 
-    def restart_each(self, install: str = "") -> None:
-        """Restart one node at a time, while another one commits. Like deploy, *install* that mode while it is down."""
-        for name, other in (("n3", "n1"), ("n2", "n1"), ("n1", "n2")):
-            self.stop(name)
-            if install:
-                assert self.install(name, install).rc == 0
-            self.write(other)
-            self.start(name, "--wsrep-sst-donor=")
-            assert (self.status(name, "cluster_size"), self.has_all_rows(name)) == ("3", True)
-            assert "Proceeding with SST" not in self.nodes[name].sh(f"cat {LOG}")
+    def switch_to(self, tls: str) -> None:
+        """Install the mode *tls* during an outage. The nodes that rejoin must get a commit that they have missed."""
+        self.stop("n3")
+        self.stop("n2")
+        self.stop("n1")
+        for name in self.nodes:
+            assert self.install(name, tls).rc == 0
+        self.start("n1", "--wsrep-new-cluster")
+        self.write("n1")
+        for name in ("n2", "n3"):
+            self.start(name)
+            assert self.has_all_rows(name)
+        assert self.status("n1", "cluster_size") == "3"
 
 
 @pytest.fixture
 def cluster(node_image: str, tmp_path: Path) -> Iterator[Cluster]:
-    client, created = engine.connect(), Cluster(tmp_path / "site")
+    client = engine.connect()
+    created = Cluster(tmp_path / "site")
     foreign = Authority(Secrets({}), "galera-tls", mutual=True).identity("n3", ())
     with ExitStack() as stack:
         ipam = docker.types.IPAMConfig(pool_configs=[docker.types.IPAMPool(subnet=f"{NETWORK}0/24")])
@@ -150,7 +156,7 @@ def has_connected(node: Sandbox, peer: str) -> bool:
 
 
 def test_outsiders_can_neither_join_nor_take_part_in_a_state_transfer(cluster: Cluster) -> None:
-    cluster.form("replication", "n2")
+    cluster.form("all", "n2")
     donor, bystander, joiner = cluster.nodes.values()
     assert listen_addresses(donor, 3306) == listen_addresses(donor, 4567) == {ADDRESSES["n1"]}
 
@@ -202,26 +208,22 @@ key={identity}.key CREATE:/tmp/received </dev/null >/tmp/listener 2>&1 &""")
     assert cluster.has_all_rows("n3")
 
 
-def test_switch_to_tls_is_refused_at_once_and_works_in_two_rolling_restarts(cluster: Cluster, tmp_path: Path) -> None:
+def test_switch_to_tls_needs_an_outage_but_a_new_ca_does_not(cluster: Cluster, tmp_path: Path) -> None:
     cluster.form("none", "n2", "n3")
     first = cluster.nodes["n1"]
     before = first.sh("find /etc/mysql -type f | xargs sha256sum")
     refused = cluster.install("n1", option="--replace-keys")
-    assert (refused.rc, "tls: transition" in refused.output) == (2, True)
+    assert refused.rc == 2
+    assert "stop Galera on all nodes" in refused.output
     assert "'tls: none'" in cluster.install("n1", "").output
     assert first.sh("find /etc/mysql -type f | xargs sha256sum") == before
 
-    for tls in ("transition", "replication"):
-        for name in cluster.nodes:
-            assert cluster.install(name, tls).rc == 0
-        if tls == "transition":
-            # The running server decides, not the files.
-            assert cluster.install("n1").rc == 2
-        cluster.restart_each()
+    cluster.switch_to("all")
     assert [accepts(cluster, "n1", 4567, each) for each in ("", FOREIGN, MEMBER)] == [False, False, True]
 
     # Replace the CA and renew the certificates, without a restart.
-    directory, new = cluster.site / "secrets/galera-tls", Secrets({})
+    directory = cluster.site / "secrets/galera-tls"
+    new = Secrets({})
     authority = Authority(new, "galera-tls", mutual=True).trusted
     steps = (
         {"ca.pem": (directory / "ca.pem").read_bytes() + authority},
@@ -242,40 +244,36 @@ def test_switch_to_tls_is_refused_at_once_and_works_in_two_rolling_restarts(clus
     assert cluster.has_all_rows("n3")
 
     cluster.stop("n3")
+    assert "could not rejoin" in cluster.install("n1", "none").output
     for name in ("n1", "n3"):
-        assert "could not rejoin" in cluster.install(name, "none").output
         # New secrets also have another password for the readiness check, which install.sh would refuse first.
         refused = cluster.install(name, site=tmp_path / "lost", option="--keep-keys --replace-passwords")
         assert "present CA" in refused.output
 
 
-def test_the_former_default_is_not_switched_silently_and_rolls_to_the_new_one(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.form("replication", "n2", "n3")
+def test_switch_back_to_the_default_needs_an_outage(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.form("all", "n2", "n3")
     first = cluster.nodes["n1"]
     before = first.sh("find /etc/mysql -type f | xargs sha256sum")
     for option in ("--dry-run", ""):
         refused = cluster.install("n1", "", option=option)
         assert refused.rc == 2
-        assert "'tls: replication'" in refused.output
-        assert "'tls: transition'" in refused.output
+        assert "stop Galera on all nodes" in refused.output
     assert first.sh("find /etc/mysql -type f | xargs sha256sum") == before
 
-    cluster.restart_each(install="transition")
-    cluster.restart_each(install="sst")
+    assert cluster.install("n1", "", option="--dry-run --before-outage").rc == 0
+    cluster.switch_to("sst")
     assert "socket.ssl_cert" not in cluster.sql("n1", "SELECT @@wsrep_provider_options")
     refused = cluster.install("n1", "", site=tmp_path / "lost", option="--keep-keys --replace-passwords")
     assert "present CA" in refused.output
-
-    # The way to 'tls: all' begins like this.
-    assert cluster.install("n1", "all").rc == 2
-    cluster.restart_each(install="transition")
 
 
 def test_a_source_address_that_the_filter_would_reject_is_refused(cluster: Cluster) -> None:
     cluster.nodes["n1"].sh(f"""device=$(ip -o address show to {ADDRESSES["n1"]} | cut -d' ' -f2)
         ip address add {NETWORK}99/24 dev $device; ip route add {ADDRESSES["n3"]} dev $device src {NETWORK}99""")
     refused = cluster.install("n1", "", option="--replace-keys")
-    assert (refused.rc, "packet_filter_sources" in refused.output) == (2, True)
+    assert refused.rc == 2
+    assert "packet_filter_sources" in refused.output
 
 
 @contextmanager
@@ -297,13 +295,14 @@ def traced(node: Sandbox, output: Path) -> Iterator[None]:
 
 
 @pytest.mark.skipif(not shutil.which("strace"), reason="needs strace on this host")
-@pytest.mark.parametrize(("tls", "has_bug"), [("", False), ("replication", True)], ids=["default", "replication"])
+@pytest.mark.parametrize(("tls", "has_bug"), [("", False), ("all", True)], ids=["default", "all"])
 def test_an_ist_writes_to_a_closed_descriptor_only_with_galeras_own_tls(
     cluster: Cluster, tmp_path: Path, tls: str, has_bug: bool
 ) -> None:
     """If the second case fails, Galera may have been fixed: https://github.com/percona/galera/pull/273."""
     cluster.form(tls, "n3")
-    donor, joiner = cluster.nodes["n1"], cluster.nodes["n3"]
+    donor = cluster.nodes["n1"]
+    joiner = cluster.nodes["n3"]
     cluster.stop("n3")
     cluster.write("n1")
     # This holds the joiner back until both servers are traced.

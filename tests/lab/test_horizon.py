@@ -9,14 +9,14 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.admin.workstation.cluster import File
-from quorate.admin.workstation.deploy import identity, identity_program, projects, shell
+from quorate.admin.workstation.deploy import projects, shell
+from quorate.admin.workstation.deploy.services import keystone
 from quorate.admin.workstation.nodeconfig.installer import install_script
 from quorate.admin.workstation.nodeconfig.render import render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import archive, engine
 from quorate.lab.images import layers
-from quorate.lib.scripts import read_script
 from tests.support.browser import check_horizon
 from tests.support.lab.release import RELEASE
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
@@ -58,22 +58,26 @@ curl -sSf --retry 60 --retry-delay 2 --retry-all-errors {SERVER}:5000/v3 {SERVER
 
 def run_program(node: Sandbox, program: str, **request: object) -> Outcome:
     text = json.dumps({"ca_file": "", "password": PASSWORD, **request})
-    return node.run("sh", "-c", f"echo {shlex.quote(text)} | python3 -I -c {shlex.quote(program)}")
+    return node.run("sh", "-c", f"echo {shlex.quote(text)} | {shlex.join(shell.python_command(program))}")
 
 
 def log_in_like_deploy(node: Sandbox, password: str = PASSWORD) -> Outcome:
-    return run_program(node, read_script(identity.__name__, "horizon_login.py"), url=SERVER, password=password)
+    return run_program(node, "horizon_login", url=SERVER, password=password)
 
 
 def register(node: Sandbox, **request: object) -> None:
-    with open(identity_program.__file__, encoding="utf-8") as file:
-        program = file.read()
-    outcome = run_program(node, program, url=f"{SERVER}:5000/v3", region=projects.REGION, applies=True, **request)
+    outcome = run_program(
+        node, "keystone_admin", url=f"{SERVER}:5000/v3", region=projects.REGION, applies=True, **request
+    )
     assert outcome.rc == 0, outcome.output
 
 
 def panels(node: Sandbox, user: str) -> set[str]:
-    return set(check_horizon(engine.connect(), f"container:{node.container.id}", f"{SERVER}/horizon/", user, PASSWORD))
+    return set(
+        check_horizon(
+            engine.connect(), f"container:{node.container.id}", f"{SERVER}/horizon/", user=user, password=PASSWORD
+        )
+    )
 
 
 def set_up(node: Sandbox) -> None:
@@ -81,7 +85,7 @@ def set_up(node: Sandbox) -> None:
     script = File("/root/install.sh", install_script(*next(iter(files.items()))), mode=0o600)
     archive.put_files(node.container, [script], archive.read_accounts(node.container))
     node.sh(shlex.join(shell.command("adapt", "true")) + SETUP)
-    users = identity.User("nova", PASSWORD, "service", ["admin"]), identity.User("demo", PASSWORD, "demo", ["member"])
+    users = keystone.User("nova", PASSWORD, "service", ["admin"]), keystone.User("demo", PASSWORD, "demo", ["member"])
     register(node, users=[user._asdict() for user in users])
 
 

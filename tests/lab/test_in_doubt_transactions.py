@@ -77,7 +77,8 @@ def test_last_broker_to_stop_boots_without_asking_its_peers(stopped: Lab) -> Non
 
 def test_stalled_boot_asks_peers_to_resolve_the_transaction(maintenance: Lab) -> None:
     """Kill one broker early and the other two simultaneously, so that no broker knows that it was the last."""
-    lab, stale = maintenance, maintenance.nodes[0]
+    lab = maintenance
+    stale = maintenance.nodes[0]
     fill(lab, lab.nodes[1], QUEUE, MESSAGES)
     lab.exec(stale, ["pkill", "-KILL", "-u", "rabbitmq", "beam.smp"])
     time.sleep(10)

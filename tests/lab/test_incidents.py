@@ -26,7 +26,8 @@ from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import incidents
 from quorate.lab.faults.incidents import Incident
-from quorate.lab.faults.process import Processes
+from quorate.lab.faults.process import Processes, SignalName
+from quorate.lab.faults.selection import NodesAt
 from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 from tests.support.lab import queues
@@ -46,7 +47,12 @@ def incident(lab: Lab, fault: Incident) -> Iterator[None]:
 
 def crash(lab: Lab, name: str, *nodes: str) -> None:
     with ThreadPoolExecutor(len(nodes)) as pool:
-        list(pool.map(lambda node: Processes.of(service(name)).send_signal(lab, node, "KILL", respawn_window=0), nodes))
+        list(
+            pool.map(
+                lambda node: Processes.of(service(name)).send_signal(lab, node, SignalName.KILL, respawn_window=0),
+                nodes,
+            )
+        )
 
 
 def rows(report: Report, resource: str) -> dict[str, Row]:
@@ -110,8 +116,11 @@ def test_joiner_with_a_misspelled_option_requests_one_sst(lab: Lab) -> None:
     def transfers() -> int:
         return lab.exec("n3", ["cat", "/var/log/mysql/error.log"]).out.count("SST started on joiner")
 
-    before, fault = transfers(), incidents.MISSPELLED_OPTION
-    with incident(lab, replace(fault, position=3, cause=f"{fault.cause}; rm /var/lib/mysql/grastate.dat", crash=(3,))):
+    before = transfers()
+    fault = incidents.MISSPELLED_OPTION
+    with incident(
+        lab, replace(fault, position=3, cause=f"{fault.cause}; rm /var/lib/mysql/grastate.dat", crash=NodesAt(3))
+    ):
         await_reason(lab, "n3", "rejects option innodb_bufer_pool_size")
         time.sleep(20)
         assert transfers() - before <= 1
@@ -269,7 +278,8 @@ def test_slow_sst_blocks_no_other_recovery(lab: Lab) -> None:
     health.wait_serving(lab)
     with incident(lab, incidents.SLOW_SST):
         await_reason(lab, "n3", "State transfer")
-        began, joiner = time.monotonic(), lab.exec("n3", ["cat", "/run/quorate/galera.pid"]).out
+        began = time.monotonic()
+        joiner = lab.exec("n3", ["cat", "/run/quorate/galera.pid"]).out
         for name, seconds in usual.items():
             print(f"{name}: {recovery_time(lab, name, 'n1'):.1f} s during the SST, {seconds:.1f} s without")
         # The donor keeps serving.

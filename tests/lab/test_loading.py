@@ -52,7 +52,7 @@ def lab(empty_lab: Lab) -> Iterator[Lab]:
 
 def upload(lab: Lab, text: str) -> str:
     path = "/var/lib/pacemaker/generated"
-    lab.put("n1", [File(path, text.encode(), "hacluster", "haclient", 0o600)])
+    lab.put("n1", [File(path, text.encode(), owner="hacluster", group="haclient", mode=0o600)])
     return path
 
 
@@ -66,7 +66,9 @@ def test_load_xml(lab: Lab, topology: Topology) -> None:
     assert "rror" not in result.out + result.err
     assert difference(generated, live_cib(lab)) == ""
     checked = lab.exec("n2", ["crm_verify", "--live-check", "-V"], check=False)
-    assert (checked.rc, checked.out, checked.err) == (0, "", "")
+    assert checked.rc == 0
+    assert checked.out == ""
+    assert checked.err == ""
 
 
 def test_load_crmsh_syntax(lab: Lab, topology: Topology) -> None:
@@ -75,7 +77,9 @@ def test_load_crmsh_syntax(lab: Lab, topology: Topology) -> None:
     assert "rror" not in result.out + result.err
     assert difference(render_cib(cib), live_cib(lab)) == ""
     checked = lab.exec("n2", ["crm_verify", "--live-check", "-V"], check=False)
-    assert (checked.rc, checked.out, checked.err) == (0, "", "")
+    assert checked.rc == 0
+    assert checked.out == ""
+    assert checked.err == ""
 
 
 def test_load_pcs_commands(lab: Lab, topology: Topology) -> None:
@@ -85,7 +89,9 @@ def test_load_pcs_commands(lab: Lab, topology: Topology) -> None:
     # pcs generates its own property ids and writes the default actions of order constraints explicitly.
     assert normalize(live_cib(lab)) == normalize(render_cib(cib))
     checked = lab.exec("n2", ["crm_verify", "--live-check", "-V"], check=False)
-    assert (checked.rc, checked.out, checked.err) == (0, "", "")
+    assert checked.rc == 0
+    assert checked.out == ""
+    assert checked.err == ""
 
 
 def test_crm_configure_show_round_trips(lab: Lab, topology: Topology) -> None:

@@ -28,7 +28,7 @@ length(Brokers).
 @pytest.fixture
 def stale_leader(lab: Lab) -> Iterator[str]:
     """Make the queue unavailable, and yield the node that is still listed as its leader."""
-    fill(lab, "n3", QUEUE, 20, "quorum")
+    fill(lab, "n3", QUEUE, count=20, kind="quorum")
     try:
         assert (
             lab.exec("n1", ["rabbitmqctl", "-q", "eval", " ".join(DELETE_RAFT_LOGS.split())], timeout=30).out.strip()
@@ -36,7 +36,8 @@ def stale_leader(lab: Lab) -> Iterator[str]:
         )
         listed = lab.exec("n1", ["rabbitmqctl", "-q", "list_queues", "--formatter", "json", *COLUMNS]).out
         (row,) = [row for row in json.loads(listed) if row["name"] == QUEUE]
-        assert (row["state"], len(row["online"])) == ("running", 3), "RabbitMQ should list the queue as healthy"
+        assert row["state"] == "running", "RabbitMQ should list the queue as healthy"
+        assert len(row["online"]) == 3, "RabbitMQ should list the queue as healthy"
         yield row["leader"].partition("@")[2]
     finally:
         # The remedy from docs/guides/recovery.md: delete the queue, so that its clients redeclare it.

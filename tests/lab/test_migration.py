@@ -59,7 +59,9 @@ class Migration:
         yield Injected(lab.nodes, self.description)
 
     def _step(self, lab: ClusterUnderTest, name: str, script: str, provider: str, restarted: set[str]) -> None:
-        before, began, finished = server_pids(lab), time.time(), Event()
+        before = server_pids(lab)
+        began = time.time()
+        finished = Event()
         with ThreadPoolExecutor(1) as pool:
             unreachable = pool.submit(nodes_not_serving, lab, finished)
             try:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from quorate.cib.canonical.key import Key, Section
 from quorate.cib.canonical.normalize import normalize
 from quorate.lab.docker import engine
 from tests.support.lab import migration_guide as guide
@@ -67,21 +68,23 @@ def shell(node: Sandbox, tmp_path_factory: pytest.TempPathFactory) -> PacemakerS
 
 def agents(shell: PacemakerShell) -> list[str]:
     settings = normalize(shell("cibadmin --query")).settings
-    assert ("property", "maintenance-mode") not in settings
-    return [settings["resource", name] for name in ("p_db", "mq", "identity", "horizon")]
+    assert Key(Section.PROPERTY, "maintenance-mode") not in settings
+    return [settings[Key(Section.RESOURCE, name)] for name in ("p_db", "mq", "identity", "horizon")]
 
 
 def test_a_failed_probe_restores_the_old_agents(node: Sandbox, shell: PacemakerShell) -> None:
     processes = node.sh(PROCESSES)
     shell("echo '{base: topology.yaml, services: {galera: {parameters: {socket: /run/none}}}}' > wrong.yaml")
     done = shell.run("quorate cib migrate wrong.yaml")
-    assert (done.returncode, "p_db on n1" in done.stderr) == (5, True), done.stderr
+    assert done.returncode == 5, done.stderr
+    assert "p_db on n1" in done.stderr, done.stderr
     shell("quorate cib diff before.xml")
     assert node.sh(PROCESSES) == processes
 
 
 def test_switching_in_both_directions_restarts_nothing(node: Sandbox, shell: PacemakerShell) -> None:
-    processes, old_agents = node.sh(PROCESSES), agents(shell)
+    processes = node.sh(PROCESSES)
+    old_agents = agents(shell)
     assert shell.run("quorate cib generate topology.yaml --against live").returncode == 2
     shell(guide.SWITCH + guide.LOAD)
     assert agents(shell) == [f"ocf:quorate:{name}" for name in ("galera", "rabbitmq", "keystone", "dashboard")]

@@ -32,7 +32,7 @@ def test_minority_broker_restarts_and_rejoins_the_majority(maintenance: Lab) -> 
     lab = maintenance
     queues = {"replicated": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
-        fill(lab, "n1", queue, 50, kind)
+        fill(lab, "n1", queue, count=50, kind=kind)
     before = pid_of(lab, "rabbitmq")
     # The monitor is all that RabbitMQ 4 and inject_code=false have. The guard often ends the broker before it runs.
     lab.exec(NODE, ["rabbitmqctl", "-q", "eval", "catch exit(whereis(quorate_minority_guard), kill)."], timeout=30)
@@ -49,9 +49,10 @@ def test_minority_broker_restarts_and_rejoins_the_majority(maintenance: Lab) -> 
     # A broker in the majority may report the partition too, but must not fail.
     assert run_action(lab, "rabbitmq", "monitor", depth=10, node="n1").rc in (SUCCESS, DEGRADED)
     result = run_action(lab, "rabbitmq", "monitor", depth=10, node=NODE)
-    assert (result.rc, exit_reason(result).partition(",")[0]) == (
-        ERR_GENERIC,
-        "Network partition: this broker is in the minority and must restart (majority: rabbit@n1",
+    assert result.rc == ERR_GENERIC
+    assert (
+        exit_reason(result).partition(",")[0]
+        == "Network partition: this broker is in the minority and must restart (majority: rabbit@n1"
     )
 
     lab.exec("n1", ["crm_attribute", "--name", "maintenance-mode", "--update", "false"])
@@ -77,7 +78,7 @@ def test_one_broker_exits_in_a_partial_partition_and_the_others_keep_serving(mai
     lab = maintenance
     queues = {"replicated": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
-        fill(lab, "n1", queue, 50, kind)
+        fill(lab, "n1", queue, count=50, kind=kind)
 
     def exited() -> list[str]:
         return [node for node in lab.nodes if lab.exec(node, ["pgrep", "-f", "[b]eam.*rabbit boot"], check=False).rc]

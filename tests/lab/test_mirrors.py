@@ -43,7 +43,9 @@ class RecordingLog:
 @needs_mirrors
 def test_stuck_mirror_synchronisation_is_aborted(lab: Lab) -> None:
     """A suspended mirror simulates one behind a network partition."""
-    node, control, log = lab.nodes[0], LabControl(lab), RecordingLog()
+    node = lab.nodes[0]
+    control = LabControl(lab)
+    log = RecordingLog()
     broker = SimpleNamespace(log=log, params=Params(PARAMETERS, {}, lenient=True))
     fill(lab, node, QUEUE, 20)
 

@@ -14,10 +14,12 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster, File
-from quorate.admin.workstation.deploy.change import Change
-from quorate.admin.workstation.deploy.deployment import Deployment
-from quorate.admin.workstation.deploy.ndb import has_tables, load
-from quorate.admin.workstation.deploy.ndb_setup import PREFIX
+from quorate.admin.workstation.deploy.changes.deploy import plan_deployment
+from quorate.admin.workstation.deploy.compare.cluster import compare
+from quorate.admin.workstation.deploy.executor import execute
+from quorate.admin.workstation.deploy.ndb.setup import PREFIX
+from quorate.admin.workstation.deploy.services.ndb_schemas import has_tables, load
+from quorate.admin.workstation.deploy.session import Session
 from quorate.admin.workstation.ndb_schema.connection import Connection
 from quorate.admin.workstation.ndb_schema.convert import Conversion
 from quorate.admin.workstation.ndb_schema.inspection import inspect
@@ -34,12 +36,14 @@ from quorate.lab.cluster import health, ndb
 from quorate.lab.cluster.secrets import SITE
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
-from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
+from quorate.lab.faults.roles import Role
+from quorate.lab.faults.selection import NodesAt
 from quorate.lab.images import apt
 from quorate.lab.services import service
 from quorate.lab.workloads.sql import ROLLED_BACK, make_database
 from quorate.lib.errors import Failed
+from tests.bench import commit_latency
 from tests.support import schemas
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
@@ -111,20 +115,22 @@ def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -
 @pytest.mark.parametrize("name", ["hang-ndb-data", "hang-ndb-sql", "pull-plug"])
 def test_a_silent_node_costs_clients_less_than_ten_seconds(cluster: Lab, tmp_path: Path, name: str) -> None:
     scenario = scenarios.find(name)
-    scenario = replace(scenario, fault=replace(scenario.fault, which=(WRITER,)), workloads=("sql-proxy",), recovery=400)
+    scenario = replace(
+        scenario, fault=replace(scenario.fault, which=NodesAt(Role.WRITER)), workloads=("sql-proxy",), recovery=400
+    )
     outcome = runner.run(failover(scenario, limit=10, clients=()), cluster, tmp_path / name, seed=1)
     assert_valid(outcome)
 
 
 def deploy_while_writing(lab: Lab, topology: Topology) -> None:
     """Deploy *topology*, and require that two SQL nodes keep answering, and that writes never pause for ten seconds."""
-    change = Change(Cluster(topology, lab.remote, lab.name), lab.folder / SITE, Progress())
-    deployment = Deployment(change)
+    session = Session(Cluster(topology, lab.remote, lab.name), lab.folder / SITE, Progress())
     write = "BEGIN; CALL quorate.durable_commit(); SELECT 1"
-    with change.locked(), ThreadPoolExecutor() as pool:
-        plan = deployment.plan()
-        assert not plan.outages
-        run, last_write = pool.submit(deployment.apply, plan), time.monotonic()
+    with session.locked(), ThreadPoolExecutor() as pool:
+        plan = plan_deployment(compare(session))
+        assert not plan.interrupts_clients
+        run = pool.submit(execute, session, plan.steps)
+        last_write = time.monotonic()
         while not run.done():
             answering = [node for node in lab.nodes if query(lab, node, "SELECT 1", check=False)]
             assert len(answering) >= 2
@@ -165,10 +171,18 @@ def test_slow_node_restart_blocks_no_other_recovery(cluster: Lab) -> None:
     rule = "INPUT -p tcp -m multiport --ports 2202 -m length --length 2000: -m limit --limit 8/s -j ACCEPT"
     drop = "INPUT -p tcp -m multiport --ports 2202 -m length --length 2000: -j DROP"
     cause = f"iptables -I {drop}; iptables -I {rule}; pkill -KILL ndbmtd; rm -r {config.DATA_DIR}/ndb_13_fs"
-    slow = Incident("slow", "", "ndb-data", 3, cause, f"iptables -D {drop}; iptables -D {rule}")
+    slow = Incident(
+        name="slow",
+        description="",
+        service="ndb-data",
+        position=3,
+        cause=cause,
+        correction=f"iptables -D {drop}; iptables -D {rule}",
+    )
     with slow.inject(cluster, random.Random(0)):
         wait_for_exit_reason(cluster, "has not finished starting")
-        joiner, began = cluster.exec("n3", ["cat", "/run/quorate/ndb-data.pid"]).out, time.monotonic()
+        joiner = cluster.exec("n3", ["cat", "/run/quorate/ndb-data.pid"]).out
+        began = time.monotonic()
         cluster.exec("n1", ["pkill", "-KILL", "-u", "keystone"])
         wait_until("Keystone answers", lambda: not service("keystone").connection_problem(cluster.address("n1")), 40)
         print(f"Keystone recovered after {time.monotonic() - began:.0f} s")
@@ -258,7 +272,8 @@ def test_transactions_that_a_data_node_restart_aborts_are_applied_exactly_once(c
             cluster.exec("n1", ["touch", commits.STOP_FILE])
     results = json.loads(clients.result().out)
     print(results)
-    assert any("1297" in outcome for outcome in (*results.pop("read none"), *results.pop("count none")))
+    without_plugin = [*results.pop("read none"), *results.pop("count none")]
+    assert any("1297" in outcome for outcome in without_plugin)
     assert {name: list(outcomes) for name, outcomes in results.items()} == {name: ["done"] for name in results}
     stored = query(cluster, "n1", f"SELECT SUM(n) FROM {commits.DATABASE}.counters WHERE id >= 15")
     assert int(stored) == 3 * results["count durable"]["done"]
@@ -400,7 +415,8 @@ def query(lab: Lab, node: str, statement: str, *, check: bool = True) -> str:
 @pytest.mark.timeout(1800)
 def test_backup_taken_with_a_data_node_down_restores_all_rows(cluster: Lab) -> None:
     """Follow docs/guides/ndb.md. Each running data node backs up its share of the rows."""
-    lab, (first, *_, absent) = cluster, cluster.nodes
+    lab = cluster
+    (first, *_, absent) = cluster.nodes
     connect_option = f"--ndb-connectstring={lab.address(first)}:1186"
     query(lab, first, "CREATE DATABASE saved; CREATE TABLE saved.t (id INT PRIMARY KEY, words TEXT) ENGINE=NDB")
     query(lab, first, f"INSERT INTO saved.t VALUES {', '.join(f'({number}, repeat(7, 900))' for number in range(50))}")
@@ -455,7 +471,8 @@ def rebuild_if_advised(lab: Lab, node: str) -> None:
 @pytest.mark.timeout(1800)
 def test_total_outage_with_an_absent_node_needs_confirmation(cluster: Lab) -> None:
     """Its data may be newer, so the others wait for it until the operator confirms, and then keep it out."""
-    lab, (*others, absent) = cluster, cluster.nodes
+    lab = cluster
+    (*others, absent) = cluster.nodes
     query(lab, absent, "CREATE DATABASE kept; CREATE TABLE kept.rows_written (id INT PRIMARY KEY) ENGINE=NDB")
     lab.exec(absent, ["crm_attribute", "--name", "stonith-action", "--update", "off"])
     rebuilt = False
@@ -531,7 +548,8 @@ def set_tls_mode(lab: Lab, tls: str) -> None:
 @pytest.mark.timeout(3000)
 def test_running_cluster_switches_to_tls(cluster: Lab) -> None:
     """Follow docs/guides/ndb.md. TLS stays required afterwards, so this test must be the last in the module."""
-    lab, (first, *others) = cluster, cluster.nodes
+    lab = cluster
+    (first, *others) = cluster.nodes
     lab.exec(first, ["mkdir", "-p", "/root/ndb-ca"])
     lab.exec(first, [f"{PROGRAMS}/ndb_sign_keys", "--create-CA", "--passphrase=lab", "--to-dir=/root/ndb-ca"])
     authority = {
@@ -560,3 +578,9 @@ def test_running_cluster_switches_to_tls(cluster: Lab) -> None:
     # Give Pacemaker time to notice the failure. Until then it reports the lab as healthy.
     time.sleep(5)
     await_transporters(lab, total, total)
+
+
+@pytest.mark.timeout(5400)
+def test_the_commit_latency_benchmark_measures_each_database(cluster: Lab) -> None:
+    results = commit_latency.measure(cluster, commits=2, progress=Progress())
+    assert len(commit_latency.table(results).rows) == 3

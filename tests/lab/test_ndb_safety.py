@@ -18,7 +18,7 @@ import pytest
 from quorate.admin.node.status.model import Verdict
 from quorate.admin.node.status.observation import Observation
 from quorate.admin.node.status.report import build_report
-from quorate.admin.workstation.deploy.ndb_setup import PREFIX
+from quorate.admin.workstation.deploy.ndb.setup import PREFIX
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.render import render
@@ -164,7 +164,10 @@ def running(ndb_image: str) -> Iterator[Cluster]:
         network = client.networks.create(f"quorate-ndb-{uuid.uuid4().hex[:8]}", internal=True)
         stack.callback(network.remove)
         nodes = [open_sandbox(client, ndb_image, systemd=True, name=name, network=str(network.name)) for name in NODES]
-        cluster = Cluster([stack.enter_context(node) for node in nodes])
+        sandboxes = []
+        for node in nodes:
+            sandboxes.append(stack.enter_context(node))
+        cluster = Cluster(sandboxes)
         cluster.start()
         yield cluster
 
@@ -280,7 +283,8 @@ def test_node_restart_that_fails_after_its_start_has_returned_shows_the_cause(cl
 
 def test_second_cluster_is_stopped_and_keeps_its_data(cluster: Cluster) -> None:
     """Start n3's data node by hand, behind a firewall that lets only the management nodes see both clusters."""
-    n3, by_hand = cluster.n3, f"{PREFIX}/bin/ndbmtd -c {cluster.addresses[0]} --ndb-nodeid=13 --nowait-nodes=11,12"
+    n3 = cluster.n3
+    by_hand = f"{PREFIX}/bin/ndbmtd -c {cluster.addresses[0]} --ndb-nodeid=13 --nowait-nodes=11,12"
     with cluster.peers_undisturbed():
         try:
             n3.sh("crm node standby n3; crm_resource --wait; crm node maintenance n3; crm node online n3")

@@ -6,10 +6,12 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.admin.workstation.deploy import machines, ndb, shell
-from quorate.admin.workstation.deploy.ndb_setup import PREFIX
-from quorate.admin.workstation.deploy.plan import NodePlan
-from quorate.admin.workstation.deploy.survey import Questions, survey
+from quorate.admin.workstation.deploy import shell
+from quorate.admin.workstation.deploy.differences import NodeDiff
+from quorate.admin.workstation.deploy.ndb.setup import PREFIX
+from quorate.admin.workstation.deploy.nodes import machines
+from quorate.admin.workstation.deploy.nodes.survey import Questions, survey
+from quorate.admin.workstation.deploy.services import ndb_schemas
 from quorate.lab.docker import engine
 from quorate.lab.images import layers
 from quorate.lib.errors import Failed, Problem
@@ -53,8 +55,8 @@ def test_sql_node_is_initialised_only_on_its_volume_and_after_a_kill(machine: Sa
     initialize = shell.command("ndb_initialize", DATADIR, f"{PREFIX}/bin/mysqld")
     assert machine.run("timeout", "-s", "KILL", "1", *initialize, user="mysql").rc
     assert machine.sh(f"ls -A {DATADIR}") == ".initializing"
-    assert set_up(machine) == NodePlan(NODE, prepares_ndb=True)
-    assert set_up(machine) == NodePlan(NODE)
+    assert set_up(machine) == NodeDiff(NODE, prepares_ndb=True)
+    assert set_up(machine) == NodeDiff(NODE)
 
     options = f"--datadir={DATADIR} --socket=/tmp/socket --skip-networking --mysqlx=OFF --daemonize"
     machine.sh(f"{PREFIX}/bin/mysqld --no-defaults {options}", user="mysql")
@@ -71,12 +73,12 @@ def test_oracles_packages_stay_installed(machine: Sandbox) -> None:
         machines.install_packages(cluster, NODE, ["mariadb-server"], b"", ())
 
     shell.run(cluster.remote, NODE, "ndb_prepare", "ndb-sql", "mysql", DATADIR)
-    with ndb.temporary_server(cluster, NODE, ["tried"]):
+    with ndb_schemas.temporary_server(cluster, NODE, ["tried"]):
         machine.sh(
             "cd /var/lib; quorate-plain.programs/usr/bin/mariadb -S quorate-plain/socket tried "
             "-e 'CREATE TABLE t (i INT PRIMARY KEY); INSERT INTO t VALUES (4711)'"
         )
-        assert "4711" in repr(ndb.read(cluster, NODE, "tried"))
+        assert "4711" in repr(ndb_schemas.read(cluster, NODE, "tried"))
     assert machine.sh("dpkg --list 'mysql-cluster-*' | grep -c ^ii") == "2"
 
 

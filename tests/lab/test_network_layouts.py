@@ -17,7 +17,8 @@ bind-address = $address
 wsrep_provider_options = "gcache.size=16M; gmcast.listen_addr=tcp://$host:4567"
 wsrep_sst_auth = mysql:
 """
-ENV_FILE, CONFIG_FILE = "/etc/rabbitmq/rabbitmq-env.conf", "/etc/rabbitmq/rabbitmq.conf"
+ENV_FILE = "/etc/rabbitmq/rabbitmq-env.conf"
+CONFIG_FILE = "/etc/rabbitmq/rabbitmq.conf"
 BOUND = "listeners.tcp.1 = $address:5672\ndistribution.listener.interface = $address\nloopback_users = none"
 INET6 = """
 export ERL_INETRC=/etc/rabbitmq/erl_inetrc
@@ -117,7 +118,8 @@ def test_unsupported_layouts_are_refused(systemd_sandbox: Sandbox) -> None:
 
     def assert_refused(name: str, reason: str) -> None:
         outcome = pair.agent(0, name, "validate-all")
-        assert (outcome.rc, reason in outcome.output) == (ERR_ARGS, True), (reason, outcome)
+        assert outcome.rc == ERR_ARGS, (reason, outcome)
+        assert reason in outcome.output, (reason, outcome)
 
     for config in ("", GALERA.replace("4567", "4577"), GALERA.replace("$host", "[::1]")):
         pair.write(GALERA_FILE, config)

@@ -8,7 +8,8 @@ from lxml import etree
 from quorate.agents.registry import AGENTS
 from quorate.lab.docker import engine
 from quorate.lib.ocf.agent import Agent
-from tests.conformance.test_metadata_documents import document, every_agent
+from tests.support.agent_matrices import every_agent
+from tests.support.agent_metadata import document
 
 # Debian 12's Pacemaker lacks the schema, so it comes from Debian 13's package.
 FETCH = """

@@ -18,7 +18,9 @@ pytestmark = pytest.mark.usefixtures("polling")
 CLONE = "rabbitmq-clone"
 BANS = f"//rsc_location[starts-with(@id, 'cli-ban-{CLONE}')]"
 QUEUE = "led-by-the-last"
-FIRST, SECOND, LAST = "n1", "n3", "n2"
+FIRST = "n1"
+SECOND = "n3"
+LAST = "n2"
 # Seconds that a broker takes to pause.
 PAUSE_DELAY = 6
 # Erlang: suspend the process that polls for peers for 15 s, until both peers have booted as far as they can.

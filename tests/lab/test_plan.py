@@ -40,6 +40,7 @@ RESULT = re.compile(r"Result of (start|stop|promote|demote|reload-agent) operati
 DEADLINE = 60.0
 
 Operation = tuple[str, str, str]
+"""The action, the resource and the node."""
 """(action, resource, node)."""
 Change = Callable[[etree._Element], None]
 """Modifies a CIB in place."""
@@ -200,7 +201,8 @@ class Log:
 
 def operations_of(effect: Effect) -> list[Operation]:
     """The operations that *effect* stands for."""
-    resource, node = effect.resource, effect.node
+    resource = effect.resource
+    node = effect.node
     match effect.kind:
         case _ if effect.blocked or not resource:
             return []
@@ -226,7 +228,13 @@ def planned(plan: Plan) -> Counter[Operation]:
 def without_guesses(found: Counter[Operation], plan: Plan) -> Counter[Operation]:
     """Omit role changes that the plan could only guess, because agents set promotion scores after they start."""
     guessed = plan.prediction.assumed_promotions
-    return Counter({a: n for a, n in found.items() if not (a[0] in ("promote", "demote") and a[1] in guessed)})
+    return Counter(
+        {
+            (action, resource, node): count
+            for (action, resource, node), count in found.items()
+            if not (action in ("promote", "demote") and resource in guessed)
+        }
+    )
 
 
 class Deployment:
@@ -372,7 +380,7 @@ def test_crm_configure_load_gives_the_same_cib(deployment: Deployment) -> None:
     deployment.reset()
     assert normalize(deployment.lab.cib()) != ours
     path = "/var/lib/pacemaker/plan.crm"
-    deployment.lab.put("n1", [File(path, shown.encode(), "hacluster", "haclient", 0o600)])
+    deployment.lab.put("n1", [File(path, shown.encode(), owner="hacluster", group="haclient", mode=0o600)])
     deployment.lab.exec("n1", ["crm", "-F", "configure", "load", "update", path], timeout=60)
     assert normalize(deployment.lab.cib()) == ours
     deployment.lab.exec("n1", ["crm_resource", "--wait", "--timeout=30s"], timeout=45)
@@ -384,23 +392,27 @@ def test_the_commands_work_on_the_lab(deployment: Deployment, tmp_path: Path, mo
     new = copy.deepcopy(deployment.configured)
     put("plan-d-params-fake", "six")(new)
     (tmp_path / "new.xml").write_bytes(etree.tostring(new))
-    file, lab = str(tmp_path / "change.plan"), ("--lab", deployment.lab.name)
+    file = str(tmp_path / "change.plan")
+    lab = ("--lab", deployment.lab.name)
 
     def run(*arguments: str) -> tuple[int, str]:
         result = CliRunner().invoke(quorate_command, ["cib", *arguments, *lab])
         return result.exit_code, result.output
 
     rc, output = run("plan", str(tmp_path / "new.xml"), "--save", file)
-    assert (rc, "~ plan-d: parameter fake: one → six" in output) == (0, True), output
+    assert rc == 0, output
+    assert "~ plan-d: parameter fake: one → six" in output, output
     assert "the agent can reload it" in output
     rc, output = run("apply", file)
-    assert (rc, output.startswith("applied and verified")) == (0, True), output
+    assert rc == 0, output
+    assert output.startswith("applied and verified"), output
     rc, output = run("drift", str(record.topology_file(deployment.lab.name)))
     assert rc == 1
     assert "+ resource plan-d: ocf:pacemaker:Dummy" in output
     (backup,) = Path(tmp_path, "quorate", "cib").glob("*.xml")
     started_at = time.monotonic()
     rc, output = run("rollback", str(backup))
-    assert (rc, output.startswith("rolled back and verified")) == (0, True), output
+    assert rc == 0, output
+    assert output.startswith("rolled back and verified"), output
     assert time.monotonic() - started_at < DEADLINE
     assert run("diff", str(backup))[0] == 0

@@ -164,7 +164,7 @@ def test_node_loss(lab: Lab) -> None:
         lab.power.on("n2")
     await_placement(lab, result.recovered)
     now = processes(lab)
-    assert {key[1] for key in before if now[key] != before[key]} == {"n2"}
+    assert {node for resource, node in before if now[resource, node] != before[resource, node]} == {"n2"}
 
 
 @pytest.mark.timeout(500)

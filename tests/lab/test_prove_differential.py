@@ -77,7 +77,8 @@ def lab(empty_lab: Lab, tmp_path: Path) -> Iterator[Lab]:
 
 def idle_cib(lab: Lab, condition: str) -> str:
     """Return the CIB once it satisfies the XPath *condition*, has stopped changing, and the DC is idle."""
-    deadline, previous = time.monotonic() + 60, ""
+    deadline = time.monotonic() + 60
+    previous = ""
     while True:
         text = lab.cib()
         root = parse(text)
@@ -122,7 +123,7 @@ def inject(lab: Lab, event: NodeLoss | Failure | FailedStart) -> str:
 def placement(lab: Lab) -> list[Instance]:
     """Return the healthy instances that crm_mon shows, except the fencing device."""
     return sorted(
-        (each.resource, each.node, each.role in PROMOTED_ROLES)
+        Instance(each.resource, each.node, each.role in PROMOTED_ROLES)
         for each in lab.health().instances
         if each.healthy and each.node and each.resource != "power"
     )

@@ -12,7 +12,7 @@ from quorate.lab.docker import engine
 from quorate.lab.docker.lab import open_lab
 from quorate.lab.report.metrics import workload_stats
 from quorate.lab.workloads.rpc import STOCK_RPC, Rpc
-from tests.lab.conftest import NAME
+from tests.support.lab.environment import NAME
 from tests.support.lab.outcomes import assert_valid
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.lab import paths
-from tests.lab.test_deploy import SHARED_HOST, SMALL, THREE, assert_clean
+from tests.support.lab.deployments import SHARED_HOST, SMALL, THREE, assert_clean
 from tests.support.machines import FENCING, Machines, node_list, stock_machines
 
 pytestmark = pytest.mark.timeout(1800)
@@ -71,7 +71,8 @@ def test_mirrored_queues_become_quorum_queues(tmp_path: Path) -> None:
         assert re.search("outage of rabbitmq,.* because the type of", machines.run("deploy", *refused, rc=2))
         assert "\nOK: " in machines.run("deploy", *migrate)
         types = call(machines)
-        assert (types["compute"], types["compute.hv1"]) == ("quorum", "quorum")
+        assert types["compute"] == "quorum"
+        assert types["compute.hv1"] == "quorum"
         assert re.search(r"^compute\.hv1\tquorum\t(.*rabbit@n\d){3}", on_n1(listing), re.MULTILINE)
         assert "only one replica" not in on_n1("quorate-doctor --check queues")
         assert_clean(machines)

@@ -31,8 +31,10 @@ nodes: [{{name: n1, address: {0}}}, {{name: n2, address: {1}}}, {{name: n3, addr
 fencing: none
 services: {{sentinel: {{}}}}
 """
-HOME, BASE = "/var/lib/rabbitmq", "/var/lib/rabbitmq/mnesia"
-ENV, CONF = "/etc/rabbitmq/rabbitmq-env.conf", "/etc/rabbitmq/rabbitmq.conf"
+HOME = "/var/lib/rabbitmq"
+BASE = "/var/lib/rabbitmq/mnesia"
+ENV = "/etc/rabbitmq/rabbitmq-env.conf"
+CONF = "/etc/rabbitmq/rabbitmq.conf"
 CONFIGURE = f"""
 rm -f /etc/rabbitmq/{{advanced.config,enabled_plugins}} {CONF}
 echo -n cookie | install -o rabbitmq -m 400 /dev/stdin {HOME}/.erlang.cookie
@@ -98,7 +100,9 @@ MISTAKES = {
 
 class Brokers:
     def __init__(self, nodes: list[Sandbox]) -> None:
-        self.nodes, self.n1, self.n3 = nodes, nodes[0], nodes[2]
+        self.nodes = nodes
+        self.n1 = nodes[0]
+        self.n3 = nodes[2]
         addresses = [node.sh("ip -4 -o address show eth0").split()[3].partition("/")[0] for node in nodes]
         files = render(parse_topology(TOPOLOGY.format(*addresses)), Secrets({})).files
         for name, node in zip(NODES, nodes, strict=True):
@@ -155,13 +159,16 @@ class Brokers:
 
     def assert_intact(self) -> None:
         self.wait_started()
-        assert (self.count("orders"), self.count("replicated"), self.copies()) == (MESSAGES, MESSAGES, [])
+        assert self.count("orders") == MESSAGES
+        assert self.count("replicated") == MESSAGES
+        assert self.copies() == []
 
     def assert_joined_as_new(self) -> None:
         self.wait_started()
         assert self.count("replicated") == MESSAGES
         (row,) = json.loads(self.n1.sh("rabbitmqctl -q list_queues name online --formatter json"))
-        assert (row["name"], len(row["online"])) == ("replicated", len(NODES))
+        assert row["name"] == "replicated"
+        assert len(row["online"]) == len(NODES)
 
     def rebuild(self) -> None:
         print(self.n3.sh(f"{REBUILD} --yes"))
@@ -177,7 +184,10 @@ def running(node_image: str) -> Iterator[Brokers]:
         network = client.networks.create(f"quorate-brokers-{uuid.uuid4().hex[:8]}", internal=True)
         stack.callback(network.remove)
         nodes = [open_sandbox(client, node_image, name=name, network=network.name) for name in NODES]
-        yield Brokers([stack.enter_context(node) for node in nodes])
+        sandboxes = []
+        for node in nodes:
+            sandboxes.append(stack.enter_context(node))
+        yield Brokers(sandboxes)
 
 
 @pytest.fixture
@@ -209,7 +219,9 @@ def test_second_cluster_is_stopped_and_keeps_its_messages(brokers: Brokers) -> N
     assert brokers.n3.run("python3", "-c", FILL).rc == 0
     brokers.n1.sh("crm_resource -r rabbitmq-clone --meta -d maintenance")
     assert REBUILD in brokers.failed_start()
-    assert (brokers.serves(), brokers.copies(), brokers.status()["verdict"]) == (False, [], "CRITICAL")
+    assert brokers.serves() is False
+    assert brokers.copies() == []
+    assert brokers.status()["verdict"] == "CRITICAL"
     brokers.rebuild()
 
 

@@ -60,9 +60,11 @@ def test_monitor_checks_the_tls_listener_and_certificate_expiry(encrypted: Lab) 
     short_warning = {"tls_port": PORT, "certificate_days": str(DAYS // 2)}
     for depth in (0, 10, 20):
         result = run_action(encrypted, "rabbitmq", "monitor", depth=depth, params=short_warning)
-        assert (result.rc, exit_reason(result)) == (SUCCESS, ""), f"level {depth}"
+        assert result.rc == SUCCESS, f"level {depth}"
+        assert exit_reason(result) == "", f"level {depth}"
     expiring = run_action(encrypted, "rabbitmq", "monitor", depth=20, params={"tls_port": PORT})
     assert expiring.rc == DEGRADED
     assert f"the certificate {TLS_DIR}/node.pem expires on " in exit_reason(expiring)
     refused = run_action(encrypted, "rabbitmq", "monitor", depth=10, params={"tls_port": "5670"})
-    assert (refused.rc, exit_reason(refused)) == (DEGRADED, "127.0.0.1:5670: connection refused")
+    assert refused.rc == DEGRADED
+    assert exit_reason(refused) == "127.0.0.1:5670: connection refused"

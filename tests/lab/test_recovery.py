@@ -54,7 +54,11 @@ def await_new_instances(lab: Lab, before: dict[tuple[str, str], str], services: 
     deadline = time.monotonic() + 300
     while True:
         now = instances(lab, lab.nodes)
-        old = [key for key in before if key[1] in services and now[key] in ("", before[key])]
+        old = [
+            (node, service)
+            for (node, service), instance in before.items()
+            if service in services and now[node, service] in ("", instance)
+        ]
         problems = health.health_problems(lab)
         if not old and not problems:
             return
@@ -112,7 +116,11 @@ def test_a_total_outage_of_database_and_broker_loses_nothing(lab: Lab, messages:
         assert rows(lab, node, password) == written
         assert message_count(lab, node, QUEUE) == messages
     after = instances(lab, lab.nodes)
-    restarted = [key for key in before if key[1] in ("keystone", "nova-api", "dashboard") and after[key] != before[key]]
+    restarted = [
+        (node, service)
+        for (node, service), instance in before.items()
+        if service in ("keystone", "nova-api", "dashboard") and after[node, service] != instance
+    ]
     assert restarted == [], "the APIs were restarted although only their database and broker were gone"
 
 
@@ -121,7 +129,7 @@ def test_queues_keep_all_replicas_through_ten_single_failures(lab: Lab) -> None:
     """If a broker rejoined without its data, a quorum queue would lose one member each time."""
     queues = {"replicated": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
-        fill(lab, "n1", queue, MESSAGES, kind)
+        fill(lab, "n1", queue, count=MESSAGES, kind=kind)
 
     def replicas(node: str) -> tuple[list[str], tuple[int, int]]:
         return members(lab, node, "quorum-queue"), mirrors(lab, node, "replicated") if HAS_MIRRORS else (2, 2)
@@ -147,7 +155,7 @@ def test_ten_total_outages_in_a_row_lose_no_message(lab: Lab) -> None:
     """Power off all nodes simultaneously, with more messages in the queues each time."""
     queues = {"replicated": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
-        fill(lab, "n1", queue, MESSAGES, kind)
+        fill(lab, "n1", queue, count=MESSAGES, kind=kind)
     for number in range(1, 11):
         for queue in queues:
             publish(lab, lab.nodes[number % len(lab.nodes)], queue, 20)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-import time
 
 import pytest
 
@@ -13,6 +12,7 @@ from quorate.admin.workstation.nodeconfig.render import render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import archive
+from tests.support.lab.haproxy import wait_for_check
 from tests.support.lab.openstack import NOVA_DATABASES
 from tests.support.lab.pair import enable_ipv6
 from tests.support.lab.sandbox import Sandbox
@@ -56,15 +56,6 @@ def copy_script(sandbox: Sandbox, topology: str) -> None:
     script = install_script(*next(iter(render(parse_topology(topology), secrets).files.items())))
     root = archive.Accounts({"root": 0}, {"root": 0})
     archive.put_files(sandbox.container, [File("/root/install.sh", script, mode=0o600)], root)
-
-
-def wait_for_check(sandbox: Sandbox, proxy: str, expected: str) -> None:
-    """Wait until HAProxy reports ``STATUS,CHECK_STATUS`` for the first node."""
-    command = f"echo show stat | socat -t 20 - /run/haproxy/admin.sock | grep ^{proxy},n1 | cut -d, -f18,37"
-    deadline = time.monotonic() + 240
-    while (state := sandbox.sh(command)) != expected:
-        assert time.monotonic() < deadline, (proxy, state, sandbox.sh("journalctl -n 30"))
-        time.sleep(2)
 
 
 @pytest.fixture

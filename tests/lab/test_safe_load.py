@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.canonical.normalize import Key, normalize
+from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.normalize import normalize
 from quorate.lab.docker import engine
-from tests.support.cib.full_topology import RULE_BASED_DEFAULTS
 from tests.support.lab.pacemaker_shell import PacemakerShell, start_pacemaker
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
@@ -23,7 +23,7 @@ cluster: {options: {startup-fencing: false, dc-deadtime: 1s}}
 nodes:
   - {name: n1, address: 192.0.2.1, attributes: {rack: r1}}
   - {name: n2, address: 192.0.2.2, roles: [controller]}
-  - {name: n3, address: 192.0.2.3, roles: [controller], utilization: {cpu: 4}}
+  - {name: n3, address: 192.0.2.3, roles: [controller]}
 fencing:
   - {name: power, agent: fence_test, parameters: {ip: 192.0.2.9}, meta: {is-managed: false}}
 levels:
@@ -34,8 +34,6 @@ services:
 resources:
   app: {agent: "ocf:pacemaker:Dummy", clone: true, parameters: {fake: one}}
   job: {agent: "ocf:pacemaker:Dummy", parameters: {fake: one}}
-tags: {apps: [app-clone, job]}
-alerts: [{name: log, path: /bin/true}]
 """
 # The devices stay stopped, so crmsh only needs their metadata. The lab's own fence agent has no password parameter.
 # Pacemaker discards the output of an agent that exits before its input has been written.
@@ -51,6 +49,8 @@ primitive pdu stonith:fence_test params ip=192.0.2.8 pcmk_host_list="n1 n2" meta
 primitive backup ocf:pacemaker:Dummy op monitor interval=10s
 location backup-on-n1 backup 50: n1
 xml <fencing-topology><fencing-level id="fencing" target="n2" index="3" devices="pdu"/></fencing-topology>
+tag nightly backup
+alert log "/bin/true"
 property no-quorum-policy=freeze
 rsc_defaults build-resource-defaults: resource-stickiness=7
 """
@@ -105,21 +105,21 @@ def test_busy_cluster_keeps_everything_else(shell: PacemakerShell, maintenance: 
     shell(f"crm_attribute --name maintenance-mode --update {maintenance}; {SETTLE}")
     # Pacemaker 3 writes the same operation again after a load, with another crm-debug-origin.
     history = "cibadmin --query --xpath \"//lrm_rsc_op[@id='backup_last_0']\" | grep -o 'transition-key=.*'"
-    before, operations = settings(shell), shell(history)
+    before = settings(shell)
+    operations = shell(history)
     shell(f"{LOAD}; {SETTLE}")
     after = settings(shell)
     assert before.items() <= after.items()
-    assert {key for key in after.keys() - before.keys() if key[0] not in ("resource", "constraint")} == {
-        ("node", "n1", "attribute", "rack"),
-        ("node", "n2", "attribute", "controller-role"),
-        ("node", "n3", "attribute", "controller-role"),
-        ("node", "n3", "utilization", "cpu"),
-        ("fencing level", "n1", "1"),
-        ("property", "start-failure-is-fatal"),
-        ("tag", "apps"),
-        ("alert", "log"),
+    assert {
+        key for key in after.keys() - before.keys() if key.section not in (Section.RESOURCE, Section.CONSTRAINT)
+    } == {
+        Key(Section.NODE, "n1", Part.ATTRIBUTE, "rack"),
+        Key(Section.NODE, "n2", Part.ATTRIBUTE, "controller-role"),
+        Key(Section.NODE, "n3", Part.ATTRIBUTE, "controller-role"),
+        Key(Section.FENCING_LEVEL, "n1", name="1"),
+        Key(Section.PROPERTY, "start-failure-is-fatal"),
     }
-    assert after["resource", "keystone-clone", "meta", "migration-threshold"] == "5"
+    assert after[Key(Section.RESOURCE, "keystone-clone", Part.META, "migration-threshold")] == "5"
     assert shell(history) == operations
     assert shell("quorate cib generate topology.yaml --against live") == ""
 
@@ -131,6 +131,9 @@ def test_edited_topology_keeps_manual_changes(shell: PacemakerShell) -> None:
         crm_resource --resource app-clone --meta --set-parameter target-role --parameter-value Stopped
         cibadmin --modify --xml-text '<clone id="app-clone" description="arr&#234;t: &quot;see  ticket&quot; $1"/>'
         crm resource unmanage job
+        crm_resource --resource job --utilization --set-parameter cpu --parameter-value 1
+        crm_attribute --node n1 --utilization --name cpu --update 4
+        crm configure tag apps app-clone job
         crm_resource --resource galera-clone --ban --node n3
         crm_resource --resource power --set-parameter password --parameter-value 'not in a topology'
         crm_attribute --node n1 --name standby --update on
@@ -141,19 +144,21 @@ def test_edited_topology_keeps_manual_changes(shell: PacemakerShell) -> None:
     before = settings(shell)
     shell(LOAD)
     assert settings(shell) == before | {
-        ("resource", "app", "parameter", "fake"): "two",
-        ("resource", "job", "parameter", "fake"): "two",
-        ("resource", "power", "parameter", "ip"): "192.0.2.10",
-        ("node", "n1", "attribute", "rack"): "r2",
-        ("resource default", "failure-timeout"): "99s",
+        Key(Section.RESOURCE, "app", Part.PARAMETER, "fake"): "two",
+        Key(Section.RESOURCE, "job", Part.PARAMETER, "fake"): "two",
+        Key(Section.RESOURCE, "power", Part.PARAMETER, "ip"): "192.0.2.10",
+        Key(Section.NODE, "n1", Part.ATTRIBUTE, "rack"): "r2",
+        Key(Section.RESOURCE_DEFAULT, "failure-timeout"): "99s",
     }
 
 
 def test_refused_load_changes_nothing(shell: PacemakerShell) -> None:
-    (shell.directory / "topology.yaml").write_text(TOPOLOGY + RULE_BASED_DEFAULTS)
+    shell(f"{LOAD}; {SETTLE}")
+    (shell.directory / "topology.yaml").write_text(TOPOLOGY.replace("job: {", "job: {clone: true, "))
     before = settings(shell)
     done = shell.run(LOAD)
-    assert (done.returncode, "office-hours" in done.stderr) == (2, True)
+    assert done.returncode == 2
+    assert "job would move" in done.stderr
     assert settings(shell) == before
 
 

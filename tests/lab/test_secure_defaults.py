@@ -12,7 +12,7 @@ from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import archive
-from tests.lab.test_rendered_config import wait_for_check
+from tests.support.lab.haproxy import wait_for_check
 from tests.support.lab.sandbox import Sandbox
 
 pytestmark = pytest.mark.timeout(900)
@@ -141,7 +141,8 @@ def test_install_script_cannot_be_redirected_while_it_runs(sandbox: Sandbox, use
     sandbox.sh(f"runuser -u {user} -- {python(attack)} >/dev/null 2>&1 & until [ -e /tmp/ready ]; do sleep 0.1; done")
     outcome = sandbox.run(*INSTALL.split())
     assert sandbox.sh(canary) == before
-    assert (outcome.rc, "another account" in outcome.output) == (2, True), outcome.output
+    assert outcome.rc == 2, outcome.output
+    assert "another account" in outcome.output, outcome.output
 
 
 def test_install_script_follows_only_roots_links_and_opens_no_fifo(sandbox: Sandbox) -> None:
@@ -177,7 +178,8 @@ def test_install_script_overrides_no_password_of_an_existing_cluster(sandbox: Sa
     copy_script(sandbox, Secrets({}))
     sandbox.sh("echo 'connection = mysql://nova:in-use@database/nova' >> /etc/nova/nova.conf")
     outcome = sandbox.run(*INSTALL.split(), "--replace-keys")
-    assert (outcome.rc, "/etc/nova/nova.conf has another password" in outcome.output) == (2, True)
+    assert outcome.rc == 2
+    assert "/etc/nova/nova.conf has another password" in outcome.output
 
 
 def test_only_haproxy_listens_on_the_public_address(systemd_sandbox: Sandbox) -> None:
@@ -223,7 +225,8 @@ def test_clients_without_an_account_cannot_block_the_proxy(systemd_sandbox: Sand
     node.sh(python(SLOW_CLIENTS), user="nobody")
 
     failures = "echo show stat | socat -t 20 - /run/haproxy/admin.sock | grep ^galera,n1 | cut -d, -f18,22"
-    before, login = node.sh(failures), "mariadb -h 127.0.0.1 -P 3307 -u haproxy"
+    before = node.sh(failures)
+    login = "mariadb -h 127.0.0.1 -P 3307 -u haproxy"
     assert "max_user_connections" in node.sh(f"for _ in $(seq 40); do {login} -e 'DO SLEEP(10)' & done; wait")
     node.sh(f"""{login} -e "SET PASSWORD = PASSWORD('mine')"; sleep 5""")
     assert node.sh(failures) == before

@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from quorate.agents.sentinel.act.reporter import REPORTED
+from quorate.agents.sentinel.act.reporter import OutcomeKind
 from quorate.agents.sentinel.decide.state_machine import PROCESS_EXITED
 from quorate.cib.canonical.exact import difference
 from quorate.lab.docker.lab import Lab
@@ -64,7 +64,7 @@ def assert_crash_is_reported(lab: Lab, victim: Target, node: str) -> None:
         ]
         print(observed, reports)
         sentinels.await_watching(lab, [node], [victim.name])
-        if [(each.reason, each.outcome) for each in reports] == [(PROCESS_EXITED, REPORTED)]:
+        if [(each.reason, each.outcome) for each in reports] == [(PROCESS_EXITED, OutcomeKind.REPORTED)]:
             return
     pytest.fail(f"the sentinel did not report either crash: {reports}")
 
@@ -94,7 +94,8 @@ def watched(shared_lab: Lab, polling: None) -> Iterator[Lab]:
     lab.wait_healthy(180)
     lab.cleanup()
     lab.wait_healthy(180)
-    original, before = lab.cib(), instances(lab)
+    original = lab.cib()
+    before = instances(lab)
     with sentinels.loaded(lab):
         assert instances(lab) == before, "adding the sentinel restarted a service"
         yield lab
@@ -150,7 +151,8 @@ def test_hung_service_is_detected_within_seconds(ready: Lab) -> None:
 @pytest.mark.parametrize("hang", [False, True])
 @pytest.mark.parametrize("name", [HAPROXY, "memcached"])
 def test_failure_of_the_proxy_or_the_cache_is_detected(ready: Lab, name: str, hang: bool) -> None:
-    victim, node = Target(name, "", (name,)), ready.nodes[2]
+    victim = Target(name, "", (name,))
+    node = ready.nodes[2]
     if hang:
         assert detection_time.measure_detection(ready, victim, node, stop=True).detected_s <= MAX_HANG_DETECTION
     else:
@@ -158,7 +160,8 @@ def test_failure_of_the_proxy_or_the_cache_is_detected(ready: Lab, name: str, ha
 
 
 def test_planned_restart_is_not_reported(ready: Lab) -> None:
-    failures, before = FailureLog(ready), instances(ready)
+    failures = FailureLog(ready)
+    before = instances(ready)
     false_positives.stop_and_start(ready, [("nova-api-clone", ready.nodes[0]), (f"{HAPROXY}-clone", ready.nodes[1])])
     time.sleep(false_positives.OBSERVATION_PERIOD)
     now = instances(ready)
@@ -168,7 +171,8 @@ def test_planned_restart_is_not_reported(ready: Lab) -> None:
 
 
 def test_killed_sentinel_restarts_without_affecting_services(ready: Lab) -> None:
-    failures, before = FailureLog(ready), instances(ready)
+    failures = FailureLog(ready)
+    before = instances(ready)
     node = ready.nodes[0]
     killed = sentinels.kill(ready, node)
     sentinels.await_watching(ready, [node], (*NAMES, HAPROXY))
@@ -238,7 +242,8 @@ def await_file(lab: Lab, node: str, path: str) -> None:
 
 def test_connections_to_a_lost_node_are_aborted(ready: Lab) -> None:
     """The node is isolated, so no TCP reset arrives. Without the sentinel, its clients would block for minutes."""
-    lost, other = ready.nodes[2], ready.nodes[0]
+    lost = ready.nodes[2]
+    other = ready.nodes[0]
     ready.exec(other, ["rm", "-f", "/run/quorate-talks"])
     ready.exec(lost, ["rm", "-f", "/run/quorate-listens"])
     ready.exec(lost, ["sh", "-c", 'setsid python3 -c "$0" </dev/null >/dev/null 2>&1 &', SERVER_SCRIPT])

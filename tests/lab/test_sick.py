@@ -23,7 +23,7 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.faults.operations import await_state
 from quorate.lab.faults.sick import is_reachable
-from tests.lab.conftest import NAME
+from tests.support.lab.environment import NAME
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import wait_until
 
@@ -85,7 +85,8 @@ def has_carrier(lab: Lab) -> bool:
 
 @pytest.mark.parametrize("keeps_carrier", [False, True], ids=["cable", "port"])
 def test_a_cable_stays_broken_across_a_power_cycle(lab: Lab, keeps_carrier: bool) -> None:
-    address, boot = public_address(lab, NODE), lab.power.state(NODE).boot
+    address = public_address(lab, NODE)
+    boot = lab.power.state(NODE).boot
     with lab.require_machines().break_cable(NODE, address, keeps_carrier=keeps_carrier, seconds=900):
         assert not is_reachable(address)
         assert has_carrier(lab) == keeps_carrier
@@ -120,7 +121,8 @@ def cpu_share(lab: Lab, pid: str) -> float:
         fields = lab.exec(NODE, ["cat", f"/proc/{pid}/stat"]).out.rpartition(")")[2].split()
         return int(fields[11]) + int(fields[12])
 
-    began, before = time.monotonic(), ticks()
+    began = time.monotonic()
+    before = ticks()
     time.sleep(2)
     used = ticks() - before
     return used / TICKS_PER_SECOND / (time.monotonic() - began)

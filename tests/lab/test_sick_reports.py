@@ -17,8 +17,8 @@ from quorate.lab.cluster.decisions import decisions
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
-from tests.lab.conftest import NAME
 from tests.support.lab import sentinels
+from tests.support.lab.environment import NAME
 from tests.support.lab.recovery import recover, wait_until
 
 pytestmark = pytest.mark.timeout(1200)

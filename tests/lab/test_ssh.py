@@ -33,14 +33,17 @@ def report(workstation: SshWorkstation, *arguments: str) -> Any:
 @LOGINS
 def test_status(lab: Lab, workstation: SshWorkstation, login: str) -> None:
     found = report(workstation, "status", "--timeout=60", *(f"--host={login}{node}" for node in lab.nodes))
-    assert (found["verdict"], sorted(found["checked"]), found["indirect"]) == ("OK", list(lab.nodes), {})
+    assert found["verdict"] == "OK"
+    assert sorted(found["checked"]) == list(lab.nodes)
+    assert found["indirect"] == {}
 
 
 @LOGINS
 def test_doctor(lab: Lab, workstation: SshWorkstation, login: str) -> None:
     hosts = [f"--host={login}{node}" for node in lab.nodes]
     found = report(workstation, "doctor", *hosts, "--check", "keys", "--check", "clock", "--check", "galera")
-    assert (found["verdict"], found["compared"]) == ("healthy", True)
+    assert found["verdict"] == "healthy"
+    assert found["compared"] is True
     assert found["nodes"] == {node: {"checked": True, "resources_from": "cib"} for node in lab.nodes}
 
 
@@ -74,6 +77,7 @@ def test_plan_apply_and_rollback(lab: Lab, workstation: SshWorkstation, login: s
 
 def test_a_login_without_sudo_gets_one_clear_message(workstation: SshWorkstation) -> None:
     done = workstation.quorate("cib", "verify", "live", "--host", f"{GUEST}@n1")
-    assert (done.returncode, done.stderr.count("\n")) == (3, 1), done.stderr
+    assert done.returncode == 3, done.stderr
+    assert done.stderr.count("\n") == 1, done.stderr
     assert "sudo: a password is required" in done.stderr
     assert workstation.quorate("status", "--host", f"{GUEST}@n1").returncode == Verdict.UNKNOWN

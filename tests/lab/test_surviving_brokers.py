@@ -19,7 +19,8 @@ from tests.support.lab.tables import kill_service
 # The sentinel would restart the broker at once, adding its boot and resynchronisation to the measured pause.
 pytestmark = pytest.mark.usefixtures("polling")
 
-BEFORE, AFTER = 3.0, 10.0
+BEFORE = 3.0
+AFTER = 10.0
 """Seconds of traffic before and after the kill."""
 MAX_PAUSE = 3.0
 """Seconds that a client may wait. An idle machine measures 0.5 s, and the documented limit is 1 s."""

@@ -53,7 +53,8 @@ def test_only_the_agent_restarts_a_crashed_service(node: Sandbox, name: str) -> 
     limits = "[Unit]\nStartLimitBurst=1\nStartLimitIntervalSec=1h\n[Service]\nTimeoutStartSec=1ms\nLimitNOFILE=12345"
     edit_unit(node, unit, f"{limits}\nRestart=always\nRestartSec=0")
     expect(node, name, "start")
-    pid, reloads_before = show(node, unit, "MainPID"), reloads(node)
+    pid = show(node, unit, "MainPID")
+    reloads_before = reloads(node)
     assert "12345" in node.sh(f"grep 'open files' /proc/{pid}/limits")
     node.sh("mv /bin/systemctl /bin/systemctl.away")
     expect(node, name, "monitor")
@@ -69,7 +70,8 @@ def test_only_the_agent_restarts_a_crashed_service(node: Sandbox, name: str) -> 
 def test_running_units_are_adopted_and_stop_before_pacemaker_at_shutdown(node: Sandbox) -> None:
     units = "mariadb rabbitmq-server"
     node.sh("galera_new_cluster; systemctl start rabbitmq-server")
-    pids, restart = show(node, units, "MainPID"), show(node, units, "Restart")
+    pids = show(node, units, "MainPID")
+    restart = show(node, units, "Restart")
     start_pacemaker(node)
     node.sh("crm_attribute -n maintenance-mode -v true")
     for name in UNITS:
@@ -231,7 +233,8 @@ def test_broker_does_not_inherit_the_file_limit_of_pacemaker(node: Sandbox, supe
 
 
 def test_ndb_nodes_run_in_the_shipped_units(ndb_image: str) -> None:
-    client, names = engine.connect(), ("ndb-mgmd", "ndb-data", "ndb-sql")
+    client = engine.connect()
+    names = ("ndb-mgmd", "ndb-data", "ndb-sql")
     with open_sandbox(client, ndb_image, systemd=True) as node:
         assert node.sh("systemd-analyze verify --man=no /lib/systemd/system/quorate-*") == ""
         for name in names:

@@ -86,7 +86,9 @@ def handshake(node: Sandbox, port: int, options: str = "") -> bool:
 
 
 def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch) -> None:
-    node, topology, secrets = systemd_sandbox, parse_topology(f"{CLUSTER}tls: all"), Secrets({})
+    node = systemd_sandbox
+    topology = parse_topology(f"{CLUSTER}tls: all")
+    secrets = Secrets({})
     monkeypatch.setattr(certificates, "NODE_LIFETIME", timedelta(days=45))
     enable_ipv6(node)
     replace_pacemaker(node, ("n1",))
@@ -94,15 +96,16 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
         printf '127.0.0.1 localhost\\nfd00::1 n1\\nfd02::10 cloud.test\\n' > /etc/hosts""")
 
     # Switch an existing cluster, as the guide says.
-    before = parse_topology(f"{CLUSTER}tls: transition")
+    before = parse_topology(CLUSTER)
     assert install(node, before, secrets, "--replace-keys").rc == 0
     node.sh("systemctl daemon-reload; systemctl try-restart epmd.socket")
     for name in ("galera", "rabbitmq"):
         act(node, before, name, "start")
     node.sh("mariadb < /etc/quorate/accounts.sql")
+    assert install(node, topology, secrets).rc == 2
+    act(node, before, "galera", "stop")
     assert "RabbitMQ is running without TLS" in install(node, topology, secrets).output
-    for name in ("galera", "rabbitmq"):
-        act(node, before, name, "stop")
+    act(node, before, "rabbitmq", "stop")
     assert install(node, topology, secrets).rc == 0
     node.sh("systemctl start haproxy")
     act(node, topology, "galera", "start")
@@ -112,7 +115,8 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
         act(node, topology, name, "monitor")
 
     version, denied = node.sh(f"timeout 200 python3 -c {shlex.quote(NOVA_CLIENT)} 2>/dev/null", user="nova").split()
-    assert (version[:3], denied) == ("TLS", "1045")
+    assert version[:3] == "TLS"
+    assert denied == "1045"
     for url in (
         "cloud.test:5001/v3/",
         "cloud.test/horizon/auth/login/",
@@ -136,7 +140,7 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
     expiring += ["haproxy/quorate-tls/node.pem", "mysql/quorate-tls/galera.crt", "rabbitmq/quorate-tls/erlang.crt"]
     subjects = ["socket.ssl_cert", *(f"/etc/{path}" for path in expiring)]
     assert {(each["severity"], each["subject"]) for each in findings} == {("warning", each) for each in subjects}
-    act(node, topology, "rabbitmq", "monitor", 20)
+    act(node, topology, "rabbitmq", "monitor", depth=20)
 
 
 def test_ndb_admits_only_nodes_with_a_certificate(ndb_image: str) -> None:
@@ -146,7 +150,7 @@ def test_ndb_admits_only_nodes_with_a_certificate(ndb_image: str) -> None:
         assert install(node, topology, Secrets({}), "--replace-keys").rc == 0
         for name in ("ndb-mgmd", "ndb-data", "ndb-sql"):
             act(node, topology, name, "start")
-        act(node, topology, "ndb-data", "monitor", 10)
+        act(node, topology, "ndb-data", "monitor", depth=10)
         node.sh("mariadb -e 'CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY) ENGINE=NDB'")
         used = "SELECT DISTINCT encrypted FROM ndbinfo.transporter_details WHERE bytes_received > 0"
         assert node.sh(f"mariadb -NBe '{used}'") == "1"

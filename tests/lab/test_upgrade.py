@@ -15,8 +15,10 @@ import pytest
 
 from quorate.admin.installer import deb
 from quorate.admin.workstation.cluster import File
-from quorate.admin.workstation.deploy.change import Change, Intent
-from quorate.admin.workstation.deploy.restart import Restart
+from quorate.admin.workstation.deploy.changes.restart import plan_restart
+from quorate.admin.workstation.deploy.executor import execute
+from quorate.admin.workstation.deploy.session import Intent, Session
+from quorate.admin.workstation.deploy.verification import status_after_restart
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.cluster.secrets import SITE
@@ -56,7 +58,8 @@ class Procedure:
 
 def under_load(lab: Lab, directory: Path, perform: Callable[[], None], uninterrupted: tuple[str, ...] = ()) -> None:
     """Call *perform* under client load. No write may be lost, no resource may fail, and no node may be fenced."""
-    began, procedure = time.time(), Procedure(perform)
+    began = time.time()
+    procedure = Procedure(perform)
     profiles = dict.fromkeys(WORKLOADS, LoadProfile(rate=4.0))
     scenario = Scenario(procedure.name, "", procedure, WORKLOADS, profiles=profiles, uninterrupted=uninterrupted)
     outcome = runner.run(scenario, lab, directory / "run")
@@ -72,11 +75,10 @@ def _needs_systemd(lab: Lab) -> None:
 
 
 def restart(lab: Lab, *services: str) -> None:
-    change = Change(lab, lab.folder / SITE, timeout=420, intent=Intent(downgrades=True))
-    command = Restart(change, services)
-    with change.locked():
-        command.apply(command.plan())
-        assert not command.verify().verdict
+    session = Session(lab, lab.folder / SITE, timeout=420, intent=Intent(downgrades=True))
+    with session.locked():
+        execute(session, plan_restart(session, services).steps)
+        assert not status_after_restart(session).verdict
 
 
 def install(lab: Lab, package: bytes) -> None:
@@ -94,7 +96,8 @@ def main_pids(lab: Lab, *units: str) -> dict[str, list[str]]:
 def test_a_package_upgrade_restarts_no_service(lab: Lab, tmp_path: Path) -> None:
     _, package = deb.build(next_release())
     original = archive.get_file(lab.container("n1"), PACKAGE_FILE)
-    services, sentinel = main_pids(lab, *SERVICES), main_pids(lab, "quorate-sentinel")
+    services = main_pids(lab, *SERVICES)
+    sentinel = main_pids(lab, "quorate-sentinel")
 
     def upgrade() -> None:
         install(lab, package)

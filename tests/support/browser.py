@@ -20,10 +20,10 @@ def check_horizon(
     docker_client: DockerClient,
     network: str,
     url: str,
+    *,
     user: str,
     password: str,
     dns: str | Sequence[str] | None = None,
-    *,
     image: str = "",
 ) -> list[str]:
     """Log in at *url*, which ends in ``/horizon/``, and return the panels on offer, such as ``project/instances``.

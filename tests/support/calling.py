@@ -22,8 +22,6 @@ if TYPE_CHECKING:
 class RecordingLog(Log):
     """A log that collects its messages in *lines*."""
 
-    __slots__ = ("lines",)
-
     def __init__(self) -> None:
         super().__init__("test", {})
         self.lines: list[str] = []

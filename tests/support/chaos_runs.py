@@ -152,43 +152,47 @@ def history(plan: Plan, seed: int = 7) -> History:
     end = fault + max(plan.hold, plan.all_recovered_s if plan.all_recovered_s is not None else 60.0) + 5.0
     ops: list[Op] = []
     for workload, typical_latency in LOADS.items():
-        outage = (fault, fault + plan.outages.get(workload, 0.0))
-        t, number = 0.3, 0
+        outage_end = fault + plan.outages.get(workload, 0.0)
+        t = 0.3
+        number = 0
         while t < end:
             began = t
             took = typical_latency * rng.lognormvariate(0.0, 0.35) * (3 if fault < began < fault + 9 else 1)
-            outcome, error, node = OK, "", NODES[number % 3]
-            if outage[0] < began + took < outage[1]:
+            outcome = OK
+            error = ""
+            node = NODES[number % 3]
+            if fault < began + took < outage_end:
                 kind = rng.random()
                 if kind < 0.25:
-                    outcome, error, took = FAIL, plan.error, 0.02 + rng.random() / 5
+                    outcome = FAIL
+                    error = plan.error
+                    took = 0.02 + rng.random() / 5
                 elif kind < 0.4:
-                    outcome, error, took = INFO, "OperationalError: (2013, 'Lost connection')", rng.random()
+                    outcome = INFO
+                    error = "OperationalError: (2013, 'Lost connection')"
+                    took = rng.random()
                 else:
-                    took = outage[1] - began + rng.random() / 3
+                    took = outage_end - began + rng.random() / 3
             ops.append(
                 Op(
-                    0,
-                    workload,
-                    number % 6 + 1,
-                    "insert",
-                    number,
-                    began,
-                    began + took,
-                    outcome,
-                    node,
-                    None,
-                    error,
-                    WALL + began,
+                    index=0,
+                    workload=workload,
+                    worker=number % 6 + 1,
+                    f="insert",
+                    value=number,
+                    began=began,
+                    ended=began + took,
+                    outcome=outcome,
+                    node=node,
+                    result=None,
+                    error=error,
+                    wall=WALL + began,
                 )
             )
             number += 1
             t += 1 / plan.rate
     ops.sort(key=lambda op: op.began)
-    numbered = [
-        Op(i, o.workload, o.worker, o.f, o.value, o.began, o.ended, o.outcome, o.node, o.result, o.error, o.wall)
-        for i, o in enumerate(ops, 1)
-    ]
+    numbered = [replace(op, index=index) for index, op in enumerate(ops, 1)]
     marks = [("fault", fault, {"fault": plan.name})]
     marks.append(("injected", fault + 0.11, {"nodes": list(plan.nodes), "message": plan.injected, "facts": {}}))
     if plan.hold:
@@ -235,8 +239,15 @@ def outcome(plan: Plan, folder: Path, seed: int = 7, *, subfolder: str = "") -> 
         Verdict("sql-set", VALID, message, {"attempted": acknowledged + 3, "lost": 0, "unexpected": 0, "recovered": 2}),
         Verdict("queue-quorum", VALID, "all 800 messages arrived", {"published": 800, "lost": 0, "duplicated": 1}),
     )
-    scenario = Scenario(plan.name, plan.description, FakeFault(plan.name), tuple(LOADS), plan.hold, expect=plan.expect)  # type: ignore[arg-type]
-    return Outcome(scenario, seed, directory, recorded, verdicts, plan.run_error)
+    scenario = Scenario(
+        plan.name,
+        description=plan.description,
+        fault=FakeFault(plan.name),
+        workloads=tuple(LOADS),
+        hold=plan.hold,
+        expect=plan.expect,
+    )  # type: ignore[arg-type]
+    return Outcome(scenario, seed=seed, folder=directory, history=recorded, verdicts=verdicts, error=plan.run_error)
 
 
 def judged(plan: Plan, folder: Path) -> Outcome:
@@ -260,8 +271,8 @@ LOST = Verdict(
     "queue-quorum",
     INVALID,
     "12 acknowledged messages lost",
-    {"published": 800, "lost": 12, "duplicated": 4},
-    (
+    metrics={"published": 800, "lost": 12, "duplicated": 4},
+    offending=(
         f"#1201 queue-quorum publish 511 at n2, 9.120-9.140 s: ok ({HOSTILE_TEXT})",
         "#1203 queue-quorum publish 512 at n3, 9.170-9.181 s: ok",
     ),
@@ -272,32 +283,39 @@ def thirty(folder: Path, rate: float = 20.0) -> list[Outcome]:
     """Return thirty varied outcomes."""
     recorded = []
     for number in range(30):
-        base = (KILL, POWER)[number % 3 == 1]
+        base = POWER if number % 3 == 1 else KILL
         rng = random.Random(number)
         outages = {name: value * rng.uniform(0.1, 3) for name, value in base.outages.items() if rng.random() < 0.7}
         plan = Plan(
             f"{base.name}-{number:02d}",
-            base.description,
-            base.injected,
-            outages,
-            base.hold,
-            base.all_recovered_s,
-            base.events,
+            description=base.description,
+            injected=base.injected,
+            outages=outages,
+            hold=base.hold,
+            all_recovered_s=base.all_recovered_s,
+            events=base.events,
             expect=UNKNOWN if number == 11 else VALID,
         )
         if number == 4:
             plan = Plan(
-                "two-nodes-off", plan.description, plan.injected, outages, 20.0, 80.0, base.events, verdicts=(LOST,)
+                "two-nodes-off",
+                description=plan.description,
+                injected=plan.injected,
+                outages=outages,
+                hold=20.0,
+                all_recovered_s=80.0,
+                events=base.events,
+                verdicts=(LOST,),
             )
         if number == 9:
             plan = Plan(
                 "isolate-one",
-                "one node is cut off from the others",
-                "partition: n2 | n1 n3",
-                {"keystone": 62.0, "nova-api": 62.0, "sql-set": 70.0},
-                30.0,
-                None,
-                base.events[:4],
+                description="one node is cut off from the others",
+                injected="partition: n2 | n1 n3",
+                outages={"keystone": 62.0, "nova-api": 62.0, "sql-set": 70.0},
+                hold=30.0,
+                all_recovered_s=None,
+                events=base.events[:4],
                 run_error="the cluster did not recover within 180 s: rabbitmq on n2: not active; keystone on n2 "
                 "does not answer (timed out)",
                 verdicts=(Verdict("recovery", INVALID, "the cluster did not recover within 180 s"),),

@@ -45,11 +45,14 @@ class Client:
 
     def wait_for_successes(self, count: int, timeout: float = 60.0) -> None:
         """Wait for *count* further writes with no error between them."""
-        deadline, writes, errors = time.monotonic() + timeout, len(self.acknowledged), len(self.errors)
+        deadline = time.monotonic() + timeout
+        writes = len(self.acknowledged)
+        errors = len(self.errors)
         while len(self.acknowledged) < writes + count:
             assert time.monotonic() < deadline, self.errors[-3:]
             if len(self.errors) > errors:
-                writes, errors = len(self.acknowledged), len(self.errors)
+                writes = len(self.acknowledged)
+                errors = len(self.errors)
             time.sleep(0.1)
 
     @property
@@ -91,7 +94,9 @@ class _Reconnecting(Client):
 
     def __init__(self, addresses: Sequence[str], user: str, password: str) -> None:
         super().__init__()
-        self._addresses, self._user, self._password = itertools.cycle(addresses), user, password
+        self._addresses = itertools.cycle(addresses)
+        self._user = user
+        self._password = password
         self._open: Any = None
 
     def connect(self, address: str) -> Any:

@@ -100,7 +100,8 @@ class DataCentre(Machines):
 
     def install_workstation(self) -> None:
         """Put an ``openstack`` and ssh's programs into the PATH of :meth:`shell`."""
-        lab, tools = self.lab, self.directory / "bin"
+        lab = self.lab
+        tools = self.directory / "bin"
         name = lab.layout.container("workstation")
         programs = {tool: f"{shutil.which(tool)} -F {self.directory}/ssh_config" for tool in ("ssh", "scp", "sftp")}
         programs["openstack"] = f"docker exec -e OS_CLIENT_CONFIG_FILE -e OS_CLOUD {name} timeout 600 openstack"
@@ -128,7 +129,9 @@ def data_centre() -> Iterator[DataCentre]:
 
     With QUORATE_KEEP=1, they stay until ``quorate lab down --name quorate-deploy``, and the next run uses them again.
     """
-    client, directory, keeps = engine.connect(), paths.state() / "first-server", os.environ.get("QUORATE_KEEP")
+    client = engine.connect()
+    directory = paths.state() / "first-server"
+    keeps = os.environ.get("QUORATE_KEEP")
     exists = keeps and (directory / "bin").exists() and containers.of_lab(client, NAME, "workstation")
     if not exists:
         shutil.rmtree(directory, ignore_errors=True)

@@ -58,3 +58,9 @@ def examine(check: Check, *nodes: Node) -> list[Finding]:
 def summary(findings: Iterable[Finding]) -> list[tuple[str, str]]:
     """Return the subject and severity of each finding."""
     return [(each.subject, each.severity) for each in findings]
+
+
+def node_with(*resources: Resource) -> Node:
+    host = FakeHost()
+    host.files.directories.add("/run/systemd/system")
+    return Node(host, Request("n1", list(resources)), registry.BY_NAME)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import sys
 from collections import defaultdict, deque
 from dataclasses import dataclass, field
 from functools import partial
@@ -25,21 +24,13 @@ class Queue:
 
 
 class Broker:
-    """A fake cluster. *port* is set by :meth:`start`.
-
-    To inject faults, set *unresponsive* to accept connections without responding, *dropping* to the queues whose
-    messages are dropped, or *refuse* to a queue whose declaration fails.
-    """
+    """A fake cluster. *port* is set by :meth:`start`."""
 
     def __init__(self) -> None:
         self.queues: dict[str, Queue] = {}
         self.bindings: dict[str, set[tuple[str, str]]] = defaultdict(set)
         self.exchanges: dict[str, str] = {"": "direct"}
         self.peers: set[Peer] = set()
-        self.connections = 0
-        self.unresponsive = False
-        self.dropping: set[str] = set()
-        self.refuse = ""
         self.port = 0
         self._servers: dict[str, asyncio.Server] = {}
 
@@ -50,21 +41,16 @@ class Broker:
             self._servers[address] = server
             port = self.port = server.sockets[0].getsockname()[1]
 
-    def kill(self, address: str) -> None:
-        """Simulate SIGKILL of one node: reset its connections and close its port."""
-        self._servers.pop(address).close()
-        for peer in list(self.peers):
-            if peer.address == address:
-                peer.writer.transport.abort()
-
     def stop(self) -> None:
-        for address in list(self._servers):
-            self.kill(address)
+        """Close the ports and reset all connections."""
+        for server in self._servers.values():
+            server.close()
+        for peer in list(self.peers):
+            peer.writer.transport.abort()
 
     async def _accept(self, address: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = Peer(self, address, reader, writer)
         self.peers.add(peer)
-        self.connections += 1
         try:
             await peer.serve()
         except (OSError, asyncio.IncompleteReadError):
@@ -88,15 +74,9 @@ class Broker:
             fanout = self.exchanges.get(exchange) == "fanout"
             names = [name for name, bound in self.bindings[exchange] if fanout or bound == key]
         for name in names:
-            if name not in self.dropping:
-                self.queues[name].messages.append((properties, body))
-                self.deliver(name)
+            self.queues[name].messages.append((properties, body))
+            self.deliver(name)
         return bool(names)
-
-    def cancel(self, name: str) -> None:
-        """Delete a queue and cancel its consumers, as RabbitMQ does when the queue's node is lost."""
-        for peer, tag in self.queues.pop(name).consumers:
-            peer.send(spec.Basic.Cancel(tag, True))
 
     def deliver(self, name: str) -> None:
         queue = self.queues[name]
@@ -114,7 +94,10 @@ class Peer:
     def __init__(
         self, broker: Broker, address: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        self.broker, self.address, self.reader, self.writer = broker, address, reader, writer
+        self.broker = broker
+        self.address = address
+        self.reader = reader
+        self.writer = writer
         self.tags = itertools.count(1)
         self.unacknowledged: dict[int, tuple[str, tuple[spec.BasicProperties, bytes]]] = {}
         self.published = spec.Basic.Publish()
@@ -124,8 +107,7 @@ class Peer:
         self.write(frame.Method(channel, method).marshal())
 
     def write(self, data: bytes) -> None:
-        if not self.broker.unresponsive:
-            self.writer.write(data)
+        self.writer.write(data)
 
     async def serve(self) -> None:
         await self.reader.readexactly(8)
@@ -146,7 +128,8 @@ class Peer:
         if isinstance(item, frame.Header):
             self.properties = item.properties
         elif isinstance(item, frame.Body):
-            exchange, key = self.published.exchange, self.published.routing_key
+            exchange = self.published.exchange
+            key = self.published.routing_key
             if not self.broker.route(exchange, key, self.properties, item.fragment) and self.published.mandatory:
                 self.send(spec.Basic.Return(312, "NO_ROUTE", exchange, key))
                 self.write(frame.Header(1, len(item.fragment), self.properties).marshal() + item.marshal())
@@ -179,11 +162,8 @@ class Peer:
                 broker.exchanges[m.exchange] = m.type
                 self.send(spec.Exchange.DeclareOk())
             case spec.Queue.Declare():
-                if m.queue == broker.refuse:
-                    self.send(spec.Channel.Close(406, "PRECONDITION_FAILED - inequivalent arg", 50, 10))
-                else:
-                    broker.queues.setdefault(m.queue, Queue(dict(m.arguments or {}), bool(m.durable)))
-                    self.send(spec.Queue.DeclareOk(m.queue, 0, 0))
+                broker.queues.setdefault(m.queue, Queue(dict(m.arguments or {}), bool(m.durable)))
+                self.send(spec.Queue.DeclareOk(m.queue, 0, 0))
             case spec.Queue.Bind():
                 broker.bindings[m.exchange].add((m.queue, m.routing_key))
                 self.send(spec.Queue.BindOk())
@@ -197,13 +177,3 @@ class Peer:
                 self.published = m
             case spec.Confirm.Select():
                 self.send(spec.Confirm.SelectOk())
-
-
-async def _serve_forever(port: int) -> None:
-    """Run standalone for manual measurements: ``python fake_broker.py PORT``."""
-    await Broker().start("127.0.0.1", port=port)
-    await asyncio.Event().wait()
-
-
-if __name__ == "__main__":
-    asyncio.run(_serve_forever(int(sys.argv[1])))

@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 import re
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.host import Result
@@ -15,7 +16,17 @@ from quorate.lib.system.listeners import Listener
 from tests.support.declared_state import require_declared
 
 Address = str | tuple[str, int]
-SIGKILL, SIGTERM, SIGCONT, SIGSTOP = 9, 15, 18, 19
+SIGKILL = 9
+SIGTERM = 15
+SIGCONT = 18
+SIGSTOP = 19
+
+
+@dataclass(order=True)
+class _Timer:
+    due: float
+    sequence: int
+    callback: Callable[[], object] = field(compare=False)
 
 
 class FakeClock:
@@ -23,7 +34,7 @@ class FakeClock:
 
     def __init__(self) -> None:
         self.now = 1000.0
-        self._events: list[tuple[float, int, Callable[[], object]]] = []
+        self._events: list[_Timer] = []
 
     def monotonic(self) -> float:
         return self.now
@@ -32,15 +43,15 @@ class FakeClock:
         return 1_700_000_000.0 + self.now
 
     def at(self, seconds_from_now: float, callback: Callable[[], object]) -> None:
-        self._events.append((self.now + seconds_from_now, len(self._events), callback))
+        self._events.append(_Timer(self.now + seconds_from_now, len(self._events), callback))
 
     def sleep(self, seconds: float, /) -> None:
         end = self.now + seconds
-        while due := sorted((e for e in self._events if e[0] <= end), key=lambda e: e[:2]):
-            event = due[0]
+        while due := [event for event in self._events if event.due <= end]:
+            event = min(due)
             self._events.remove(event)
-            self.now = max(self.now, event[0])
-            event[2]()
+            self.now = max(self.now, event.due)
+            event.callback()
         self.now = end
 
 
@@ -67,7 +78,8 @@ class FakeProcess:
 
     def end(self, status: int) -> None:
         """Exit with *status* (negative: by a signal)."""
-        self.gone, self.status = True, status
+        self.gone = True
+        self.status = status
 
     def signalled(self, signal: int) -> None:
         self.signals.append(signal)
@@ -219,7 +231,8 @@ class FakeSocket:
                 return b""
             self._clock.sleep(self._timeout)
             raise TimeoutError("timed out")
-        data, self._pending = self._pending[:size], self._pending[size:]
+        data = self._pending[:size]
+        self._pending = self._pending[size:]
         return data
 
     def close(self) -> None:
@@ -251,8 +264,9 @@ class FakeCluster:
         self.sides = [frozenset(side) for side in sides]
         for name in self.names:
             view = self.views[name]
-            for key in [k for k in view if k[1] not in self.side(name)]:
-                del view[key]
+            for attribute, node in list(view):
+                if node not in self.side(name):
+                    del view[attribute, node]
 
     def side(self, name: str) -> frozenset[str]:
         return next((side for side in self.sides if name in side), frozenset([name]))
@@ -366,7 +380,7 @@ class FakeHost:
         """Add a running process. With *session* 0 it leads its own session."""
         pid = pid or self._next_pid
         self._next_pid = max(self._next_pid, pid) + 1
-        process = FakeProcess(pid, comm, session or pid, start or pid * 10, environ or {})
+        process = FakeProcess(pid, comm, session=session or pid, start=start or pid * 10, environ=environ or {})
         self.processes[pid] = process
         return process
 

@@ -47,7 +47,9 @@ class _Session(FakeSocket):
         else:
             return
         answer = self._server.answer(self._user, statement)
+        sequence = data[3] + 1
         if isinstance(answer, int):
-            self._pending += packet(1, b"\xff" + answer.to_bytes(2, "little") + b"#HY000" + self._server.error_text)
+            error = b"\xff" + answer.to_bytes(2, "little") + b"#HY000" + self._server.error_text
+            self._pending += packet(sequence, error)
         elif answer is not None:
-            self._pending += result_set(answer) if answer else packet(1, OK)
+            self._pending += result_set(answer) if answer else packet(sequence, OK)

@@ -51,7 +51,8 @@ class TlsSocket:
     """
 
     def __init__(self, context: ssl.SSLContext, answer: bytes, clear: tuple[bytes, ...] = ()) -> None:
-        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.incoming = ssl.MemoryBIO()
+        self.outgoing = ssl.MemoryBIO()
         self.channel = context.wrap_bio(self.incoming, self.outgoing, server_side=True)
         self.answer = answer
         self.clear = list(clear)

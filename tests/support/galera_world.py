@@ -17,7 +17,8 @@ from tests.support.fake_host import SIGKILL, SIGTERM, FakeClock, FakeCluster, Fa
 from tests.support.galera_node import GaleraNode, U, gvwstate, packet, result_set
 
 ADDRESSES = {"n1": "10.0.0.1", "n2": "10.0.0.2", "n3": "10.0.0.3"}
-DATADIR, SOCKET = "/var/lib/mysql", "/run/mysqld/mysqld.sock"
+DATADIR = "/var/lib/mysql"
+SOCKET = "/run/mysqld/mysqld.sock"
 
 
 class SharedClock(FakeClock):
@@ -100,7 +101,8 @@ class Server(GaleraNode):
     def _move(self, argv: Sequence[str]) -> Result:
         for path in argv[argv.index("--") + 1 :]:
             self.host.files.rename(path, f"{argv[3]}/{path.rpartition('/')[2]}")
-        self.history, self.unreplicated = [], []
+        self.history = []
+        self.unreplicated = []
         return Result(0, "", "")
 
     def bootstrap_by_hand(self) -> None:
@@ -111,7 +113,9 @@ class Server(GaleraNode):
         self._run(process, ["--wsrep-new-cluster"])
 
     def _run(self, process: FakeProcess, argv: Sequence[str]) -> None:
-        self.process, self.replicates, end = process, True, process.end
+        self.process = process
+        self.replicates = True
+        end = process.end
         self.member = f"{next(self.world.ids):08}{U[8:]}"
 
         def exit_with(status: int) -> None:
@@ -136,7 +140,9 @@ class Server(GaleraNode):
         self.world.new_view(component)
 
     def _leave(self, *, orderly: bool) -> None:
-        component, self.component, self.process = self.component, None, None
+        component = self.component
+        self.component = None
+        self.process = None
         if component is None:
             return
         del self.host.sockets[SOCKET]
@@ -203,7 +209,8 @@ class World:
 
     def new_view(self, component: Component) -> None:
         self.commit(component, "view")
-        component.views, component.view_seqno = component.views + 1, len(component.members[0].history)
+        component.views = component.views + 1
+        component.view_seqno = len(component.members[0].history)
         for server in component.members:
             server.grastate(-1, int(len(component.members) == 1))
             others = [each.member for each in component.members if each is not server]

@@ -40,9 +40,25 @@ class HistoryBuilder:
     ) -> HistoryBuilder:
         began = self.now if at is None else at
         ended = began + took
-        index, wall = len(self.ops) + 1, 1e9 - 7 * began
+        index = len(self.ops) + 1
+        wall = 1e9 - 7 * began
         self.ops.append(
-            Op(index, self.workload, 1, f, value, began, ended, outcome, node, result, error, wall, final, direct_to)
+            Op(
+                index=index,
+                workload=self.workload,
+                worker=1,
+                f=f,
+                value=value,
+                began=began,
+                ended=ended,
+                outcome=outcome,
+                node=node,
+                result=result,
+                error=error,
+                wall=wall,
+                final=final,
+                direct_to=direct_to,
+            )
         )
         if at is None:
             self.now = ended + 0.01

@@ -97,7 +97,8 @@ class Machines:
 
         *options* are further arguments for its container.
         """
-        lab, network = self.lab, self.lab.layout.network
+        lab = self.lab
+        network = self.lab.layout.network
         for old in containers.of_lab(lab.client, lab.name):
             if old.name == lab.layout.container(node):
                 old.remove(force=True, v=True)
@@ -131,7 +132,9 @@ class Machines:
 
 def create_surroundings(machines: Machines) -> None:
     """Create the workstation's ssh key, the network and the fence device. An earlier lab of that name is removed."""
-    lab, client, directory = machines.lab, machines.lab.client, machines.directory
+    lab = machines.lab
+    client = machines.lab.client
+    directory = machines.directory
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", directory / "key"], check=True)
     (directory / "known_hosts").write_text(f"* {(directory / 'key.pub').read_text()}")
     # The default key exchange takes much more CPU time.

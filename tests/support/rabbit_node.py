@@ -106,7 +106,8 @@ class RabbitNode:
 
     def ctl(self, argv: Sequence[str]) -> Result:
         """Dispatch ``TOOL --quiet --timeout N COMMAND ...`` to the method ``ctl_COMMAND``."""
-        command, args = argv[4], list(argv[5:])
+        command = argv[4]
+        args = list(argv[5:])
         vhost = args[args.index("--vhost") + 1] if "--vhost" in args else "/"
         if vhost not in self.vhosts:
             return Result(65, "", f"Virtual host '{vhost}' does not exist")
@@ -115,7 +116,8 @@ class RabbitNode:
 
     def ctl_cluster_status(self, args: list[str], vhost: str) -> Result:
         versions = {name: {"rabbitmq_version": self.release} for name in self.running}
-        members, data = self.members, self.status
+        members = self.members
+        data = self.status
         if "--node" in args:
             members = self.peer_members
             view = self.views.get(args[args.index("--node") + 1], data)
@@ -174,7 +176,8 @@ class RabbitNode:
         if "list_local_leaders" in args[0]:
             corrected = 0
             if "ra_directory" in args[0]:
-                corrected, self.stale_log_names = self.stale_log_names, 0
+                corrected = self.stale_log_names
+                self.stale_log_names = 0
             stale_leaders = [{"vhost": "/", "name": name} for name in self.stale_leaders]
             return Result(
                 0, json.dumps({"result": "ok", "value": {"corrected": corrected, "stale_leaders": stale_leaders}}), ""
@@ -291,7 +294,8 @@ def started(cluster: FakeCluster, release: str = "3.10.8", **params: str) -> Rab
     node = RabbitNode(cluster, release=release)
     publish_states(cluster, n2="fresh", n3="fresh")
     rc, reason = node.act("start", **params)
-    assert (int(rc), reason) == (0, "")
+    assert int(rc) == 0
+    assert reason == ""
     return node
 
 

@@ -56,7 +56,7 @@ class FakeRemote:
     def run(
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
     ) -> Result:
-        call = Call(node, tuple(argv), timeout, stdin, user)
+        call = Call(node, tuple(argv), timeout=timeout, stdin=stdin, user=user)
         self.calls.append(call)
         if node in self.unreachable or node not in self.nodes:
             raise Unreachable(f"{node} is unreachable")

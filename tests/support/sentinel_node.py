@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import signal
+import site
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Callable
 from pathlib import Path
 
+from quorate.agents.sentinel.decide.state_machine import ProcessKey
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
@@ -21,6 +21,7 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import read_process
+from tests.support.waiting import until
 
 ROOT = Path(__file__).parents[2]
 
@@ -37,7 +38,7 @@ class HttpAgent(Daemon):
     )
 
     def sentinel_check(self, deadline: Deadline) -> str:
-        self._healthy = False
+        self.liveness.healthy = False
         if self.params.flag("raises"):
             raise RuntimeError("broken agent")
         if not self.params.number("port"):
@@ -46,8 +47,8 @@ class HttpAgent(Daemon):
             status = http.request(self.host, ("127.0.0.1", self.params.number("port")), "/", deadline).status
         except HealthCheckError as error:
             return "" if error.timed_out and self.params.flag("ignore_timeout") else error.detail
-        self._healthy = status == 200
-        return "" if self._healthy else f"answered {status}"
+        self.liveness.healthy = status == 200
+        return "" if self.liveness.healthy else f"answered {status}"
 
 
 class DiskAgent(HttpAgent):
@@ -68,7 +69,7 @@ def load(name: str) -> type[Agent]:
     return {"http-agent": HttpAgent, "disk-agent": DiskAgent}[name]
 
 
-def operation(name: str, call: int, rc: int = 0, interval: int = 0, status: int = 0, changed: int = 1000) -> str:
+def operation(name: str, call: int, rc: int = 0, *, interval: int = 0, status: int = 0, changed: int = 1000) -> str:
     """One entry of a resource's history, as Pacemaker 2.1.5 writes it."""
     key = f"{name}_{interval}" if interval else "last_0"
     magic = f"{status}:{rc};5:2:0:b1"
@@ -130,14 +131,6 @@ def cib(
     )
 
 
-def until(condition: Callable[[], object], seconds: float = 10.0, what: str = "") -> None:
-    """Wait until *condition* is true. Raises AssertionError, mentioning *what*, on timeout."""
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, f"not within {seconds} s: {what or condition}"
-        time.sleep(0.005)
-
-
 class Node:
     """A simulated cluster node that can run a sentinel. :meth:`close` kills all processes started through it."""
 
@@ -179,11 +172,12 @@ class Node:
     def start(self, *options: str, wait: bool = True) -> subprocess.Popen[bytes]:
         code = (
             f"import sys; sys.path[:0] = [{str(ROOT / '.src')!r}, {str(ROOT)!r}]\n"
-            "from quorate.agents.sentinel.daemon import main\n"
+            f"sys.path += {site.getsitepackages()!r}\n"
+            "from quorate.agents.sentinel.main import run\n"
             "def load(name):\n"
             "    from tests.support.sentinel_node import load\n"
             "    return load(name)\n"
-            f"sys.exit(main(sys.argv[1:], load, '1.0', run_dir={str(self.run)!r}, path={str(self.bin)!r}))\n"
+            f"sys.exit(run(sys.argv[1:], load, run_dir={str(self.run)!r}, path={str(self.bin)!r}))\n"
         )
         daemon = subprocess.Popen(
             [sys.executable, "-IS", "-c", code, "daemon", *options],
@@ -200,10 +194,10 @@ class Node:
         self.children.append(child)
         return child
 
-    def key(self, instance: str, pid: int) -> tuple[str, int, int]:
+    def key(self, instance: str, pid: int) -> ProcessKey:
         process = read_process(self.host, pid)
         assert process is not None
-        return instance, pid, process.start
+        return ProcessKey(instance, pid, process.start)
 
     def register(self, instance: str, pid: int, *, notify: bool = True, start: int = 0, **parameters: str) -> None:
         """Write a watch record, as an agent does after a start."""
@@ -211,7 +205,7 @@ class Node:
         for directory in (self.run, self.records):
             directory.chmod(0o700)
         agent = "disk-agent" if "hung" in parameters else "http-agent"
-        record = WatchRecord(instance, agent, pid, start or self.key(instance, pid)[2], parameters)
+        record = WatchRecord(instance, agent, pid, start=start or self.key(instance, pid).start, parameters=parameters)
         self.host.files.write(f"{self.records}/{instance}", record.encode())
         if notify:
             assert self.request(f"watch {instance}") == "ok\n"
@@ -224,7 +218,7 @@ class Node:
         """Send a control request and return the response, or "" on error."""
         try:
             with socket.socket(socket.AF_UNIX) as connection:
-                connection.settimeout(3)
+                connection.settimeout(30)
                 connection.connect(str(self.socket))
                 connection.sendall(request.encode() + b"\n")
                 answer = b""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 
-from quorate.admin.node.doctor.model import ERROR, WARNING, Check, Finding
+from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import Node, Service
 from quorate.agents.certificates import certificate_files, galera_options, haproxy_files
 from quorate.lib.system.certificates import read_expiry
@@ -34,11 +34,13 @@ def _replication(service: Service, options: dict[str, str]) -> Iterator[Finding]
     if has_tls:
         message = "Galera's own TLS has a bug that can damage a file or crash a server"
         fix = "unless replication must be encrypted, turn it off as in the guide 'Secure a cluster with TLS'"
-        yield Finding("socket.ssl_cert", message, fix, WARNING)
+        yield Finding("socket.ssl_cert", message, fix, Severity.WARNING)
     is_optional = options.get("socket.dynamic", "no").lower() in ("true", "yes", "on", "1")
     if (is_optional or not has_tls) and not service.agent.params.flag("packet_filter"):
         message = "Galera accepts members without a certificate, so anyone who can reach its port can read all data"
-        yield Finding("packet_filter", message, "set the parameter packet_filter of ocf:quorate:galera", WARNING)
+        yield Finding(
+            "packet_filter", message, "set the parameter packet_filter of ocf:quorate:galera", Severity.WARNING
+        )
 
 
 def _expiry(node: Node, path: str, is_ca: bool) -> Iterator[Finding]:
@@ -52,12 +54,13 @@ def _expiry(node: Node, path: str, is_ca: bool) -> Iterator[Finding]:
     except ValueError:
         yield Finding(path, f"{path} contains no valid PEM certificate", "install it again")
         return
-    days, date = int((expiry - time.time()) // _DAY), time.strftime("%Y-%m-%d", time.gmtime(expiry))
+    days = int((expiry - time.time()) // _DAY)
+    date = time.strftime("%Y-%m-%d", time.gmtime(expiry))
     fix = "replace the CA and its certificates: see the guide 'Secure a cluster with TLS'" if is_ca else _RENEW
     if days < 0:
-        yield Finding(path, f"the certificate {path} expired on {date}, so new connections fail", fix, ERROR)
+        yield Finding(path, f"the certificate {path} expired on {date}, so new connections fail", fix, Severity.ERROR)
     elif days < WARNING_DAYS:
-        yield Finding(path, f"the certificate {path} expires on {date}, in {days} day(s)", fix, WARNING)
+        yield Finding(path, f"the certificate {path} expires on {date}, in {days} day(s)", fix, Severity.WARNING)
 
 
 CERTIFICATES = Check("certificates", _inspect)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
-from quorate.admin.node.doctor.model import UNKNOWN, Check, Finding
+from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import TIMEOUT, Node
 from quorate.lib.scripts import read_script
 from quorate.lib.system.host import TIMED_OUT
@@ -26,7 +26,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
         return
     result = node.host.run([client, "--version"], timeout=3 * TIMEOUT, env=_ENVIRONMENT)
     if result.rc == TIMED_OUT:
-        yield Finding(client, result.err, f"run '{client} --version' when the node is less busy", UNKNOWN)
+        yield Finding(client, result.err, f"run '{client} --version' when the node is less busy", Severity.UNKNOWN)
     elif result.rc:
         first_line = node.host.files.head(client, 256).decode(errors="replace").partition("\n")[0]
         python = first_line[2:].split() if first_line.startswith("#!") and "python" in first_line else ["python3"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from quorate.admin.node.doctor.model import UNKNOWN, WARNING, Check, Finding
+from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import Node
 from quorate.lib.system.ownership import all_processes
 
@@ -20,14 +20,17 @@ def _inspect(node: Node) -> Iterator[Finding]:
     # A container uses the clock of its host.
     in_container = any(map(node.host.files.exists, _CONTAINER_MARKERS))
     if not in_container and not any(process.comm in _DAEMONS for process in all_processes(node.host)):
-        yield Finding("ntp", "no time synchronisation daemon is running", _FIX, WARNING)
+        yield Finding("ntp", "no time synchronisation daemon is running", _FIX, Severity.WARNING)
 
 
 def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
     """Compare with the median node. *facts* are each node's offset from our clock and its uncertainty, in seconds."""
-    reference = sorted(facts, key=lambda node: facts[node][0])[(len(facts) - 1) // 2]
+    offsets = {node: offset for node, (offset, _) in facts.items()}
+    reference = sorted(offsets, key=lambda node: offsets[node])[(len(offsets) - 1) // 2]
+    reference_offset, reference_uncertainty = facts[reference]
     for node, (offset, uncertainty) in facts.items():
-        skew, margin = offset - facts[reference][0], uncertainty + facts[reference][1]
+        skew = offset - reference_offset
+        margin = uncertainty + reference_uncertainty
         if node == reference or abs(skew) + margin <= MAX_SKEW:
             continue
         if abs(skew) - margin > MAX_SKEW:
@@ -35,7 +38,9 @@ def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
             yield Finding("skew", message, _FIX, node=node)
         else:
             message = f"the clock differs from that of {reference} by {abs(skew):.1f} s, give or take {margin:.1f} s"
-            yield Finding("skew", message, "run the doctor again, from a host closer to the nodes", UNKNOWN, node)
+            yield Finding(
+                "skew", message, "run the doctor again, from a host closer to the nodes", Severity.UNKNOWN, node=node
+            )
 
 
 CLOCK = Check("clock", _inspect, _compare)

@@ -9,10 +9,11 @@ import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from quorate.admin.installer.contents import code
 from quorate.admin.node import access
-from quorate.admin.node.doctor import visit
+from quorate.admin.node.doctor import remote_inspection
 from quorate.admin.node.doctor.checks import CHECKS
-from quorate.admin.node.doctor.model import EXIT_CODES, UNKNOWN, Check, Finding, Inspection, Report, inspect
+from quorate.admin.node.doctor.model import EXIT_CODES, Check, Finding, Inspection, Report, Severity, inspect
 from quorate.admin.node.doctor.node import Node, Request
 from quorate.agents import registry
 from quorate.lib.cluster.parallel import call_each
@@ -31,13 +32,15 @@ def inspect_here(request: Request) -> Inspection:
         node = Node(RealHost(), request, registry.BY_NAME)
     except (Problem, OSError) as error:
         fix = "repair that, or name the resources with 'quorate doctor --topology'"
-        return Inspection("", [Finding("cib", f"the node was not checked: {error}", fix, UNKNOWN, check="cib")])
+        return Inspection(
+            "", [Finding("cib", f"the node was not checked: {error}", fix, Severity.UNKNOWN, check="cib")]
+        )
     return inspect(node, _selected(request.checks))
 
 
 def serve() -> None:
-    """Answer the doctor on another machine. :func:`visit.pack` calls this."""
-    visit.answer(inspect_here)
+    """Answer the doctor on another machine. :func:`remote_inspection.pack` calls this."""
+    remote_inspection.answer(inspect_here)
 
 
 def _selected(names: Sequence[str]) -> list[Check]:
@@ -66,12 +69,11 @@ def examine(
             raise Unavailable("checking this node needs root, to read keys and processes; or name nodes with --host")
         # The code is already here.
         return Report({node: inspect_here(request(node)) for node in remote.nodes}, _selected(checks))
-    from quorate.admin.installer.contents import code
-
     sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items()}
-    program = visit.pack(sources, __name__)
+    program = remote_inspection.pack(sources, __name__)
     inspections = call_each(
-        lambda node: visit.inspect_remote(remote, node, program, request(node), timeout), remote.nodes
+        lambda node: remote_inspection.inspect_remote(remote, node, program, request(node), timeout=timeout),
+        remote.nodes,
     )
     return Report(inspections, _selected(checks))
 

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any
 
-from quorate.admin.node.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding, disagreements
+from quorate.admin.node.doctor.model import Check, Finding, Severity, disagreements
 from quorate.admin.node.doctor.node import Node, Service
 from quorate.admin.node.doctor.packages import missing
 from quorate.agents.common.sql_monitor import SqlMonitor
@@ -25,13 +26,14 @@ _ON = ("ON", "1", "TRUE", "YES", "")
 _OFF = ("OFF", "0", "FALSE", "NO")
 
 
-class Setting(NamedTuple):
+@dataclass(frozen=True)
+class Setting:
     """MariaDB's *default*, the *accepted* values with the recommended one first, and the *risk* of any other."""
 
     default: str
     accepted: tuple[str, ...]
     risk: str
-    severity: str = ERROR
+    severity: Severity = Severity.ERROR
 
 
 _SETTINGS = {
@@ -42,8 +44,12 @@ _SETTINGS = {
     "innodb_flush_log_at_trx_commit": Setting("1", ("1", "3"), "a power loss on all nodes loses acknowledged commits"),
     "innodb_doublewrite": Setting("ON", (*_ON, "FAST"), "a power loss can leave corrupt pages"),
     # https://bugs.launchpad.net/nova/+bug/2116186
-    "innodb_snapshot_isolation": Setting("OFF", _OFF, "concurrent updates of a row make Nova's requests fail", WARNING),
-    "wsrep_ignore_apply_errors": Setting("7", ("0",), "a member that fails a DDL statement loses data", WARNING),
+    "innodb_snapshot_isolation": Setting(
+        "OFF", _OFF, "concurrent updates of a row make Nova's requests fail", Severity.WARNING
+    ),
+    "wsrep_ignore_apply_errors": Setting(
+        "7", ("0",), "a member that fails a DDL statement loses data", Severity.WARNING
+    ),
     "wsrep_new_cluster": Setting("OFF", _OFF, "a start outside Pacemaker bootstraps a second cluster"),
     "pc.ignore_sb": Setting("false", ("false", *_OFF), "both sides of a partition accept writes"),
     "pc.ignore_quorum": Setting("false", ("false", *_OFF), "both sides of a partition accept writes"),
@@ -62,7 +68,7 @@ def wrong_settings(options: Mapping[str, str], *, use_defaults: bool) -> dict[st
     values = {name: setting.default for name, setting in _SETTINGS.items() if use_defaults}
     for name, value in options.items():
         negated = name.removeprefix("skip_").removeprefix("disable_")
-        values.update({negated: "OFF"} if negated != name else {name: value})
+        values[negated] = value if negated == name else "OFF"
     pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
     values.update((name.strip(), value.strip()) for name, _, value in pairs)
     return {
@@ -89,7 +95,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
         if not options:
             command = f"{service.get('binary')} --print-defaults"
             fix = f"correct the option files, so that {service.get('user')} can run '{command}'"
-            yield Finding("options", f"'{command}' failed or printed no options", fix, UNKNOWN)
+            yield Finding("options", f"'{command}' failed or printed no options", fix, Severity.UNKNOWN)
             continue
         node.facts.setdefault("galera", {}).update(
             {name: options.get(name, default) for name, default in _SHARED.items()}
@@ -99,7 +105,8 @@ def _inspect(node: Node) -> Iterator[Finding]:
             options["innodb_snapshot_isolation"] = "ON" if isolation[1] in _ON else "OFF"
         configured = wrong_settings(options, use_defaults=True)
         for name, value in configured.items():
-            setting, place = _SETTINGS[name], "wsrep_provider_options" if "." in name else "[mysqld]"
+            setting = _SETTINGS[name]
+            place = "wsrep_provider_options" if "." in name else "[mysqld]"
             fix = f"set {name}={setting.accepted[0]} in {place}, then restart {service.resource.id} on this node"
             yield Finding(name, f"{name} is {value or 'ON'}: {setting.risk}", fix, setting.severity)
         yield from _replication(node, service, options)
@@ -118,7 +125,8 @@ def _option_error(usage: Result) -> str:
     """Return the first error that the server reports for its options, or ""."""
     # After a syntax error in an included file, the server ignores the rest of that file and exits with 0.
     errors = re.findall(r"(?m)^error: (.*)", usage.err)
-    errors += re.findall(r"\[ERROR\] \S+: (.*)", usage.err) if usage.rc else []
+    if usage.rc:
+        errors += re.findall(r"\[ERROR\] \S+: (.*)", usage.err)
     return redact(errors[0]) if errors else ""
 
 
@@ -159,7 +167,7 @@ def _running_server(node: Node, service: Service, reported: Mapping[str, str]) -
         # A crashed server leaves its socket behind.
         if not error.refused:
             fix = "run the doctor again when the server accepts the monitor's login"
-            yield Finding("server", f"cannot read the running server's settings: {error.detail}", fix, UNKNOWN)
+            yield Finding("server", f"cannot read the running server's settings: {error.detail}", fix, Severity.UNKNOWN)
         return
     for name, value in wrong_settings(variables, use_defaults=False).items():
         if name not in reported:

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from quorate.admin.node.doctor.model import UNKNOWN, Check, Finding, disagreements
+from quorate.admin.node.doctor.model import Check, Finding, Severity, disagreements
 from quorate.admin.node.doctor.node import COROSYNC_CONF, HORIZON, Node
 from quorate.admin.node.doctor.resources import REMOTE
 from quorate.agents.openstack import horizon_settings, oslo_config
@@ -49,7 +49,8 @@ def _cluster_keys(node: Node) -> Iterator[Finding]:
         _record(node, "Corosync's authkey", COROSYNC_CONF, corosync["key"].encode())
     elif corosync.get("secauth") == "on" or corosync.get("crypto_hash", "none") != "none":
         path = corosync.get("keyfile", "/etc/corosync/authkey")
-        _record(node, "Corosync's authkey", path, key := _read(files, path))
+        key = _read(files, path)
+        _record(node, "Corosync's authkey", path, key)
         if not key:
             yield Finding(path, f"{path} is missing, so Corosync cannot start", "copy it from another node")
     if node.is_remote or any(resource.agent == REMOTE for resource in node.resources):
@@ -75,7 +76,7 @@ def _service_keys(node: Node) -> Iterator[Finding]:
         path, secret = horizon_key(files)
         if secret is None:
             fix = "compare it yourself, or assign a string"
-            yield Finding(path, f"{path} computes SECRET_KEY, so it cannot be compared", fix, UNKNOWN)
+            yield Finding(path, f"{path} computes SECRET_KEY, so it cannot be compared", fix, Severity.UNKNOWN)
         else:
             _record(node, _HORIZON_KEY, path, secret)
 
@@ -115,7 +116,7 @@ def _literal(value: ast.expr) -> str | None:
 
 
 def _source(name: str, candidates: Sequence[str], facts: Mapping[str, Any]) -> tuple[str, str]:
-    """Return the node whose key *name* the others should get, and the words with which the fix begins.
+    """Return the node whose key *name* the others should get, and the text with which the fix begins.
 
     *candidates* has one node for each version of the key, the most common first. For Keystone's repositories the
     majority does not count: a rotation begins on one node, and older keys would invalidate what it has issued since.
@@ -135,10 +136,14 @@ def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
     for name, groups in disagreements(digests):
         absent = groups.pop(_ABSENT, [])
         source, reason = _source(name, [nodes[0] for nodes in groups.values()], facts)
-        path, (effect, fix) = facts[source][name]["path"], _EFFECTS[name]
+        path = facts[source][name]["path"]
+        (effect, fix) = _EFFECTS[name]
         sides = " | ".join(", ".join(nodes) for nodes in groups.values())
-        states = [f"differs between nodes ({sides})"] if len(groups) > 1 else []
-        states += [f"is missing on {', '.join(absent)}"] if absent else []
+        states = []
+        if len(groups) > 1:
+            states.append(f"differs between nodes ({sides})")
+        if absent:
+            states.append(f"is missing on {', '.join(absent)}")
         yield Finding(path, f"{name} in {path} {' and '.join(states)}, so {effect}", reason + fix.format(source))
     # A node generates these for itself when its service first starts.
     for name in ("the Erlang cookie", _HORIZON_KEY):

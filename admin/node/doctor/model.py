@@ -3,18 +3,37 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
+from enum import StrEnum
 from typing import Any
 
-from quorate.admin.node.doctor.node import Node
+from quorate.admin.node.doctor.node import Node, Source
 from quorate.lib.errors import Problem
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
+from quorate.lib.system import libraries
 from quorate.lib.untrusted import printable
 
-ERROR, WARNING, UNKNOWN = "error", "warning", "unknown"
-EXIT_CODES = {"healthy": 0, "unhealthy": 1, "unknown": 4}
+
+class Severity(StrEnum):
+    """How much a finding counts. UNKNOWN marks something that could not be checked."""
+
+    ERROR = "error"
+    WARNING = "warning"
+    UNKNOWN = "unknown"
+
+
+class Verdict(StrEnum):
+    """The result of all checks on all nodes."""
+
+    HEALTHY = "healthy"
+    UNHEALTHY = "unhealthy"
+    UNKNOWN = "unknown"
+
+
+EXIT_CODES = {Verdict.HEALTHY: 0, Verdict.UNHEALTHY: 1, Verdict.UNKNOWN: 4}
 
 
 @dataclass(frozen=True)
@@ -28,7 +47,7 @@ class Finding:
     subject: str
     message: str
     fix: str
-    severity: str = ERROR
+    severity: Severity = Severity.ERROR
     node: str = ""
     check: str = ""
 
@@ -50,7 +69,7 @@ class Check:
 
 @dataclass
 class Inspection:
-    """The result from one node. *source* says where its list of resources came from, and is empty if it failed."""
+    """The result from one node. *source* is the value of a Source, or empty if the node was not checked."""
 
     source: str
     findings: list[Finding]
@@ -67,8 +86,10 @@ def inspect(node: Node, checks: Iterable[Check]) -> Inspection:
         except Exception as error:
             # The text of an unexpected exception could quote a file with secrets.
             cause = str(error) if isinstance(error, (OSError, OcfError, Problem)) else type(error).__name__
-            fix = "remove the cause and run the doctor again"
-            findings.append(Finding(check.name, f"the check did not finish: {cause}", fix, UNKNOWN, check=check.name))
+            fix = libraries.explain(error) or "remove the cause and run the doctor again"
+            findings.append(
+                Finding(check.name, f"the check did not finish: {cause}", fix, Severity.UNKNOWN, check=check.name)
+            )
     return Inspection(node.source, list(dict.fromkeys(findings)), node.facts)
 
 
@@ -103,10 +124,12 @@ class Report:
         self.findings = [_displayable(finding) for finding in findings]
 
     @property
-    def verdict(self) -> str:
-        """A key of EXIT_CODES. Errors take precedence over incomplete checks, and warnings do not count."""
+    def verdict(self) -> Verdict:
+        """Errors take precedence over incomplete checks, and warnings do not count."""
         severities = {finding.severity for finding in self.findings}
-        return "unhealthy" if ERROR in severities else "unknown" if UNKNOWN in severities else "healthy"
+        if Severity.ERROR in severities:
+            return Verdict.UNHEALTHY
+        return Verdict.UNKNOWN if Severity.UNKNOWN in severities else Verdict.HEALTHY
 
     def as_json(self) -> str:
         """Return the document that docs/guides/troubleshooting.md describes. Facts are never included."""
@@ -122,14 +145,15 @@ class Report:
             f"    Fix: {finding.fix}"
             for finding in self.findings
         ]
-        if guessed := [node for node, source in self.sources.items() if source == "installed"]:
+        if guessed := [node for node, source in self.sources.items() if source == Source.INSTALLED]:
             lines.append(f"The CIB on {', '.join(guessed)} has no resources, so all installed services were checked.")
         if not self.compared:
             lines.append("Keys, clocks and settings were not compared with other nodes.")
-        counts = [
-            sum(finding.severity == severity for finding in self.findings) for severity in (ERROR, WARNING, UNKNOWN)
-        ]
-        summary = "{} error(s), {} warning(s), {} not checked".format(*counts)
+        counts = Counter(finding.severity for finding in self.findings)
+        summary = (
+            f"{counts[Severity.ERROR]} error(s), {counts[Severity.WARNING]} warning(s), "
+            f"{counts[Severity.UNKNOWN]} not checked"
+        )
         return "\n".join([*lines, f"{', '.join(self.sources)}: {self.verdict} ({summary})"])
 
 
@@ -139,7 +163,9 @@ def _compare(check: Check, facts: Mapping[str, Any]) -> list[Finding]:
         return list(check.compare(facts)) if check.compare else []
     except (AttributeError, LookupError, TypeError, ValueError, RuntimeError):
         fix = "run the doctor on one node at a time"
-        return [Finding(check.name, "the nodes were not compared, because one sent invalid data", fix, UNKNOWN)]
+        return [
+            Finding(check.name, "the nodes were not compared, because one sent invalid data", fix, Severity.UNKNOWN)
+        ]
 
 
 def _displayable(finding: Finding) -> Finding:

@@ -5,9 +5,10 @@ from __future__ import annotations
 import errno
 import ipaddress
 from collections.abc import Iterator, Mapping
+from dataclasses import astuple, dataclass
 from typing import Any
 
-from quorate.admin.node.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding
+from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import TIMEOUT, Node, Service
 from quorate.agents.galera.packet_filter import PacketFilter
 from quorate.agents.sentinel.act.isolation import LIST_BLOCKS, RULE_LIFETIME, blocks_in_force
@@ -23,6 +24,13 @@ _PORT_PARAMETERS = ("port", "group_port", "distribution_port", "tls_port", "metr
 _PROBED = {"galera": ("group_port",), "rabbitmq": ("port", "distribution_port"), "ndb-mgmd": ("port",)}
 _PROGRAMS = {"galera": ("mariadbd", "mysqld"), "rabbitmq": ("beam.smp",), "memcached": ("memcached",)}
 _WEB_SERVERS = ("apache2", "httpd", "uwsgi")
+
+
+@dataclass(frozen=True)
+class _PeerPort:
+    peer: str
+    address: str
+    port: int
 
 
 def _resolve(name: str) -> list[str]:
@@ -53,9 +61,10 @@ def _inspect_names(node: Node) -> Iterator[Finding]:
     resolved = call_each(_resolve, names, TIMEOUT)
     for name in names:
         expected = [address for address in map(addresses.numeric, known.get(name, ())) if address]
-        actual, line = resolved.get(name), f"'{expected[0] if expected else 'ADDRESS'} {name}'"
+        actual = resolved.get(name)
+        line = f"'{expected[0] if expected else 'ADDRESS'} {name}'"
         if actual is None:
-            yield Finding(name, f"resolving {name} timed out", f"add {line} to /etc/hosts", UNKNOWN)
+            yield Finding(name, f"resolving {name} timed out", f"add {line} to /etc/hosts", Severity.UNKNOWN)
         elif not actual:
             yield Finding(name, f"{name} does not resolve", f"add {line} to /etc/hosts")
         elif addresses.numeric(name):
@@ -66,7 +75,11 @@ def _inspect_names(node: Node) -> Iterator[Finding]:
         elif expected and not set(actual) & set(expected):
             # A management network is legitimate, but RabbitMQ's nodes connect to each other by name.
             message = f"{name} resolves to {actual[0]}, but its cluster address is {expected[0]}"
-            severity = ERROR if any(name in service.peers for service in node.services("rabbitmq")) else WARNING
+            severity = (
+                Severity.ERROR
+                if any(name in service.peers for service in node.services("rabbitmq"))
+                else Severity.WARNING
+            )
             yield Finding(name, message, f"correct DNS, or use {line} in /etc/hosts", severity)
 
 
@@ -77,42 +90,48 @@ def _ports(service: Service, parameters: tuple[str, ...]) -> list[int]:
 def _inspect_ports(node: Node) -> Iterator[Finding]:
     services = [service for service in node.services() if service.is_ours or service.name in _PROBED]
     yield from _conflicts(node, services)
-    listening, targets = [], []
+    listening = []
+    targets = []
     for service in services:
         ports = _ports(service, _PROBED.get(service.name, ())) + ([EPMD_PORT] if service.name == "rabbitmq" else [])
         listening += [port for port in ports if node.host.listeners(port)]
         peers = service.peers or {name: (*node_addresses, name)[0] for name, node_addresses in node.addresses.items()}
-        targets += [(peer, address, port) for peer, address in peers.items() if peer != node.name for port in ports]
+        targets += [
+            _PeerPort(peer, address, port) for peer, address in peers.items() if peer != node.name for port in ports
+        ]
     # The sentinel's rules for a lost node would look like a mistake in the firewall.
     isolated = blocks_in_force(node.run(*LIST_BLOCKS).out) if targets else set()
-    lost = {peer for peer, address, _ in targets if isolated and isolated.intersection(_resolve(address))}
+    lost = {target.peer for target in targets if isolated and isolated.intersection(_resolve(target.address))}
     for peer in sorted(lost):
         message = f"{peer} has just left the cluster, so the sentinel blocks some ports to and from it"
-        yield Finding(peer, message, f"run the doctor again in {RULE_LIFETIME:g} s", UNKNOWN)
+        yield Finding(peer, message, f"run the doctor again in {RULE_LIFETIME:g} s", Severity.UNKNOWN)
     errors = call_each(
-        lambda target: _connect(node, *target[1:]), [target for target in targets if target[0] not in lost]
+        lambda target: _connect(node, target.address, target.port),
+        [target for target in targets if target.peer not in lost],
     )
     blocked: dict[tuple[str, str], list[str]] = {}
     refused = []
-    for (peer, address, port), error in errors.items():
+    for target, error in errors.items():
         if error and error.errno == errno.ECONNREFUSED:
-            refused.append((peer, address, port))
+            refused.append(target)
         elif error:
-            blocked.setdefault((peer, error.strerror or str(error)), []).append(str(port))
+            blocked.setdefault((target.peer, error.strerror or str(error)), []).append(str(target.port))
     # A node that is down looks the same as a firewall that blocks everything.
-    answering = {peer for (peer, _, _), error in errors.items() if not error} | {peer for peer, _, _ in refused}
+    answering = {target.peer for target, error in errors.items() if not error or target in refused}
     silent = sorted({peer for peer, _ in blocked} - answering)
     node.facts["ports"] = {
         "name": node.name,
         "listening": listening,
-        "refused": refused,
+        "refused": [astuple(target) for target in refused],
         "silent": silent,
         "filtered": _filtered_ports(node),
     }
     for (peer, reason), numbers in blocked.items():
         message = f"cannot connect to {peer} on TCP port {', '.join(numbers)}: {reason}"
         if peer in silent:
-            yield Finding(peer, message, f"start {peer} if it is down, or allow these ports in the firewall", UNKNOWN)
+            yield Finding(
+                peer, message, f"start {peer} if it is down, or allow these ports in the firewall", Severity.UNKNOWN
+            )
         else:
             yield Finding(peer, message, "allow these ports between the nodes in the firewall")
 
@@ -167,7 +186,9 @@ def _compare_ports(facts: Mapping[str, Any]) -> Iterator[Finding]:
     listening = {node_facts["name"]: node_facts["listening"] for node_facts in facts.values()}
     filtered = {node_facts["name"]: node_facts.get("filtered", {}) for node_facts in facts.values()}
     for node, node_facts in facts.items():
-        for peer in filter(listening.__contains__, node_facts["silent"]):
+        for peer in node_facts["silent"]:
+            if peer not in listening:
+                continue
             message = f"{peer} is up, but none of its service ports can be reached"
             yield Finding(peer, message, "correct the firewall, or the route to its cluster address", node=node)
         for peer, address, port in node_facts["refused"]:

@@ -8,6 +8,7 @@ import re
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
 
@@ -28,6 +29,14 @@ TIMEOUT = 30.0
 """Seconds for one command or query."""
 COROSYNC_CONF = "/etc/corosync/corosync.conf"
 HORIZON = "/etc/openstack-dashboard"
+
+
+class Source(StrEnum):
+    """Where the list of a node's resources comes from. INSTALLED applies while the CIB has no resources."""
+
+    TOPOLOGY = "topology"
+    CIB = "cib"
+    INSTALLED = "installed"
 
 
 @dataclass(frozen=True)
@@ -95,7 +104,7 @@ class Node:
         name: Its name in the cluster.
         addresses: The known addresses of each full cluster node. A list may be empty.
         resources: Those that may run here.
-        source: Where they come from: ``topology``, ``cib``, or ``installed`` if the CIB has no resources yet.
+        source: Where they come from.
         cib: The CIB that was read. It is empty if the resources come from a topology.
         facts: Data for ``Check.compare``, by check name.
     """
@@ -108,20 +117,26 @@ class Node:
         self._agents = agents
         self.cib = cib = read_cib(host) if request.resources is None else Element("cib")
         if request.resources is not None:
-            self.name, self.addresses = request.name, request.addresses
-            self.source, self.resources = "topology", request.resources
+            self.name = request.name
+            self.addresses = request.addresses
+            self.source = Source.TOPOLOGY
+            self.resources = request.resources
         else:
             self.addresses = {**{name: [] for name in members(cib)}, **corosync_nodes(self.read(COROSYNC_CONF))}
             self.name = self._own_name()
-            self.source, self.resources = "cib", list(resources_on(cib, self.name))
+            self.source = Source.CIB
+            self.resources = list(resources_on(cib, self.name))
             if cib.find("configuration/resources//primitive") is None:
-                self.source, self.resources = "installed", list(self._installed())
+                self.source = Source.INSTALLED
+                self.resources = list(self._installed())
         self._services = [service for service in map(self._service, self.resources) if service]
 
     @property
     def is_remote(self) -> bool:
         """Whether this is a Pacemaker Remote node."""
-        return self.name not in self.addresses and (self.source == "topology" or bool(self.which("pacemaker-remoted")))
+        return self.name not in self.addresses and (
+            self.source is Source.TOPOLOGY or bool(self.which("pacemaker-remoted"))
+        )
 
     def services(self, *names: str) -> list[Service]:
         """Return the services with one of the agents *names*, by default all."""
@@ -134,7 +149,8 @@ class Node:
         services = {service.resource.id: service for service in self._services}
         for resource in self.resources:
             standard, _, unit = resource.agent.partition(":")
-            service, needed = services.get(resource.id), standard != "lsb"
+            service = services.get(resource.id)
+            needed = standard != "lsb"
             if standard not in ("systemd", "service", "lsb"):
                 unit = service.unit if service else ""
                 needed = service is not None and service.is_ours and service.uses_systemd
@@ -166,7 +182,8 @@ class Node:
         return hmac.new(self._salt.encode(), secret, "sha256").hexdigest()[:16]
 
     def _own_name(self) -> str:
-        result, hostname = self.run("crm_node", "--name"), os.uname().nodename
+        result = self.run("crm_node", "--name")
+        hostname = os.uname().nodename
         if not result.rc and result.out.strip():
             return result.out.strip()
         short = hostname.partition(".")[0]

@@ -1,12 +1,14 @@
-"""The check for programs, agents, units and Python modules that the node's resources need."""
+"""The check for programs, agents, units and Python libraries that the node's resources need."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.admin.node.doctor.model import WARNING, Check, Finding
-from quorate.admin.node.doctor.node import Node
+from quorate.admin.node.doctor.model import Check, Finding, Severity
+from quorate.admin.node.doctor.node import Node, Service
 from quorate.admin.node.doctor.resources import QUORATE
+from quorate.agents.openstack.api import ApiService
+from quorate.lib.system import libraries
 
 OCF_AGENTS = "/usr/lib/ocf/resource.d"
 PYTHON = "/usr/bin/python3"
@@ -42,9 +44,16 @@ def _inspect(node: Node) -> Iterator[Finding]:
             yield missing(program, "the cluster", package)
     yield from _agents(node)
     is_required = any(resource.agent.startswith(QUORATE) and not resource.optional for resource in node.resources)
-    if node.services() and not is_required and not node.host.files.exists(path := f"{OCF_AGENTS}/quorate"):
-        yield Finding(path, "Quorate's agents are not installed", "install quorate-agents", WARNING)
-    yield from _services(node)
+    path = f"{OCF_AGENTS}/quorate"
+    if node.services() and not is_required and not node.host.files.exists(path):
+        yield Finding(path, "Quorate's agents are not installed", "install quorate-agents", Severity.WARNING)
+    services = [service for service in node.services() if service.is_ours]
+    for service in services:
+        yield from _service_files(node, service)
+    for program, package in {"iptables": "iptables", "ss": "iproute2"}.items():
+        if services and not node.which(program):
+            yield missing(program, "ocf:quorate", package)
+    yield from _libraries(node, services)
 
 
 def _agents(node: Node) -> Iterator[Finding]:
@@ -54,7 +63,8 @@ def _agents(node: Node) -> Iterator[Finding]:
         if resource.optional:
             continue
         if standard == "ocf" and not files.executable("/".join([OCF_AGENTS, *rest])):
-            provider, package = f"{OCF_AGENTS}/{rest[0]}", _PACKAGES.get(rest[0], "the package with this agent")
+            provider = f"{OCF_AGENTS}/{rest[0]}"
+            package = _PACKAGES.get(rest[0], "the package with this agent")
             if files.exists(provider):
                 yield missing(resource.agent, resource.id, package)
             else:
@@ -71,35 +81,48 @@ def _agents(node: Node) -> Iterator[Finding]:
             yield missing(unit, resource.id, _PACKAGES.get(name, name))
 
 
-def _services(node: Node) -> Iterator[Finding]:
-    services = [service for service in node.services() if service.is_ours]
-    for service in services:
-        package = _PACKAGES.get(service.name, service.name)
-        # Otherwise the unit chooses the program.
-        runs_binary = not service.uses_systemd or getattr(service.agent, "unit_override", None)
-        runs_apache = service.unit.startswith(("apache2", "httpd")) and "binary" not in service.resource.parameters
-        for parameter in ("binary", "ctl") if runs_binary and not runs_apache else ():
+def _service_files(node: Node, service: Service) -> Iterator[Finding]:
+    package = _PACKAGES.get(service.name, service.name)
+    # Otherwise the unit chooses the program.
+    runs_binary = not service.uses_systemd or getattr(service.agent, "unit_override", None)
+    runs_apache = service.unit.startswith(("apache2", "httpd")) and "binary" not in service.resource.parameters
+    if runs_binary and not runs_apache:
+        for parameter in ("binary", "ctl"):
             if (path := service.get(parameter)) and not node.host.files.executable(path):
                 yield missing(path, service.resource.id, f"{package}, or correct the parameter {parameter}")
-        if (path := service.get("config")) and not node.host.files.exists(path):
-            yield missing(path, service.resource.id, f"{package}, or correct the parameter config")
-        if (path := service.get("credentials_file")) and not node.host.files.exists(path):
-            fix = "install the rendered configuration, or correct the parameter credentials_file"
-            yield Finding(path, f"{path} does not exist, but the monitor of {service.resource.id} needs it", fix)
-        if service.name == "galera" and service.agent.params.flag("packet_filter") and not node.which("nft"):
-            yield missing("nft", f"the packet filter of {service.resource.id}", "nftables")
-    for program, package in (("iptables", "iptables"), ("ss", "iproute2")) if services else ():
-        if not node.which(program):
-            yield missing(program, "ocf:quorate", package)
-    # The agents of RPC daemons declare a topic.
-    modules = {"pika" for service in services if hasattr(service.agent, "topic")}
-    modules |= {"pymysql" for service in services if getattr(service.agent, "database_sections", ())}
-    for module in sorted(modules):
-        result = node.run(PYTHON, "-IBc", _FIND_MODULE, module)
+    if (path := service.get("config")) and not node.host.files.exists(path):
+        yield missing(path, service.resource.id, f"{package}, or correct the parameter config")
+    if (path := service.get("credentials_file")) and not node.host.files.exists(path):
+        fix = "install the rendered configuration, or correct the parameter credentials_file"
+        yield Finding(path, f"{path} does not exist, but the monitor of {service.resource.id} needs it", fix)
+    if service.name == "galera" and service.agent.params.flag("packet_filter") and not node.which("nft"):
+        yield missing("nft", f"the packet filter of {service.resource.id}", "nftables")
+
+
+def _libraries(node: Node, services: list[Service]) -> Iterator[Finding]:
+    needed_by = {library: service.resource.id for service in services for library in _libraries_of(service)}
+    for library, resource in sorted(needed_by.items()):
+        result = node.run(PYTHON, "-IBc", _FIND_MODULE, library)
         if result.rc:
-            raise OSError(f"cannot look for {module}: {result.last_line()}")
+            raise OSError(f"cannot look for {library}: {result.last_line()}")
         if result.out.strip() == "False":
-            yield missing(module, "the depth-10 monitor", f"python3-{module}")
+            yield missing(library, resource, libraries.PACKAGES[library])
+
+
+def _libraries_of(service: Service) -> Iterator[str]:
+    """Yield the Python libraries that the agent of *service* uses outside its depth-0 monitor."""
+    # The agents of RPC daemons declare a topic.
+    if service.name == "rabbitmq" or hasattr(service.agent, "topic"):
+        yield "pika"
+    if service.name in ("galera", "ndb-sql") or getattr(service.agent, "database_sections", None):
+        yield "pymysql"
+    # Keystone's own check never logs in.
+    if isinstance(service.agent, ApiService) and service.agent.protected_path and service.name != "keystone":
+        yield "keystoneauth1"
+    if service.name == "sentinel" and service.agent.params.number("metrics_port"):
+        yield "prometheus_client"
+        # The metrics include the certificates' expiry times.
+        yield "cryptography"
 
 
 PACKAGES = Check("packages", _inspect)

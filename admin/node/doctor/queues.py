@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.admin.node.doctor.model import WARNING, Check, Finding
+from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import Node
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.queues.queue_check import unreplicated_queues
@@ -25,7 +25,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
             # A broker that does not serve has no queues to check, and `quorate status` reports it.
             continue
         if problem := unreplicated_queues(agent.broker, status, node.deadline()):
-            yield Finding(service.resource.id, problem, FIX, WARNING)
+            yield Finding(service.resource.id, problem, FIX, Severity.WARNING)
 
 
 QUEUES = Check("queues", _inspect)

@@ -115,11 +115,16 @@ def _is_allowed(locations: list[Element], attributes: dict[str, str]) -> bool | 
                 exclusive.append(applies)
     if True in bans or (exclusive and set(exclusive) == {False}):
         return False
-    return None if None in bans or (exclusive and True not in exclusive) else True
+    if None in bans or (exclusive and True not in exclusive):
+        return None
+    return True
 
 
 def _matches(rule: Element, attributes: dict[str, str]) -> bool | None:
     if not len(rule) or rule.get("role") or any(expression.get("operation") not in ("eq", "ne") for expression in rule):
         return None
-    results = [(attributes.get(e.get("attribute", "")) == e.get("value")) == (e.get("operation") == "eq") for e in rule]
+    results = []
+    for expression in rule:
+        is_equal = attributes.get(expression.get("attribute", "")) == expression.get("value")
+        results.append(is_equal if expression.get("operation") == "eq" else not is_equal)
     return any(results) if rule.get("boolean-op") == "or" else all(results)

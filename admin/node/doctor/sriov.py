@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
-from quorate.admin.node.doctor.model import ERROR, WARNING, Check, Finding
+from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import Node
 from quorate.admin.node.doctor.resources import QUORATE, Resource
 from quorate.agents.compute.setting import TIMER_SCRIPT
@@ -41,9 +41,9 @@ def _inspect(node: Node) -> Iterator[Finding]:
         if resource.optional and not exists:
             continue
         problems = (
-            (device.capability_problem(params.number("count")), ERROR),
+            (device.capability_problem(params.number("count")), Severity.ERROR),
             # The host itself can use VFs without an IOMMU.
-            (device.iommu_problem() if exists else "", ERROR if params.flag("vfio") else WARNING),
+            (device.iommu_problem() if exists else "", Severity.ERROR if params.flag("vfio") else Severity.WARNING),
         )
         for problem, severity in problems:
             if problem:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from quorate.admin.node.doctor.model import ERROR, WARNING, Check, Finding
+from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import Node
 from quorate.admin.node.doctor.resources import QUORATE
 from quorate.lib.system.limits import OPEN_FILES
@@ -30,7 +30,7 @@ def _inspect_units(node: Node) -> Iterator[Finding]:
         if (needed or migrates) and node.show_unit(unit, "LoadState")["LoadState"] == "masked":
             message = f"{unit} is masked, so {'Pacemaker cannot' if needed else 'ocf:quorate could not'} start it"
             fix = f"systemctl unmask {unit} && systemctl disable {unit}"
-            yield Finding(unit, message, fix, ERROR if needed else WARNING)
+            yield Finding(unit, message, fix, Severity.ERROR if needed else Severity.WARNING)
 
 
 def _inspect_limits(node: Node) -> Iterator[Finding]:

@@ -78,7 +78,7 @@ def find_member(cluster: Members, node: str) -> str:
 def decide(cluster: Members, status: PacemakerStatus, queues: Sequence[QueueReplicas], member: str) -> Decision:
     """Decide whether *member* may be removed now. Each ``_check_*`` rule returns a refusal or an empty string."""
     refusal = _check_member_down(cluster, status, member) or _check_majority(cluster, status, member)
-    for queue in () if refusal else queues:
+    for queue in queues:
         refusal = refusal or _check_queue(queue, member)
     affected_queues = tuple(queue.label for queue in queues if member in queue.members)
     rejoins = bool(status.quorate_resources) and 2 * (len(cluster.nodes) - 1) > len(status.nodes)
@@ -93,9 +93,9 @@ def _check_member_down(cluster: Members, status: PacemakerStatus, member: str) -
         return "Pacemaker has no DC and cannot confirm that the node is down: retry after the election"
     if node in status.unclean:
         return f"node {node} is UNCLEAN, so its broker may still be running: fence it first"
-    for resource, location, role in status.resources:
-        if node and location == node:
-            return f"resource {resource} is {role} on node {node}: stop or ban it there first"
+    for instance in status.resources:
+        if node and instance.node == node:
+            return f"resource {instance.resource} is {instance.role} on node {node}: stop or ban it there first"
     return ""
 
 
@@ -140,8 +140,12 @@ def parse_replicas(vhost: str, row: Row) -> QueueReplicas:
         down = text(row, "state") in _DOWN
         nodes = (node,) if node else ()
         durable = row.get("durable") in (True, "true")
-        return QueueReplicas(vhost, text(row, "name"), kind, nodes, () if down else nodes, durable, down)
-    return QueueReplicas(vhost, text(row, "name"), kind, strings(row, "members"), strings(row, "online"))
+        return QueueReplicas(
+            vhost, text(row, "name"), kind=kind, members=nodes, online=() if down else nodes, durable=durable, down=down
+        )
+    return QueueReplicas(
+        vhost, text(row, "name"), kind=kind, members=strings(row, "members"), online=strings(row, "online")
+    )
 
 
 def parse_members(status: Row) -> Members:
@@ -152,9 +156,11 @@ def parse_members(status: Row) -> Members:
     partitions = status.get("partitions")
     unreachable = partitions if isinstance(partitions, dict) else {}
     return Members(
-        tuple(sorted({*strings(status, "disk_nodes"), *strings(status, "ram_nodes")})),
-        tuple(sorted(strings(status, "running_nodes"))),
-        tuple(f"{node} cannot reach {', '.join(strings(unreachable, node))}" for node in sorted(unreachable)),
+        nodes=tuple(sorted({*strings(status, "disk_nodes"), *strings(status, "ram_nodes")})),
+        running=tuple(sorted(strings(status, "running_nodes"))),
+        partitions=tuple(
+            f"{node} cannot reach {', '.join(strings(unreachable, node))}" for node in sorted(unreachable)
+        ),
     )
 
 
@@ -162,8 +168,11 @@ def read_cluster(ctl: Ctl) -> tuple[Members, tuple[QueueReplicas, ...]]:
     """Return the members, and the queues of all virtual hosts. Raises Failed."""
     cluster = parse_members(ctl.mapping("cluster_status"))
     vhosts = [text(row, "name") for row in ctl.rows("list_vhosts", "name")]
-    rows = [(vhost, row) for vhost in vhosts for row in ctl.rows("list_queues", "--vhost", vhost, *COLUMNS)]
-    return cluster, tuple(parse_replicas(vhost, row) for vhost, row in rows if not is_probe_queue(row.get("name")))
+    queues = []
+    for vhost in vhosts:
+        rows = ctl.rows("list_queues", "--vhost", vhost, *COLUMNS)
+        queues += [parse_replicas(vhost, row) for row in rows if not is_probe_queue(row.get("name"))]
+    return cluster, tuple(queues)
 
 
 def check_removal(gateway: Gateway, node: str) -> Decision:
@@ -207,9 +216,12 @@ def _restore_replicas(ctl: Ctl, running: Sequence[str], affected: Sequence[Queue
             ctl.text("grow", broker, "even", tool="rabbitmq-queues")
             short = [queue for queue in short if broker in queue.members]
             grown.append(broker)
+    if not grown:
+        return
     # The command succeeds even if it fails for some queues.
     labels = {queue.label for queue in affected}
-    for queue in read_cluster(ctl)[1] if grown else ():
+    _, queues = read_cluster(ctl)
+    for queue in queues:
         spare = next((broker for broker in running if broker not in queue.members), "")
         if spare and queue.label in labels and queue.kind == "quorum" and len(queue.members) == 2:
             raise Failed(f"the {queue.label} has only two replicas left: run rabbitmq-queues grow {spare} even")

@@ -16,10 +16,19 @@ _COMMAND_NOT_FOUND = 127
 
 
 @dataclass(frozen=True)
+class ActiveInstance:
+    """An instance of the RabbitMQ primitive *resource*. *role* is Pacemaker's, such as ``Started``."""
+
+    resource: str
+    node: str
+    role: str
+
+
+@dataclass(frozen=True)
 class PacemakerStatus:
     """Pacemaker's view of the cluster. *unclean* nodes are lost and not yet fenced.
 
-    *resources* are the active RabbitMQ instances, as (id, node, role). *quorate_resources* are the ids of those that
+    *resources* are the active RabbitMQ instances. *quorate_resources* are the ids of those that
     use ``ocf:quorate:rabbitmq``.
     """
 
@@ -27,7 +36,7 @@ class PacemakerStatus:
     quorate: bool
     nodes: tuple[str, ...]
     unclean: frozenset[str]
-    resources: tuple[tuple[str, str, str], ...]
+    resources: tuple[ActiveInstance, ...]
     quorate_resources: tuple[str, ...] = ()
 
 
@@ -45,10 +54,12 @@ def read_status(cluster: Gateway) -> PacemakerStatus:
         if _AGENT_SUBSTRING in instance.agent and instance.node and instance.role != "Stopped"
     ]
     return PacemakerStatus(
-        bool(view.dc),
-        view.quorate,
-        tuple(node.name for node in view.nodes),
-        frozenset(node.name for node in view.nodes if node.unclean),
-        tuple((instance.resource, instance.node, instance.role) for instance in active),
-        tuple(sorted({instance.resource for instance in active if instance.agent.endswith(_QUORATE_AGENT)})),
+        has_dc=bool(view.dc),
+        quorate=view.quorate,
+        nodes=tuple(node.name for node in view.nodes),
+        unclean=frozenset(node.name for node in view.nodes if node.unclean),
+        resources=tuple(ActiveInstance(instance.resource, instance.node, instance.role) for instance in active),
+        quorate_resources=tuple(
+            sorted({instance.resource for instance in active if instance.agent.endswith(_QUORATE_AGENT)})
+        ),
     )

@@ -46,7 +46,9 @@ def address_jobs(node: Node, pacemaker_status: str) -> dict[str, Job]:
         resource = primitive.attrib["id"]
         parameter = primitive.find("instance_attributes/nvpair[@name='ip']")
         if parameter is not None and holders.get(resource):
-            jobs[resource] = partial(probe, node.host, parameter.get("value", ""), holders[resource], peers)
+            jobs[resource] = partial(
+                probe, node.host, parameter.get("value", ""), holder=holders[resource], peers=peers
+            )
     return jobs
 
 

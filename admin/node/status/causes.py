@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status.model import CLUSTER, HINDERED, Row, Verdict
+from quorate.admin.node.status.model import CLUSTER, ClusterState, Row, Verdict
 from quorate.admin.node.status.observation import Observation
 from quorate.admin.node.status.observe import is_foreign_proxy
 from quorate.admin.node.status.traffic import DATABASES, records_by_alias, servers_in_use
@@ -18,11 +18,14 @@ from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, ClusterStatus
 
-_PROXY, _CACHE, _BROKER, _IDENTITY = "haproxy", "memcached", "rabbitmq", "keystone"
+_PROXY = "haproxy"
+_CACHE = "memcached"
+_BROKER = "rabbitmq"
+_IDENTITY = "keystone"
 
 
 def needs(name: str) -> tuple[str, ...]:
-    """Return the agents without whose services that of the agent *name* fails its check, the most basic first."""
+    """Return the agents of the back ends that the check of the agent *name* depends on, the most basic first."""
     if name not in registry.CLASSES:
         return ()
     agent = registry.load(name)
@@ -32,7 +35,9 @@ def needs(name: str) -> tuple[str, ...]:
     databases = DATABASES if getattr(agent, "database_sections", ()) else ()
     if issubclass(agent, RpcService):
         return (_PROXY, *databases, _BROKER)
-    return (_PROXY, *databases, _CACHE, *(() if name == _IDENTITY else (_IDENTITY,)))
+    if name == _IDENTITY:
+        return (_PROXY, *databases, _CACHE)
+    return (_PROXY, *databases, _CACHE, _IDENTITY)
 
 
 def with_root_causes(
@@ -47,12 +52,13 @@ def with_root_causes(
     disabled = {instance.resource for instance in view.instances if instance.disabled}
     out_of_use = {node.name for node in view.nodes if node.unclean or node.standby or not node.online}
     in_maintenance = {node.name for node in view.nodes if node.maintenance}
-    unfenced = [row for row in rows if (row.resource, row.pacemaker) == (CLUSTER, "unclean")]
-    hindered = [row for row in rows if (row.resource, row.pacemaker) == (CLUSTER, HINDERED)]
+    unfenced = [row for row in rows if row.resource == CLUSTER and row.pacemaker == ClusterState.UNCLEAN]
+    hindered = [row for row in rows if row.resource == CLUSTER and row.pacemaker == ClusterState.HINDERED]
 
     def explains(other: Row, row: Row) -> bool:
         """Whether the failure of *other*, whose service *row* needs, reaches *row*."""
-        service, observation = agents[other.concerns or other.resource], observations.get(row.node)
+        service = agents[other.concerns or other.resource]
+        observation = observations.get(row.node)
         if service == _PROXY:
             return other.node == row.node
         if other.resource in unavailable:
@@ -62,7 +68,8 @@ def with_root_causes(
         if row.pacemaker not in ACTIVE_ROLES or (check and not check.running) or other.node in out_of_use:
             return False
         used = servers_in_use(observation).get(service) if observation else None
-        in_use = other.pacemaker != "Stopped" and not other.withdrawn if used is None else other.node in used
+        is_in_service = other.pacemaker != "Stopped" and not other.withdrawn
+        in_use = is_in_service if used is None else other.node in used
         # The proxy may have left that instance while the checks were waiting for it.
         return in_use or (row.resource in unavailable and other.pacemaker != "Stopped")
 

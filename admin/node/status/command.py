@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import Future, wait
 from contextlib import suppress
 from functools import cache, partial
 
@@ -27,14 +28,17 @@ from quorate.lib.system.process import age, read_process
 
 DEFAULT_TIMEOUT = 15
 """The limit for the whole report, in seconds."""
-_LOGIN_SHARE, _SHORT_LOGIN_SHARE = 0.4, 0.08
-"""The shares of it for a login, once another node has answered. The short one applies if Pacemaker is missing a node,
-and to the members that the operator has not named. Otherwise a silent node is probably only busy."""
+_LOGIN_SHARE = 0.4
+"""The share of it for a login, once another node has answered. A silent node is probably only busy."""
+_SHORT_LOGIN_SHARE = 0.08
+"""The share for a login if Pacemaker is missing a node, and for the members that the operator has not named."""
 _SICK_SHARE = 0.08
 """The share of it for which a node is still waited for, once the other nodes' answers say that it is sick."""
 _NICENESS = -10
-_OWN_TIME, _TRANSPORT_TIME = 1.0, 1.0
-"""The seconds of it that are kept for this program's start and output, and for the login to a node and its reply."""
+_OWN_TIME = 1.0
+"""Seconds that are kept for this program's start and output."""
+_TRANSPORT_TIME = 1.0
+"""Seconds that are kept for the login to a node and its reply."""
 OBSERVE = ("/usr/sbin/quorate-status", "--observe")
 """Prints a node's Observation within the seconds that follow as an argument."""
 MEMBERS = ("sh", "-c", "crm_node --name && crm_node --partition")
@@ -64,16 +68,17 @@ def collect(
     access.require_valid_timeout(timeout)
     if isinstance(remote, LocalRemote) and os.geteuid():
         raise Unavailable("checking this node needs root; or name a cluster node with --host")
-    inquiry = _Inquiry(timeout, evidence)
+    collector = _Collector(timeout, evidence)
     answers: dict[str, Observation] = {}
     no_login: dict[str, str] = {}
 
     def ask(through: Remote, node: str) -> None:
         try:
-            if observation := inquiry.ask(through, node, is_named=node in remote.nodes):
+            observation = collector.ask(through, node, is_named=node in remote.nodes)
+            if observation:
                 answers[node] = observation
         except TimedOut:
-            answers[node] = inquiry.no_answer(node)
+            answers[node] = collector.no_answer(node)
         except Unreachable as error:
             if isinstance(error, LoginFailed) and node not in remote.nodes:
                 no_login[node] = str(error)
@@ -81,7 +86,7 @@ def collect(
                 answers[node] = Observation(node, error=str(error))
 
     def ask_others(command: str) -> None:
-        others = _other_members(remote, inquiry.remaining() / 4)
+        others = _other_members(remote, collector.remaining() / 4)
         # A firewall may drop the connection, which is as good as a refusal.
         no_login.update({node: f"{node}: no answer in time" for node in others})
         try:
@@ -95,9 +100,9 @@ def collect(
     steps: list[Callable[[], None]] = [partial(ask, remote, node) for node in remote.nodes]
     if ssh is not None and isinstance(remote, LocalRemote):
         steps.append(partial(ask_others, ssh))
-    call_each(lambda step: step(), steps, inquiry.remaining())
+    call_each(lambda step: step(), steps, collector.remaining())
     # The threads that are late may still add to both dictionaries.
-    observations = {node: inquiry.no_answer(node) for node in remote.nodes}
+    observations = {node: collector.no_answer(node) for node in remote.nodes}
     observations.update(sorted(answers.copy().items()))
     by_name = {observation.node: observation for observation in observations.values()}
     # A host that claims the name of another one must not replace that one's own answer.
@@ -105,7 +110,7 @@ def collect(
     return build_report(list(by_name.values()), no_login.copy())
 
 
-class _Inquiry:
+class _Collector:
     """The requests for one report, which must be ready in *timeout* seconds. Each node is asked in its own thread."""
 
     def __init__(self, timeout: int, evidence: Evidence) -> None:
@@ -113,7 +118,8 @@ class _Inquiry:
         self._evidence = evidence
         self._began = time.monotonic()
         self._limit = timeout - min(_OWN_TIME, timeout / 10)
-        self._has_answer = self._misses_node = False
+        self._has_answer = False
+        self._misses_node = False
         self._answers: list[Observation] = []
         self._sick_since: dict[str, float] = {}
 
@@ -132,18 +138,11 @@ class _Inquiry:
             return None
         # A node that was slow to run one command will also be slow to start the next.
         transport = _TRANSPORT_TIME + self._elapsed()
-
-        def run(*options: str) -> Result:
-            limit = self.remaining() - min(transport, self.remaining() / 4)
-            result = self._run(remote, node, [*OBSERVE, f"{limit:.1f}", *options], lambda: self._answer_limit(node))
-            if result is None:
-                raise TimedOut(f"{node}: no answer in time")
-            return result
-
-        result = run(f"--evidence={self._evidence}")
-        if result.rc == Verdict.UNKNOWN:
-            # Version 0.2.0 rejects that option, and always runs every check.
-            result = run()
+        limit = self.remaining() - min(transport, self.remaining() / 4)
+        argv = [*OBSERVE, f"{limit:.1f}", f"--evidence={self._evidence}"]
+        result = self._run(remote, node, argv, lambda: self._answer_limit(node))
+        if result is None:
+            raise TimedOut(f"{node}: no answer in time")
         if result.rc == 127:
             return Observation(node, error="quorate-status is not installed there; name a cluster node with --host")
         observation = Observation.decode(node, result.out, result.err)
@@ -176,23 +175,20 @@ class _Inquiry:
         return self._run(remote, node, ["true"], limit) is not None
 
     def _run(self, remote: Remote, node: str, command: list[str], limit: Callable[[], float]) -> Result | None:
-        """Return the result of *command*, or None once the inquiry is *limit* seconds old. Raises Unreachable."""
-        results: list[Result] = []
-        errors: list[Exception] = []
+        """Return the result of *command*, or None once the collector is *limit* seconds old. Raises Unreachable."""
+        future: Future[Result] = Future()
 
         def run() -> None:
             try:
-                results.append(remote.run(node, command, timeout=self.remaining()))
+                future.set_result(remote.run(node, command, timeout=self.remaining()))
             except Exception as error:
-                errors.append(error)
+                future.set_exception(error)
 
-        thread = threading.Thread(target=run, daemon=True)
-        thread.start()
-        while thread.is_alive() and self._elapsed() < limit():
-            thread.join(0.05)
-        if errors:
-            raise errors[0]
-        return results[0] if results else None
+        # The thread of an executor would delay the exit until a hung node has answered.
+        threading.Thread(target=run, daemon=True).start()
+        while not future.done() and self._elapsed() < limit():
+            wait([future], timeout=0.05)
+        return future.result() if future.done() else None
 
 
 def _other_members(local: Remote, timeout: float) -> list[str]:
@@ -233,9 +229,11 @@ def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None
             return int(Verdict.UNKNOWN)
         if as_json:
             print(report.as_json(), flush=True)
+        elif watch:
+            clear = _CLEAR_SCREEN if sys.stdout.isatty() else ""
+            print(f"{clear}{time.strftime('%X')} {report.as_text()}", flush=True)
         else:
-            heading = f"{_CLEAR_SCREEN if sys.stdout.isatty() else ''}{time.strftime('%X')} " if watch else ""
-            print(heading + report.as_text(), flush=True)
+            print(report.as_text(), flush=True)
         if watch is None:
             return int(report.verdict)
         time.sleep(watch)

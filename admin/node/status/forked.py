@@ -1,7 +1,8 @@
-"""Run jobs that may hang in the kernel, each in a child process that nobody has to wait for.
+"""Run jobs that may hang in the kernel, each in a child process that is never waited for.
 
 A thread in state D survives SIGKILL, and keeps every descriptor of its process open. In our own process it would
 prevent the exit, and ssh would wait for the end of our output. See also :class:`quorate.lib.system.disk.DiskProbe`.
+The executors of ``concurrent.futures`` cannot be used here, because Python joins their workers when it exits.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import os
 import signal
 import time
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe, wait
@@ -17,7 +19,7 @@ from typing import Any, NoReturn, TypeVar
 _Key = TypeVar("_Key")
 Job = Callable[[], Iterable[Any]]
 """Yields ever more complete results, which can be pickled and are not None."""
-_AT_ONCE = 2
+_CONCURRENCY = 2
 
 
 def run_forked(jobs: Mapping[_Key, Job], seconds: float, spread: float = 0) -> dict[_Key, Any]:
@@ -30,18 +32,19 @@ def run_forked(jobs: Mapping[_Key, Job], seconds: float, spread: float = 0) -> d
     this process exits. Call this only while there is no other thread. Raises OSError if a child cannot be created.
     """
     began = time.monotonic()
-    waiting = [(spread * number / len(jobs), key) for number, key in enumerate(jobs)]
+    latest_start = {key: spread * number / len(jobs) for number, key in enumerate(jobs)}
+    waiting = deque(jobs)
     running: dict[Any, _Key] = {}
     children: list[int] = []
     results: dict[_Key, Any] = {}
     try:
         while (waiting or running) and (elapsed := time.monotonic() - began) < seconds:
-            while waiting and (len(running) < _AT_ONCE or waiting[0][0] <= elapsed):
-                reader, writer = Pipe(duplex=False)
-                running[reader] = key = waiting.pop(0)[1]
-                with writer:
-                    children.append(os.fork() or _run_child(jobs[key], writer))
-            until = began + (min(waiting[0][0], seconds) if waiting else seconds)
+            while waiting and (len(running) < _CONCURRENCY or latest_start[waiting[0]] <= elapsed):
+                key = waiting.popleft()
+                pid, reader = _fork(jobs[key])
+                children.append(pid)
+                running[reader] = key
+            until = began + (min(latest_start[waiting[0]], seconds) if waiting else seconds)
             ready: list[Any] = wait(list(running), max(until - time.monotonic(), 0))
             for connection in ready:
                 try:
@@ -58,6 +61,16 @@ def run_forked(jobs: Mapping[_Key, Job], seconds: float, spread: float = 0) -> d
                 os.kill(pid, signal.SIGKILL)
                 os.waitpid(pid, os.WNOHANG)
     return results
+
+
+def _fork(job: Job) -> tuple[int, Connection]:
+    """Start *job* in a child process, and return its pid and the pipe on which its results arrive."""
+    reader, writer = Pipe(duplex=False)
+    with writer:
+        pid = os.fork()
+        if pid == 0:
+            _run_child(job, writer)
+    return pid, reader
 
 
 def _run_child(job: Job, writer: Connection) -> NoReturn:

@@ -41,7 +41,8 @@ class Symptom:
 
 def published_symptoms(agent: Agent) -> Iterator[Symptom]:
     """Yield the problems that the instances of a clustered *agent* have published, worst first. Raises OcfError."""
-    resource, states = agent.context.instance, StateStore(agent.context).published()
+    resource = agent.context.instance
+    states = StateStore(agent.context).published()
     phases = {node: state.partition(":")[0] for node, state in states.items()}
     for node, report in read_reports(agent.host, resource).items():
         if report.data.condition is Condition.DIVERGED and phases.get(node) != _RUNNING:
@@ -80,5 +81,8 @@ def _supersedes(other: Element, entry: Element) -> bool:
     if other.get("op-status") == _PENDING or _is_degraded(other):
         return False
     related = other.get("operation") in ("start", "stop") or other.get("interval") == entry.get("interval")
-    order = [(_number(operation, "last-rc-change"), _number(operation, "call-id")) for operation in (other, entry)]
-    return related and order[0] > order[1]
+    return related and _order(other) > _order(entry)
+
+
+def _order(entry: Element) -> tuple[int, int]:
+    return _number(entry, "last-rc-change"), _number(entry, "call-id")

@@ -6,7 +6,7 @@ import json
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
-from enum import IntEnum
+from enum import IntEnum, StrEnum
 
 from quorate.admin.node.status.findings import Decision, Finding, Step
 from quorate.lib.cluster import crm_mon
@@ -14,12 +14,44 @@ from quorate.lib.untrusted import is_plain_name, printable
 
 CLUSTER = "(cluster)"
 """The *resource* of a row that is about a node or the whole cluster."""
-HINDERED = "hindered"
-"""The *pacemaker* state of such a row if an instance is ready, but some of its clients are held up."""
-SICK = "sick"
-"""That state if the majority of the sentinels finds the node, or a part of it, sick."""
-NO_SERVER = "no server"
-"""That state if the node's HAProxy has no usable server for a service."""
+
+
+class ClusterState(StrEnum):
+    """The *pacemaker* field of a row that is about a node or the whole cluster. The values appear in the JSON."""
+
+    UNKNOWN = "unknown"
+    DOWN = "down"
+    """Pacemaker does not respond."""
+    NO_QUORUM = "no quorum"
+    EMPTY = "empty"
+    """No resource is configured."""
+    UNFENCED = "unfenced"
+    """Fencing is disabled although there is a fence device."""
+    UNMANAGED = "unmanaged"
+    UNCLEAN = "unclean"
+    OFFLINE = "offline"
+    IN_STANDBY = "in standby"
+    IN_MAINTENANCE = "in maintenance"
+    SICK = "sick"
+    """The majority of the sentinels finds the node, or a part of it, sick."""
+    STRANDED = "stranded"
+    """A resource has no other node to run on."""
+    INCOMPLETE = "incomplete"
+    """A database or broker cluster has fewer members than Pacemaker runs."""
+    HINDERED = "hindered"
+    """An instance is ready, but some of its clients are held up."""
+    DEGRADED = "degraded"
+    """An instance is ready, but its last monitor returned OCF_DEGRADED."""
+    UNPROTECTED = "unprotected"
+    """An instance lacks a safeguard."""
+    UNREPLICATED = "unreplicated"
+    """Some queues have too few replicas."""
+    NO_SERVER = "no server"
+    """The node's HAProxy has no usable server for a service."""
+    UNCHECKED = "unchecked"
+    """A database server refuses the account of HAProxy's check."""
+    MISROUTED = "misrouted"
+    """The traffic does not follow the instances' readiness."""
 
 
 class Verdict(IntEnum):
@@ -41,7 +73,7 @@ class Row:
 
     Attributes:
         node: Empty for an instance that runs nowhere.
-        pacemaker: Its state according to Pacemaker.
+        pacemaker: Its state according to Pacemaker, such as ``Started``, or a ClusterState.
         answers: Whether it responded to the live check. None if it was not checked.
         verdict: WARNING if clients cannot rely on this instance, UNKNOWN if that could not be verified.
         advice: The next step, with the placeholders ``{resource}`` and ``{node}``.
@@ -105,7 +137,7 @@ class Report:
     @classmethod
     def of_error(cls, message: str) -> Report:
         """Return the UNKNOWN report of a run that could not begin."""
-        return cls((cluster_row("unknown", Verdict.UNKNOWN, message, "see --help"),))
+        return cls((cluster_row(ClusterState.UNKNOWN, Verdict.UNKNOWN, message, "see --help"),))
 
     @property
     def verdict(self) -> Verdict:
@@ -123,7 +155,7 @@ class Report:
                 bool(row.affected_by),
                 _BY_SEVERITY.index(row.verdict),
                 row.label not in outages,
-                row.pacemaker != SICK,
+                row.pacemaker != ClusterState.SICK,
             ),
         )
 
@@ -146,7 +178,8 @@ class Report:
             text = f"{len(self.rows)} instances according to Pacemaker; none has a live check"
         else:
             text = f"{len(self.rows)} instances, checked on {', '.join(self.checked)}"
-            text += f"; {', '.join(self.indirect)} only as seen from there" if self.indirect else ""
+            if self.indirect:
+                text += f"; {', '.join(self.indirect)} only as seen from there"
         return printable(f"{self.verdict.name}: {text}")
 
     def as_json(self) -> str:
@@ -162,7 +195,9 @@ class Report:
         for group in self._root_causes():
             labels = {row.label for row in group}
             affected = [row for row in self.rows if row.affected_by in labels]
-            lines += ["", _describe(group), *([f"  Affected by it: {_name(affected)}"] if affected else [])]
+            lines += ["", _describe(group)]
+            if affected:
+                lines.append(f"  Affected by it: {_name(affected)}")
             lines += _next_steps(group)
         for finding in self.findings:
             if finding.obstacle:
@@ -254,24 +289,39 @@ def _name(rows: Sequence[Row]) -> str:
 def _next_steps(rows: Sequence[Row]) -> list[str]:
     """Return a line for each different next step of *rows*, so that every command can be pasted."""
     steps = [f"  Next step: {step}" for step in dict.fromkeys(row.next_step for row in rows)]
-    return steps[:_MAX_STEPS] + (["  Do the same for the others."] if steps[_MAX_STEPS:] else [])
+    if len(steps) > _MAX_STEPS:
+        return [*steps[:_MAX_STEPS], "  Do the same for the others."]
+    return steps
 
 
 def _cell(row: Row) -> str:
+    text = row.pacemaker
+    if result := _check_result(row):
+        text += f": {result}"
+    if row.withdrawn:
+        text += ", withdrawn"
+    return text
+
+
+def _check_result(row: Row) -> str:
+    is_active = row.pacemaker in crm_mon.ACTIVE_ROLES
     if row.affected_by:
-        state = "affected"
-    elif row.answers is None:
-        state = row.replication or ("not checked" if row.verdict is Verdict.UNKNOWN else "")
-        state = "UNUSABLE" if row.verdict is Verdict.WARNING and row.pacemaker in crm_mon.ACTIVE_ROLES else state
-    elif row.verdict is Verdict.UNKNOWN:
-        state = "not verified"
-    elif row.answers:
-        state = "UNUSABLE" if row.verdict and row.pacemaker in crm_mon.ACTIVE_ROLES else row.replication or "answers"
-    else:
-        state = "NO ANSWER"
-    return (f"{row.pacemaker}: {state}" if state else row.pacemaker) + (", withdrawn" if row.withdrawn else "")
+        return "affected"
+    if row.answers is None:
+        if row.verdict is Verdict.WARNING and is_active:
+            return "UNUSABLE"
+        if row.verdict is Verdict.UNKNOWN:
+            return row.replication or "not checked"
+        return row.replication
+    if row.verdict is Verdict.UNKNOWN:
+        return "not verified"
+    if not row.answers:
+        return "NO ANSWER"
+    if row.verdict and is_active:
+        return "UNUSABLE"
+    return row.replication or "answers"
 
 
-def cluster_row(state: str, verdict: Verdict, cause: str, advice: str, node: str = "") -> Row:
+def cluster_row(state: ClusterState, verdict: Verdict, cause: str, advice: str, *, node: str = "") -> Row:
     """Return the row for a problem of *node*, or of the whole cluster."""
     return Row(CLUSTER, node, state, verdict=verdict, cause=cause, advice=advice)

@@ -91,7 +91,7 @@ class Check:
 class Readiness:
     """A sentinel's latest verdict on one instance. See :mod:`quorate.agents.sentinel.decide.readiness`.
 
-    *age* is the seconds since the check began that found it ready. A sentinel of version 0.2.0 sends none.
+    *age* is the seconds since the check began that found it ready, or None if it is not ready.
     """
 
     state: str = UNKNOWN
@@ -217,15 +217,15 @@ class Observation:
             for check in fields["checks"].values():
                 check["backends"] = [Backend(**server) for server in check.get("backends", ())]
             return cls(
-                fields["node"] or node,
-                fields["crm_mon"],
-                {name: Check(**check) for name, check in fields["checks"].items()},
-                fields["error"],
-                [Symptom(**symptom) for symptom in fields.get("symptoms", ())],
-                parse_readiness(fields.get("readiness", {})),
-                fields.get("reported", {}),
-                {name: Records(**records) for name, records in fields.get("aliases", {}).items()},
-                fields.get("peers", {}),
+                node=fields["node"] or node,
+                crm_mon=fields["crm_mon"],
+                checks={name: Check(**check) for name, check in fields["checks"].items()},
+                error=fields["error"],
+                symptoms=[Symptom(**symptom) for symptom in fields.get("symptoms", ())],
+                readiness=parse_readiness(fields.get("readiness", {})),
+                reported=fields.get("reported", {}),
+                aliases={name: Records(**records) for name, records in fields.get("aliases", {}).items()},
+                peers=fields.get("peers", {}),
                 late=fields.get("late", False),
                 majority=parse_majority(fields.get("majority", {})),
                 addresses={

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from enum import Enum, auto
 from functools import partial
 from typing import TYPE_CHECKING, Any
+from xml.etree.ElementTree import Element
 
-from quorate.admin.node.doctor.node import Node, Request, Service
+from quorate.admin.node.doctor.node import Node, Request, Service, Source
 from quorate.admin.node.doctor.resources import QUORATE
 from quorate.admin.node.status.addresses import address_jobs
 from quorate.admin.node.status.findings import MAJORITY_SHAPE, parse_majority
@@ -31,13 +33,13 @@ from quorate.agents.network.dns_alias import Alias, DnsAlias
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, TIMEOUT, TOOL_TIMED_OUT, ControlError
-from quorate.agents.sentinel.act.reporter import REPORTED
+from quorate.agents.sentinel.act.reporter import OutcomeKind
 from quorate.agents.sentinel.decide.reports import READY, UNKNOWN
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR
-from quorate.lib.ocf.readiness import Unverified
+from quorate.lib.ocf.readiness import Unverified, preload
 from quorate.lib.probes import haproxy
 from quorate.lib.probes.dns import address_records
 from quorate.lib.probes.mysql import LoginRefused, SqlError
@@ -46,41 +48,61 @@ from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
 from quorate.lib.system import systemd
 from quorate.lib.system.cib import primitive_and_parents
-from quorate.lib.system.host import TIMED_OUT
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import TIMED_OUT, Result
 from quorate.lib.untrusted import decode_json
 
 if TYPE_CHECKING:
-    from xml.etree.ElementTree import Element
-
-    from quorate.lib.system.deadline import Deadline
-    from quorate.lib.system.host import Host, Result
+    from quorate.lib.system.host import Host
 
 CONNECT_TIMEOUT = 1.0
 QUERY_TIMEOUT = 3.0
 """Seconds for a reply from the sentinel, a DNS server, or an HAProxy that has another agent."""
-# Seconds at the end of the time limit. In the first, a check that has timed out tests the disk and gives its result.
-# In the second, Pacemaker and the sentinel are asked again.
-VERDICT_TIME, REFRESH_TIME = 0.6, 0.5
+VERDICT_TIME = 0.6
+"""Seconds near the end of the time limit, in which a check that has timed out tests the disk and gives its result."""
+REFRESH_TIME = 0.5
+"""Seconds at the end of the time limit, in which Pacemaker and the sentinel are asked again."""
 CHECK_TIME = 20.0
 """Seconds that are kept for each check. If there is more time, the checks take turns: started together, twenty of them
 can overload a small node, and then report their own timeouts."""
-LIVE_SHARE, DETAIL_SHARE = 0.65, 0.45
-"""With recent evidence: the share of the time limit for the live checks, and the share of that for one which only adds
-detail to the sentinel's result."""
-FRESH_TIME, FRESH_POLL_INTERVAL = 7.0, 0.5
-"""Seconds to wait for the sentinel's next results, and between two requests for them."""
+LIVE_SHARE = 0.65
+"""With recent evidence: the share of the time limit for the live checks."""
+DETAIL_SHARE = 0.45
+"""The share of the live checks' time for one that only adds detail to the sentinel's result."""
+FRESH_TIME = 7.0
+"""Seconds to wait for the sentinel's next results."""
+FRESH_POLL_INTERVAL = 0.5
 OVERVIEW_LIFETIME = 2.0
 """Seconds by which the answers of Pacemaker and the sentinel may be older than the checks."""
-_LATE = Check(True, None, "The check did not finish in time", late=True)
+_LATE = Check(running=True, answers=None, problem="The check did not finish in time", late=True)
 _SENTINEL_SHAPE = {
     "node": str,
     "readiness": READINESS_SHAPE,
     "majority": MAJORITY_SHAPE,
     "reports": [dict.fromkeys(("instance", "reason", "outcome"), str)],
 }
-_PACEMAKER, _SENTINEL = ("crm_mon", ""), ("sentinel", "")
-_Results = dict[tuple[str, str], Any]
-"""The result of each job, by its kind and the resource id."""
+
+
+class _JobKind(Enum):
+    PACEMAKER = auto()
+    SENTINEL = auto()
+    SYMPTOMS = auto()
+    CHECK = auto()
+    PROXY = auto()
+    ALIAS = auto()
+    ADDRESS = auto()
+
+
+@dataclass(frozen=True)
+class _JobKey:
+    kind: _JobKind
+    resource: str = ""
+
+
+_PACEMAKER = _JobKey(_JobKind.PACEMAKER)
+_SENTINEL = _JobKey(_JobKind.SENTINEL)
+_SYMPTOMS = _JobKey(_JobKind.SYMPTOMS)
+_Results = dict[_JobKey, Any]
 
 
 def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) -> Observation:
@@ -94,9 +116,7 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         # This comes first and alone, so that a node without CPU time for anything else still delivers it.
         results |= _overview(host, deadline.share(0.6))
         asked_at = host.clock.monotonic()
-        host.call_with_timeout(
-            lambda: nodes.append(Node(host, Request(), registry.BY_NAME)), deadline.at_most(deadline.length / 2)
-        )
+        host.call_with_timeout(lambda: nodes.append(_load_node(host, evidence)), deadline.at_most(deadline.length / 2))
         node = nodes[0]
         verdicts = _own_verdicts(node, results.get(_SENTINEL, {})) if evidence is Evidence.RECENT else {}
         if evidence is Evidence.FRESH:
@@ -104,9 +124,9 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         end = deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
         if evidence is Evidence.RECENT:
             end = end.within(deadline.length * LIVE_SHARE)
-        jobs = _jobs(node, end, evidence, verdicts, _observation_of(results).missing_nodes())
+        jobs = _jobs(node, end, evidence=evidence, verdicts=verdicts, missing=_observation_of(results).missing_nodes())
         for resource, job in address_jobs(node, _observation_of(results).crm_mon).items():
-            jobs["address", resource] = job
+            jobs[_JobKey(_JobKind.ADDRESS, resource)] = job
         peers = {
             service.resource.id: list(service.peers)
             for service in node.services()
@@ -121,25 +141,36 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
     except (Problem, OSError) as cause:
         return replace(_observation_of(results), error=str(cause), late=False)
 
-    def each_of(wanted: str) -> dict[str, Any]:
-        return {name: results.get((kind, name), _LATE) for kind, name in jobs if kind == wanted}
+    def results_of(kind: _JobKind) -> dict[str, Any]:
+        return {key.resource: result for key, result in results.items() if key.kind is kind}
 
-    symptoms, error = results.get(("symptoms", ""), ([], f"{node.name} did not get the other nodes' states in time"))
+    checks = {key.resource: results.get(key, _LATE) for key in jobs if key.kind is _JobKind.CHECK}
+    symptoms, error = results.get(_SYMPTOMS, ([], f"{node.name} did not get the other nodes' states in time"))
     overview = _observation_of(results)
     return replace(
         overview,
         node=node.name,
-        checks=each_of("check") | {name: result for name, result in each_of("proxy").items() if not result.late},
+        checks=checks | results_of(_JobKind.PROXY),
         error=overview.error or error,
         symptoms=symptoms,
-        aliases={name: result for (kind, name), result in results.items() if kind == "alias"},
+        aliases=results_of(_JobKind.ALIAS),
         peers=peers,
-        addresses={name: result for (kind, name), result in results.items() if kind == "address"},
+        addresses=results_of(_JobKind.ADDRESS),
     )
 
 
+def _load_node(host: Host, evidence: Evidence) -> Node:
+    node = Node(host, Request(), registry.BY_NAME)
+    if evidence is Evidence.FULL:
+        # Otherwise each API's child process would import keystoneauth1 again.
+        for service in node.services():
+            if service.is_ours and isinstance(service.agent, Daemon):
+                preload(service.agent.readiness_module())
+    return node
+
+
 def _overview(host: Host, deadline: Deadline) -> _Results:
-    jobs: dict[tuple[str, str], Job] = {
+    jobs: dict[_JobKey, Job] = {
         _PACEMAKER: partial(_ask_pacemaker, host, deadline),
         _SENTINEL: partial(_ask_sentinel, host, deadline),
     }
@@ -148,8 +179,9 @@ def _overview(host: Host, deadline: Deadline) -> _Results:
 
 def _observation_of(overview: _Results) -> Observation:
     """Return what Pacemaker and the sentinel have answered."""
-    view, sentinel = overview.get(_PACEMAKER), overview.get(_SENTINEL, {})
-    reports = [report for report in sentinel.get("reports", ()) if report["outcome"].startswith(REPORTED)]
+    view = overview.get(_PACEMAKER)
+    sentinel = overview.get(_SENTINEL, {})
+    reports = [report for report in sentinel.get("reports", ()) if report["outcome"].startswith(OutcomeKind.REPORTED)]
     observation = Observation(
         sentinel.get("node", ""),
         readiness=parse_readiness(sentinel.get("readiness", {})),
@@ -185,29 +217,32 @@ def _await_verdicts(node: Node, since: float, deadline: Deadline) -> dict[str, R
 
 def _jobs(
     node: Node, deadline: Deadline, evidence: Evidence, verdicts: Mapping[str, Readiness], missing: Collection[str]
-) -> dict[tuple[str, str], Job]:
+) -> dict[_JobKey, Job]:
     """Return what to run for the resources of *node*, given the sentinel's *verdicts* that count as *evidence*."""
-    services = [service for service in node.services() if service.is_ours and node.source == "cib"]
-    jobs: dict[tuple[str, str], Job] = {("symptoms", ""): partial(_symptoms, node, services)}
+    services = [service for service in node.services() if service.is_ours and node.source is Source.CIB]
+    jobs: dict[_JobKey, Job] = {_SYMPTOMS: partial(_symptoms, node, services)}
     degraded = {symptom.resource for symptom in degraded_monitors(node.cib) if symptom.node == node.name}
     for service in services:
         # In this action, Agent.may_change() refuses a test write while the resource is unmanaged.
-        service.agent.context.action, service.agent.deadline = "status", deadline
+        service.agent.context.action = "status"
+        service.agent.deadline = deadline
         if isinstance(service.agent, Daemon):
             if verdict := verdicts.get(service.resource.id):
-                looks_right = verdict.state == READY
+                is_presumed_ready = verdict.state == READY
                 if evidence is Evidence.RECENT:
                     service.agent.deadline = deadline.share(DETAIL_SHARE)
             else:
                 # A service for which the sentinel has no readiness check is covered by its monitors.
-                looks_right = evidence is Evidence.RECENT and not service.agent.readiness_interval
-            brief = looks_right and service.resource.id not in degraded
-            jobs["check", service.resource.id] = partial(check, service.agent, node, missing, brief=brief)
+                is_presumed_ready = evidence is Evidence.RECENT and not service.agent.readiness_interval
+            brief = is_presumed_ready and service.resource.id not in degraded
+            jobs[_JobKey(_JobKind.CHECK, service.resource.id)] = partial(
+                check, service.agent, node, missing, brief=brief
+            )
         elif isinstance(service.agent, DnsAlias):
-            jobs["alias", service.resource.id] = partial(_read_records, service.agent, node.cib)
-    for resource in node.resources if node.source == "cib" else ():
-        if is_foreign_proxy(resource.agent):
-            jobs["proxy", resource.id] = partial(_check_foreign_proxy, node.host, deadline)
+            jobs[_JobKey(_JobKind.ALIAS, service.resource.id)] = partial(_read_records, service.agent, node.cib)
+    for resource in node.resources:
+        if node.source is Source.CIB and is_foreign_proxy(resource.agent):
+            jobs[_JobKey(_JobKind.PROXY, resource.id)] = partial(_check_foreign_proxy, node.host, deadline)
     return jobs
 
 
@@ -243,7 +278,8 @@ def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Sympto
         # A second result, so that a slow scheduler costs only this warning.
         run = partial(node.host.run, timeout=QUERY_TIMEOUT + 1, env=systemd.ENVIRONMENT)
         with suppress(Failed):
-            if causes := stranded.find(run, QUERY_TIMEOUT):
+            causes = stranded.find(run, QUERY_TIMEOUT)
+            if causes:
                 yield [*symptoms, *(Symptom(resource, "", cause) for resource, cause in causes.items())], ""
     except (OcfError, Problem, OSError) as cause:
         yield [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
@@ -254,28 +290,34 @@ def check(agent: Daemon, node: Node, missing: Collection[str] = (), *, brief: bo
 
     A *brief* check becomes a full one if it finds a problem. The *missing* nodes are not contacted.
     """
-    yield (result := replace(_check_instance(agent, brief=brief), brief=brief))
+    result = replace(_check_instance(agent, brief=brief), brief=brief)
+    yield result
     if brief and result.running and result.problem and not result.late:
         full = _check_instance(agent)
-        yield (result := result if full.late else full)
+        result = result if full.late else full
+        yield result
     if not result.answers:
         return
     if (result.unverified or not result.problem) and (hindrance := _hindrance(agent)):
-        yield (result := replace(result, hindrance=redact(hindrance)))
+        result = replace(result, hindrance=redact(hindrance))
+        yield result
     if isinstance(agent, Clustered):
         # Without a membership, the instance is only left out of the comparison.
         with suppress(HealthCheckError, OcfError, OSError):
             if view := agent.membership():
-                yield (result := replace(result, cluster=view.cluster, members=list(view.members), member=view.own))
+                result = replace(result, cluster=view.cluster, members=list(view.members), member=view.own)
+                yield result
     if result.unverified or not result.problem:
-        yield (result := replace(result, peers=_reach_peers(agent, node, missing)))
+        result = replace(result, peers=_reach_peers(agent, node, missing))
+        yield result
         if brief and isinstance(agent, RabbitMQ):
             # Each of the remaining questions would start an Erlang VM.
             return
         # Last, because it can take a second of CPU time and says nothing about clients.
         if isinstance(agent, Clustered):
             with suppress(HealthCheckError, OcfError):
-                yield (result := replace(result, missing_safeguard=agent.missing_safeguard()))
+                result = replace(result, missing_safeguard=agent.missing_safeguard())
+                yield result
         if isinstance(agent, RabbitMQ):
             with suppress(OcfError):
                 yield replace(result, unreplicated=agent.unreplicated_queues())
@@ -289,31 +331,41 @@ def _check_instance(agent: Daemon, *, brief: bool = False) -> Check:
         if isinstance(agent, Clustered):
             agent.require_not_diverged()
         if process is None:
-            return Check(False, False, "The service is not running")
+            return Check(running=False, answers=False, problem="The service is not running")
         if process.stopped:
-            return Check(False, False, f"{process.comm} (pid {process.pid}) is suspended")
+            return Check(running=False, answers=False, problem=f"{process.comm} (pid {process.pid}) is suspended")
         replication = agent.inspect_briefly() if brief else agent.inspect()
         servers = agent.servers(agent.check_deadline()) if isinstance(agent, Haproxy) else []
         ignored = redact("; ".join(agent.params.ignored))
-        return Check(True, True, ignored, replication, unverified=bool(ignored), backends=list(map(_backend, servers)))
+        return Check(
+            running=True,
+            answers=True,
+            problem=ignored,
+            replication=replication,
+            unverified=bool(ignored),
+            backends=list(map(_backend, servers)),
+        )
     except LoginRefused as error:
         # Clients have their own accounts, so this says nothing about them.
-        return Check(True, None, redact(error.detail))
+        return Check(running=True, answers=None, problem=redact(error.detail))
     except HealthCheckError as error:
         if error.timed_out and agent.deadline.remaining() < 0.05:
             return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.detail}"))
-        cause = agent.explain_timeout(agent.host.clock.time())[0] if error.timed_out else ""
+        cause = ""
+        if error.timed_out:
+            cause, _ = agent.processes.explain_timeout(agent.host.clock.time())
         detail = f"{cause}: {error.detail}" if cause else error.detail
-        return Check(True, isinstance(error, SqlError), redact(detail))
+        return Check(running=True, answers=isinstance(error, SqlError), problem=redact(detail))
     except Diverged as error:
-        return Check(bool(process), bool(process), redact(error.reason), diverged=True)
+        return Check(running=bool(process), answers=bool(process), problem=redact(error.reason), diverged=True)
     except OcfError as error:
         if isinstance(error, ControlError) and _lacked_time(error, agent.deadline):
             return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.reason}"))
-        joining, unverified = isinstance(error, Joining), isinstance(error, Unverified)
-        return Check(True, True, redact(error.reason), joining=joining, unverified=unverified)
+        joining = isinstance(error, Joining)
+        unverified = isinstance(error, Unverified)
+        return Check(running=True, answers=True, problem=redact(error.reason), joining=joining, unverified=unverified)
     except Exception as error:
-        return Check(True, None, redact(f"The check failed: {type(error).__name__}: {error}"))
+        return Check(running=True, answers=None, problem=redact(f"The check failed: {type(error).__name__}: {error}"))
 
 
 def _lacked_time(error: ControlError, deadline: Deadline) -> bool:
@@ -322,10 +374,20 @@ def _lacked_time(error: ControlError, deadline: Deadline) -> bool:
 
 
 def _backend(server: haproxy.Server) -> Backend:
-    problem = ("" if server.weight else "weight 0") if server.is_up else server.status
-    if problem.startswith("DOWN"):
+    if server.is_up:
+        problem = "" if server.weight else "weight 0"
+    elif server.status.startswith("DOWN"):
         problem = f"DOWN ({server.check.removeprefix('* ')})"
-    return Backend(server.backend, server.service, server.name, problem, bool(server.is_writer), server.account_error)
+    else:
+        problem = server.status
+    return Backend(
+        name=server.backend,
+        service=server.service,
+        server=server.name,
+        problem=problem,
+        is_writer=bool(server.is_writer),
+        account_error=server.account_error,
+    )
 
 
 def _hindrance(agent: Daemon) -> str:
@@ -344,16 +406,16 @@ def _check_foreign_proxy(host: Host, deadline: Deadline) -> Iterator[Check]:
         servers = haproxy.read_servers(host, str(socket), deadline.within(QUERY_TIMEOUT))
     except HealthCheckError as error:
         if error.timed_out:
-            yield Check(True, False, f"HAProxy hangs: {error.detail}")
+            yield Check(running=True, answers=False, problem=f"HAProxy hangs: {error.detail}")
     else:
-        yield Check(True, True, backends=list(map(_backend, servers)))
+        yield Check(running=True, answers=True, backends=list(map(_backend, servers)))
 
 
 def _read_records(agent: DnsAlias, cib: Element) -> Iterator[Records]:
     records = Records(agent.params.text("name"), _colocated_with(cib, agent.context.instance))
     yield replace(records, error="The DNS server did not answer in time")
     try:
-        alias = Alias(agent)
+        alias = Alias(agent.params)
         addresses = address_records(agent.host, alias.server, alias.name, agent.deadline.within(QUERY_TIMEOUT))
     except (HealthCheckError, OcfError) as error:
         yield replace(records, error=redact(f"Cannot read the records of {records.name}: {error}"))

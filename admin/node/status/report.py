@@ -8,7 +8,7 @@ run or finish counts as passed only if the instance's sentinel says that it is r
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from quorate.admin.node.doctor import queues
 from quorate.admin.node.doctor.resources import QUORATE
@@ -17,7 +17,15 @@ from quorate.admin.node.status.addresses import with_address_tests
 from quorate.admin.node.status.causes import with_root_causes
 from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.indirect import Symptom
-from quorate.admin.node.status.model import CLUSTER, HINDERED, Report, Row, Verdict, cluster_row, for_command
+from quorate.admin.node.status.model import (
+    CLUSTER,
+    ClusterState,
+    Report,
+    Row,
+    Verdict,
+    cluster_row,
+    for_command,
+)
 from quorate.admin.node.status.observation import PACEMAKER_DOWN, Check, Observation, Readiness
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
@@ -40,6 +48,16 @@ _WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
 _WAIT_LONGER = "{node} is busy, hung or off; to wait longer for it, add --timeout 60"
 _CONFIRM_OFF = "Only if you have seen that it is off, run: stonith_admin --confirm {node}"
 _CLEAN_UP = "correct the cause, then run: quorate-recover {resource} --cleanup"
+
+
+@dataclass(frozen=True)
+class _NodeProblem:
+    state: ClusterState
+    advice: str
+
+    @property
+    def cause(self) -> str:
+        return f"The node is {self.state}"
 
 
 def _cluster_view(observations: Sequence[Observation]) -> ClusterStatus | None:
@@ -73,9 +91,8 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
     rows = list(_cluster_rows(view))
     unavailable = []
     for resource in dict.fromkeys(instance.resource for instance in view.instances):
-        resource_rows = [
-            _without_outdated_advice(view, row, observations) for row in _resource_rows(view, resource, by_node)
-        ]
+        resource_rows = [*_active_rows(view, resource, by_node), *_stopped_rows(view, resource)]
+        resource_rows = [_without_outdated_advice(view, row, observations) for row in resource_rows]
         agent = _instances(view, resource)[0].agent
         resource_rows = [with_address_tests(row, observations, majority) for row in resource_rows]
         resource_rows = [sick_nodes.with_finding(row, agent, majority) for row in resource_rows]
@@ -88,7 +105,7 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
         ]
         if symptom := _symptoms(by_node, resource).get(""):
             advice = stranded.ADVICE.format(resource=for_command(resource, "RESOURCE"))
-            rows.append(cluster_row("stranded", Verdict.WARNING, symptom.problem, advice))
+            rows.append(cluster_row(ClusterState.STRANDED, Verdict.WARNING, symptom.problem, advice))
         usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in resource_rows)
         if not usable and not any(instance.agent.startswith("stonith:") for instance in _instances(view, resource)):
             unavailable.append(resource)
@@ -96,22 +113,31 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
     rows = traffic.with_records(rows, observations)
     rows += traffic.warnings(view, rows, observations)
     rows = with_root_causes(view, rows, unavailable, by_node)
-    rows = sick_nodes.with_sick_nodes(view, rows, unavailable, by_node, majority)
+    rows = sick_nodes.with_sick_nodes(view, rows, unavailable=unavailable, observations=by_node, majority=majority)
     online = [node.name for node in view.nodes if node.online and not node.unclean]
     indirect = {name: login_errors.get(name, "") for name in online if name not in by_node}
     if indirect and all(observation.error for observation in observations):
         cause = next(observation.error for observation in observations if observation.crm_mon)
-        rows.append(cluster_row("unknown", Verdict.UNKNOWN, cause, "try again, or name every node with --host"))
+        rows.append(
+            cluster_row(ClusterState.UNKNOWN, Verdict.UNKNOWN, cause, "try again, or name every node with --host")
+        )
     checked = tuple(observation.node for observation in observations if observation.checks)
-    routes = traffic.describe_backends(observations), traffic.describe_aliases(observations)
-    return Report(tuple(rows), tuple(unavailable), checked, indirect, *routes)
+    return Report(
+        rows=tuple(rows),
+        unavailable=tuple(unavailable),
+        checked=checked,
+        indirect=indirect,
+        backends=traffic.describe_backends(observations),
+        aliases=traffic.describe_aliases(observations),
+    )
 
 
 def _with_sentinels_reasons(view: ClusterStatus, observations: Mapping[str, Observation]) -> ClusterStatus:
     """Replace the fixed text that Pacemaker records for a sentinel's report with its reason, where that is known."""
     failures = []
     for failure in view.failures:
-        own, verdict = observations.get(failure.node), _readiness(observations, failure.resource, failure.node)
+        own = observations.get(failure.node)
+        verdict = _readiness(observations, failure.resource, failure.node)
         current = verdict.reason if verdict and verdict.state == NOT_READY else ""
         reason = own.reported.get(failure.resource, current) if own else current
         failures.append(replace(failure, reason=reason) if reason and failure.reason == _REPORTED else failure)
@@ -130,10 +156,11 @@ def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[s
     if all(node in observations for node in working):
         return
     for node, observation in observations.items():
-        if resource in observation.checks and 0 < (count := len(observation.checks[resource].members)) < len(working):
+        count = len(observation.checks[resource].members) if resource in observation.checks else 0
+        if 0 < count < len(working):
             cause = f"Its {resource} cluster has {count} member(s), but Pacemaker runs {len(working)} instances"
             advice = "if this lasts, run quorate-status on the other nodes: one of them may form a second cluster"
-            yield cluster_row("incomplete", Verdict.WARNING, cause, advice, node)
+            yield cluster_row(ClusterState.INCOMPLETE, Verdict.WARNING, cause, advice, node=node)
 
 
 def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[str, Symptom]:
@@ -152,7 +179,9 @@ def _hindrance_rows(resource: str, observations: Sequence[Observation]) -> Itera
     for observation in observations:
         if resource in observation.checks and (cause := observation.checks[resource].hindrance):
             advice = "a restart does not help; see 'Find out why the database waits' in the health guide"
-            row = cluster_row(HINDERED, Verdict.WARNING, f"{resource}: {cause}", advice, observation.node)
+            row = cluster_row(
+                ClusterState.HINDERED, Verdict.WARNING, f"{resource}: {cause}", advice, node=observation.node
+            )
             yield replace(row, concerns=resource)
 
 
@@ -161,9 +190,9 @@ def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Itera
     for observation in observations:
         if resource in observation.checks and (cause := observation.checks[resource].missing_safeguard):
             advice = f"restart {resource} there, one node at a time; if this remains, see the troubleshooting guide"
-            yield cluster_row("unprotected", Verdict.WARNING, cause, advice, observation.node)
+            yield cluster_row(ClusterState.UNPROTECTED, Verdict.WARNING, cause, advice, node=observation.node)
         if resource in observation.checks and (cause := observation.checks[resource].unreplicated):
-            yield cluster_row("unreplicated", Verdict.WARNING, cause, queues.FIX)
+            yield cluster_row(ClusterState.UNREPLICATED, Verdict.WARNING, cause, queues.FIX)
 
 
 def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequence[Observation]) -> Row:
@@ -220,19 +249,34 @@ def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row
     for observation in observations:
         if observation.checks and observation.error != PACEMAKER_DOWN:
             yield cluster_row(
-                "unknown", Verdict.UNKNOWN, observation.error, "read pacemaker.log on {node}", observation.node
+                ClusterState.UNKNOWN,
+                Verdict.UNKNOWN,
+                observation.error,
+                "read pacemaker.log on {node}",
+                node=observation.node,
             )
         elif observation.checks:
             yield cluster_row(
-                "down", Verdict.CRITICAL, observation.error, "systemctl start pacemaker", observation.node
+                ClusterState.DOWN,
+                Verdict.CRITICAL,
+                observation.error,
+                "systemctl start pacemaker",
+                node=observation.node,
             )
         elif observation.late:
-            yield _not_checked(CLUSTER, observation.node, "unknown", observation)
+            yield _not_checked(CLUSTER, observation.node, ClusterState.UNKNOWN, observation)
         else:
             advice = "use --host USER@HOST with a node that runs Pacemaker, and that needs no prompt to log in"
-            yield replace(_not_checked(CLUSTER, observation.node, "unknown", observation), advice=advice)
+            yield replace(_not_checked(CLUSTER, observation.node, ClusterState.UNKNOWN, observation), advice=advice)
         for resource, check in observation.checks.items():
-            row = Row(resource, observation.node, "unknown", check.answers, check.replication, cause=check.problem)
+            row = Row(
+                resource,
+                observation.node,
+                ClusterState.UNKNOWN,
+                answers=check.answers,
+                replication=check.replication,
+                cause=check.problem,
+            )
             if check.problem and observation.error != PACEMAKER_DOWN:
                 verdict = Verdict.UNKNOWN if check.answers is None or check.unverified else Verdict.WARNING
                 row = replace(row, verdict=verdict, advice="see the troubleshooting guide")
@@ -246,7 +290,7 @@ def _rows_from_sentinels(observations: Mapping[str, Observation]) -> Iterator[Ro
         if node in observations and observations[node].checks:
             continue
         for resource, readiness in verdicts.items():
-            row = Row(resource, node, "unknown", withdrawn=readiness.withdrawn, age=readiness.age)
+            row = Row(resource, node, ClusterState.UNKNOWN, withdrawn=readiness.withdrawn, age=readiness.age)
             if _is_out_of_service(readiness, None):
                 yield _not_ready(row, readiness, None)
             elif readiness.state == READY:
@@ -260,24 +304,24 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         advice = "start or reconnect a majority of the nodes; see corosync-quorumtool"
         if not view.dc:
             advice = f"wait a minute for the election; if this lasts, {advice}"
-        yield cluster_row("no quorum", Verdict.CRITICAL, cause, advice)
+        yield cluster_row(ClusterState.NO_QUORUM, Verdict.CRITICAL, cause, advice)
     for node in view.nodes:
         if problem := _node_problem(view, node):
-            yield cluster_row(problem[0], Verdict.WARNING, f"The node is {problem[0]}", problem[1], node.name)
+            yield cluster_row(problem.state, Verdict.WARNING, problem.cause, problem.advice, node=node.name)
     if not view.instances:
-        yield cluster_row("empty", Verdict.UNKNOWN, "No resource is configured", "load the configuration")
+        yield cluster_row(ClusterState.EMPTY, Verdict.UNKNOWN, "No resource is configured", "load the configuration")
     # Without a device, the operator has chosen `fencing: none`, about which the generator warns.
     has_device = any(instance.agent.startswith("stonith:") for instance in view.instances)
     if has_device and view.options.get("stonith-enabled") == "false":
         cause = "Fencing is disabled, so a hung or partitioned node can cause a split brain"
-        yield cluster_row("unfenced", Verdict.WARNING, cause, "crm_attribute --name stonith-enabled --update true")
-    explained = {"", *(node.name for node in view.nodes if node.maintenance)}
-    if unmanaged := [
-        instance for instance in view.instances if not instance.managed and instance.node not in explained
-    ]:
-        cause = (
-            f"Pacemaker does not manage or recover {', '.join(sorted({instance.resource for instance in unmanaged}))}"
+        yield cluster_row(
+            ClusterState.UNFENCED, Verdict.WARNING, cause, "crm_attribute --name stonith-enabled --update true"
         )
+    explained = {"", *(node.name for node in view.nodes if node.maintenance)}
+    unmanaged = [instance for instance in view.instances if not instance.managed and instance.node not in explained]
+    if unmanaged:
+        resources = sorted({instance.resource for instance in unmanaged})
+        cause = f"Pacemaker does not manage or recover {', '.join(resources)}"
         commands = sorted(
             {
                 f"crm resource manage {for_command(instance.clone or instance.resource, 'RESOURCE')}"
@@ -286,41 +330,52 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         )
         whole_cluster = view.options.get("maintenance-mode") == "true"
         advice = f"end the maintenance with: {'crm maintenance off' if whole_cluster else '; '.join(commands)}"
-        yield cluster_row("unmanaged", Verdict.WARNING, cause, advice)
+        yield cluster_row(ClusterState.UNMANAGED, Verdict.WARNING, cause, advice)
 
 
-def _node_problem(view: ClusterStatus, node: NodeState) -> tuple[str, str] | None:
+def _node_problem(view: ClusterStatus, node: NodeState) -> _NodeProblem | None:
     """Return the state and the advice for a node that cannot run resources normally."""
     fences_others = view.quorate or view.options.get("no-quorum-policy") == "ignore"
     # Without a DC, the quorum is not known yet. A partition fences its own members even without quorum.
     if node.unclean and not node.online and view.dc and not fences_others:
-        return "unclean", f"bring it back. {_CONFIRM_OFF}"
+        return _NodeProblem(ClusterState.UNCLEAN, f"bring it back. {_CONFIRM_OFF}")
     if node.unclean and node.name in view.failed_fencing:
-        return "unclean", f"its fencing has failed, so repair the fence device or switch the node off. {_CONFIRM_OFF}"
+        return _NodeProblem(
+            ClusterState.UNCLEAN,
+            f"its fencing has failed, so repair the fence device or switch the node off. {_CONFIRM_OFF}",
+        )
     if node.unclean:
         # Without --verbose, the history leaves out the attempts that have failed.
-        return "unclean", "wait for fencing, which blocks recovery; see stonith_admin --history {node} --verbose"
+        return _NodeProblem(
+            ClusterState.UNCLEAN,
+            "wait for fencing, which blocks recovery; see stonith_admin --history {node} --verbose",
+        )
     if not node.online or node.pending:
-        return "offline", "power it on, and start Pacemaker there"
+        return _NodeProblem(ClusterState.OFFLINE, "power it on, and start Pacemaker there")
     if node.standby:
-        return "in standby", "crm node online {node}"
-    return ("in maintenance", "crm node ready {node}") if node.maintenance else None
+        return _NodeProblem(ClusterState.IN_STANDBY, "crm node online {node}")
+    if node.maintenance:
+        return _NodeProblem(ClusterState.IN_MAINTENANCE, "crm node ready {node}")
+    return None
 
 
-def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str, Observation]) -> Iterator[Row]:
-    instances = _instances(view, resource)
-    active = {instance.node: instance for instance in instances if instance.node}
+def _active_rows(view: ClusterStatus, resource: str, observations: Mapping[str, Observation]) -> Iterator[Row]:
+    active = {instance.node: instance for instance in _instances(view, resource) if instance.node}
     lost = {node.name: _node_problem(view, node) for node in view.nodes if node.unclean or not node.online}
     for node, instance in sorted(active.items()):
         observation = observations.get(node)
-        readiness, check = _readiness(observations, resource, node), _check_of(observations, resource, node)
-        late, check = (check, None) if check and check.late else (None, check)
+        readiness = _readiness(observations, resource, node)
+        check = _check_of(observations, resource, node)
+        late = check if check and check.late else None
+        if late:
+            check = None
         row = replace(_active_row(view, instance, check), withdrawn=bool(readiness and readiness.withdrawn))
         row = replace(row, age=readiness.age if readiness and (check is None or check.brief) else None)
         if not check and (problem := lost.get(node)):
             # Pacemaker shows the resources of a lost node as Started until it has been fenced.
-            state, advice = problem
-            yield Row(resource, node, state, verdict=Verdict.WARNING, cause=f"The node is {state}", advice=advice)
+            yield Row(
+                resource, node, problem.state, verdict=Verdict.WARNING, cause=problem.cause, advice=problem.advice
+            )
         elif row.verdict in (Verdict.OK, Verdict.UNKNOWN) and readiness and _is_out_of_service(readiness, check):
             yield _not_ready(row, readiness, _symptoms(observations, resource).get(node))
         elif not check and not row.verdict and (symptom := _indirect_symptom(observations, resource, node)):
@@ -340,12 +395,19 @@ def _resource_rows(view: ClusterStatus, resource: str, observations: Mapping[str
             yield replace(row, verdict=Verdict.UNKNOWN, cause=cause, advice="run quorate-status on {node}")
         else:
             yield row
+
+
+def _stopped_rows(view: ClusterStatus, resource: str) -> list[Row]:
+    instances = _instances(view, resource)
     stopped = [instance for instance in instances if not instance.node]
-    if stopped:
-        # crm_mon does not say where an instance should run. A clone with one per node belongs on the remaining nodes.
-        idle = [node.name for node in view.nodes if node.name not in active and not node.remote]
-        for node in idle if len(idle) == len(stopped) and stopped[0].clone else [""]:
-            yield _stopped_row(view, stopped[0], node)
+    if not stopped:
+        return []
+    active = {instance.node for instance in instances if instance.node}
+    idle = [node.name for node in view.nodes if node.name not in active and not node.remote]
+    # crm_mon does not say where an instance should run. A clone with one per node belongs on the remaining nodes.
+    if len(idle) == len(stopped) and stopped[0].clone:
+        return [_stopped_row(view, stopped[0], node) for node in idle]
+    return [_stopped_row(view, stopped[0], node="")]
 
 
 def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
@@ -355,12 +417,14 @@ def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
 
 def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
     if readiness.state == NOT_READY:
-        cause, step = readiness.reason, "correct the cause; see the troubleshooting guide"
+        cause = readiness.reason
+        step = "correct the cause; see the troubleshooting guide"
         # The sentinel sees that a client fails. Unlike the monitor, it does not look for a cause such as overload.
         if symptom and cause not in symptom.problem:
             cause += f". {symptom.problem}"
     else:
-        cause, step = sick_nodes.STILL_WITHDRAWN, "wait: it gets its clients back within seconds"
+        cause = sick_nodes.STILL_WITHDRAWN
+        step = "wait: it gets its clients back within seconds"
     return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)
 
 
@@ -370,7 +434,9 @@ def _with_symptom(row: Row, symptom: Symptom, readiness: Readiness | None) -> It
         yield replace(row, replication=_READY_BY_SENTINEL)
         cause = f"{row.resource} is ready for clients. {symptom.problem}"
         step = "run quorate-status --full --timeout 60 on {node}"
-        yield replace(cluster_row("degraded", Verdict.WARNING, cause, step, row.node), concerns=row.resource)
+        yield replace(
+            cluster_row(ClusterState.DEGRADED, Verdict.WARNING, cause, step, node=row.node), concerns=row.resource
+        )
     else:
         step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
         yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)
@@ -387,7 +453,8 @@ def _check_of(observations: Mapping[str, Observation], resource: str, node: str)
 
 def _indirect_symptom(observations: Mapping[str, Observation], resource: str, node: str) -> Symptom | None:
     """Return what the other nodes know to be wrong with an instance that has no check of its own."""
-    symptom, peers = _symptoms(observations, resource).get(node), _cannot_connect(observations, resource, node)
+    symptom = _symptoms(observations, resource).get(node)
+    peers = _cannot_connect(observations, resource, node)
     if peers and (symptom is None or symptom.degraded):
         return Symptom(resource, node, f"Its port accepts no connection from {peers}")
     return symptom
@@ -422,19 +489,32 @@ def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
     return "Reported by the sentinel or an operator; see quorate-sentinel status" if reason == _REPORTED else reason
 
 
+def _pacemaker_state(instance: Instance) -> str:
+    if instance.blocked:
+        return "blocked"
+    if instance.failed:
+        return "FAILED"
+    # A first monitor is pending for as long as another operation delays it.
+    if instance.pending and instance.pending != "Monitoring":
+        return instance.pending
+    return instance.role
+
+
 def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) -> Row:
     """Judge an instance by its live check. Old failures and warnings stay in crm_mon long after they have ended."""
-    resource, node = instance.resource, instance.node
-    # A first monitor is pending for as long as another operation delays it.
-    pending = "" if instance.pending == "Monitoring" else instance.pending
-    state = "blocked" if instance.blocked else "FAILED" if instance.failed else pending or instance.role
-    answers, replication, problem = (check.answers, check.replication, check.problem) if check else (None, "", "")
+    resource = instance.resource
+    node = instance.node
+    state = _pacemaker_state(instance)
+    answers = check.answers if check else None
+    replication = check.replication if check else ""
+    problem = check.problem if check else ""
     reason = _last_reason(view, resource, node)
     retrying = bool(reason) and state not in crm_mon.ACTIVE_ROLES and not (check and check.answers)
     if retrying:
         # In a restart loop, the last exit reason says more than a missing process or a closed port.
         problem = reason
-    verdict, cause = Verdict.WARNING, problem or reason or f"The instance is {state}"
+    verdict = Verdict.WARNING
+    cause = problem or reason or f"The instance is {state}"
     if not view.quorate and (problem or state not in crm_mon.ACTIVE_ROLES):
         step = _RESTORE_QUORUM
     elif instance.blocked:
@@ -450,10 +530,16 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
         step = "wait for Pacemaker to finish; if this lasts, read the service's log on that node"
     elif not problem:
         state += "" if instance.managed else " (unmanaged)"
-        verdict, cause, step = Verdict.OK, "", ""
+        verdict = Verdict.OK
+        cause = ""
+        step = ""
     else:
-        verdict, step = Verdict.UNKNOWN if answers is None else verdict, _step_after_check(instance, check)
-    return Row(resource, node, state, answers, replication, verdict, cause, step)
+        if answers is None:
+            verdict = Verdict.UNKNOWN
+        step = _step_after_check(instance, check)
+    return Row(
+        resource, node, state, answers=answers, replication=replication, verdict=verdict, cause=cause, advice=step
+    )
 
 
 def _step_after_check(instance: Instance, check: Check | None) -> str:
@@ -474,12 +560,14 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
     resource = instance.resource
     node_problem = next((_node_problem(view, member) for member in view.nodes if member.name == node), None)
     if node_problem:
-        cause, step = f"The node is {node_problem[0]}", node_problem[1]
+        cause = node_problem.cause
+        step = node_problem.advice
     elif instance.disabled:
         cause = "Disabled with target-role=Stopped"
         step = f"crm resource start {for_command(instance.clone or resource, 'RESOURCE')}"
     elif not view.quorate:
-        cause, step = "Not started without quorum", _RESTORE_QUORUM
+        cause = "Not started without quorum"
+        step = _RESTORE_QUORUM
     elif cause := _last_reason(view, resource, node):
         step = f"if Pacemaker does not restart it, {_CLEAN_UP}"
         if instance.agent.startswith("stonith:"):

@@ -1,7 +1,7 @@
 """Name the node that the majority of the sentinels finds sick, and attribute to it what the others suffer. No I/O.
 
-Invariants: one node's word alone accuses no other node. A past decision changes no verdict. A dead process on a healthy
-node, and diverged data anywhere, remain root causes.
+Invariants: no node counts as sick on the report of only one other node. A past decision changes no verdict. A dead
+process on a healthy node, and diverged data anywhere, remain root causes.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from quorate.admin.node.status.causes import needs, service_of
 from quorate.admin.node.status.findings import Decision, Finding, Majority, Step
-from quorate.admin.node.status.model import CLUSTER, NO_SERVER, SICK, Row, Verdict, cluster_row
+from quorate.admin.node.status.model import CLUSTER, ClusterState, Row, Verdict, cluster_row
 from quorate.admin.node.status.observation import Observation
 from quorate.agents import registry
 from quorate.agents.common.clustered import Clustered
@@ -86,7 +86,7 @@ def with_finding(row: Row, agent: str, majority: Majority) -> Row:
 
 def finding_row(finding: Finding, majority: Majority) -> Row:
     """Return the row that names the sick node. It is CRITICAL if the sentinels say that clients suffer from it."""
-    row = cluster_row(SICK, Verdict.WARNING, _cause(finding), _advice(finding), finding.node)
+    row = cluster_row(ClusterState.SICK, Verdict.WARNING, _cause(finding), _advice(finding), node=finding.node)
     if held_up := [service for service in majority.held_up if _can_hold_up(finding, service)]:
         return replace(row, verdict=Verdict.CRITICAL, cause=f"{row.cause}; the clients of {', '.join(held_up)} wait")
     return replace(row, verdict=Verdict.CRITICAL) if finding.step is Step.EVICT else row
@@ -127,11 +127,11 @@ def with_sick_nodes(
     services = {instance.resource: service_of(instance.agent) for instance in view.instances}
 
     def follows_from(finding: Finding, row: Row) -> bool:
-        if not row.verdict or (row.verdict is Verdict.CRITICAL and row.pacemaker != NO_SERVER):
+        if not row.verdict or (row.verdict is Verdict.CRITICAL and row.pacemaker != ClusterState.NO_SERVER):
             return False
         resource = row.concerns or row.resource
         if resource == CLUSTER:
-            return row.pacemaker == NO_SERVER and finding.is_about_node
+            return row.pacemaker == ClusterState.NO_SERVER and finding.is_about_node
         if row.node == finding.node:
             return finding.is_about_node or row.cause == _cause(finding)
         check = observations[row.node].checks.get(resource) if row.node in observations else None

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status.model import NO_SERVER, Row, Verdict, cluster_row, for_command
+from quorate.admin.node.status.model import ClusterState, Row, Verdict, cluster_row, for_command
 from quorate.admin.node.status.observation import Backend, Observation, Records
 from quorate.admin.node.status.observe import is_foreign_proxy
-from quorate.agents.common.sql_readiness import REPAIR
+from quorate.agents.common.sql_monitor import REPAIR
 from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.probes.haproxy import CHECK_USER
 
@@ -60,7 +60,8 @@ def describe_backends(observations: Sequence[Observation]) -> dict[str, dict[str
 def records_by_alias(observations: Sequence[Observation]) -> dict[str, Records]:
     """Return the records of each alias resource, from a node that could read them if there is one."""
     pairs = [pair for observation in observations for pair in observation.aliases.items()]
-    return dict(sorted(pairs, key=lambda pair: not pair[1].error))
+    unreadable = {alias: records for alias, records in pairs if records.error}
+    return unreadable | {alias: records for alias, records in pairs if not records.error}
 
 
 def describe_aliases(observations: Sequence[Observation]) -> dict[str, list[str]]:
@@ -93,8 +94,7 @@ def warnings(view: ClusterStatus, rows: Sequence[Row], observations: Sequence[Ob
     """Return a row for each way in which traffic does not follow readiness."""
     agents = {instance.resource: instance.agent for instance in view.instances}
     ready = {(agents[row.resource], row.node) for row in rows if row.resource in agents and not row.verdict}
-    problems = [*_proxy_problems(ready, observations), *_steering_problems(view, ready, observations)]
-    misrouted = [cluster_row("misrouted", Verdict.WARNING, *problem) for problem in problems]
+    misrouted = [*_proxy_problems(ready, observations), *_steering_problems(view, ready, observations)]
     usable = (row for row in rows if row.resource in agents and row.verdict in (Verdict.OK, Verdict.UNKNOWN))
     available = {agents[row.resource] for row in usable}
     return [*_proxies_without_server(available, observations), *_refused_checks(observations), *misrouted]
@@ -108,7 +108,7 @@ def _proxies_without_server(available: set[str], observations: Sequence[Observat
                 states = ", ".join(f"{server.server} {server.problem}" for server in servers if server.name == service)
                 cause = f"Its HAProxy has no usable {service} server: {states}"
                 advice = "read the reason for each server's state on {node}: journalctl -u haproxy"
-                yield cluster_row(NO_SERVER, Verdict.CRITICAL, cause, advice, observation.node)
+                yield cluster_row(ClusterState.NO_SERVER, Verdict.CRITICAL, cause, advice, node=observation.node)
 
 
 def _refused_checks(observations: Sequence[Observation]) -> Iterator[Row]:
@@ -120,11 +120,15 @@ def _refused_checks(observations: Sequence[Observation]) -> Iterator[Row]:
                     f"{', '.join(sorted(refusing))}, so it sends clients there without knowing the server's state"
                 )
                 advice = f"{REPAIR} on {for_command(min(refusing), 'that server')}"
-                yield cluster_row("unchecked", Verdict.WARNING, cause, advice, observation.node)
+                yield cluster_row(ClusterState.UNCHECKED, Verdict.WARNING, cause, advice, node=observation.node)
 
 
-def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observation]) -> Iterator[tuple[str, str, str]]:
-    """Yield the cause, the advice and the node, given the (agent, node) pairs that are *ready*."""
+def _misrouted(cause: str, advice: str, *, node: str = "") -> Row:
+    return cluster_row(ClusterState.MISROUTED, Verdict.WARNING, cause, advice, node=node)
+
+
+def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observation]) -> Iterator[Row]:
+    """Yield a warning for each wrong choice of a proxy, given the (agent, node) pairs that are *ready*."""
     for service in DATABASES:
         chosen = {
             observation.node: used[0]
@@ -134,7 +138,7 @@ def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observat
         if len(set(chosen.values())) > 1:
             choices = ", ".join(f"{node} uses {server}" for node, server in chosen.items())
             advice = "if this lasts, check the sentinels, each node's haproxy.cfg, and the network between the nodes"
-            yield f"The proxies use different {service} servers, so writes can conflict: {choices}", advice, ""
+            yield _misrouted(f"The proxies use different {service} servers, so writes can conflict: {choices}", advice)
     for observation in observations:
         for service, servers in _servers(observation).items():
             for server in servers:
@@ -147,22 +151,27 @@ def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observat
                     elif server.problem == "weight 0":
                         advice = "wait a few seconds; if this lasts, for example in maintenance, send "
                         advice += f"'set server {target} weight 100%' to the admin socket on {{node}}"
-                    yield cause, advice, observation.node
+                    yield _misrouted(cause, advice, node=observation.node)
 
 
 def _steering_problems(
     view: ClusterStatus, ready: set[tuple[str, str]], observations: Sequence[Observation]
-) -> Iterator[tuple[str, str, str]]:
-    agents, sentinel = {instance.agent for instance in view.instances}, f"{QUORATE}sentinel"
+) -> Iterator[Row]:
+    agents = {instance.agent for instance in view.instances}
+    sentinel = f"{QUORATE}sentinel"
     # Without an HAProxy resource, the operator has another load balancer, of which nothing is known.
     if f"{QUORATE}haproxy" in agents:
         if sentinel not in agents:
-            yield f"No sentinel steers HAProxy, so {_STEERING}", "add the service 'sentinel' to the topology", ""
+            yield _misrouted(
+                f"No sentinel steers HAProxy, so {_STEERING}", "add the service 'sentinel' to the topology"
+            )
     elif foreign := next(filter(is_foreign_proxy, sorted(agents)), ""):
-        yield f"HAProxy runs as {foreign}, so {_STEERING}", f"change its agent to {QUORATE}haproxy", ""
+        yield _misrouted(f"HAProxy runs as {foreign}, so {_STEERING}", f"change its agent to {QUORATE}haproxy")
     members = [node.name for node in view.nodes if not node.remote and (sentinel, node.name) in ready]
     for observation in observations:
         silent = [name for name in members if name != observation.node and name not in observation.readiness]
         if observation.node in members and observation.readiness and silent:
             advice = "open the sentinel's readiness_port (UDP, by default 5404), and check its parameter peers"
-            yield f"Its sentinel does not hear {', '.join(silent)}, so {_STEERING}", advice, observation.node
+            yield _misrouted(
+                f"Its sentinel does not hear {', '.join(silent)}, so {_STEERING}", advice, node=observation.node
+            )

@@ -14,10 +14,18 @@ REGION = "regionOne"
 """The region that Debian's configuration files of the services name."""
 
 _STACK = ("corosync", "pacemaker", "crmsh", "resource-agents", "iproute2", "procps", "psmisc", "socat", "logrotate")
+AGENT_LIBRARIES = (
+    "python3-cryptography",
+    "python3-keystoneauth1",
+    "python3-pika",
+    "python3-prometheus-client",
+    "python3-pymysql",
+)
+"""Installed before the node package. dpkg unpacks it without them, and a monitor could then run its agents."""
 _API = ("uwsgi-plugin-python3", "python3-memcache")
 _PACKAGES = {
     "galera": ("mariadb-server", "mariadb-backup", "galera-4", "rsync", "nftables"),
-    # Debian has no MySQL Cluster. What it needs depends on the machine: see ndb_setup.py.
+    # Debian has no MySQL Cluster. What it needs depends on the machine: see ../ndb/setup.py.
     "ndb-mgmd": (),
     "ndb-data": (),
     "ndb-sql": (),
@@ -50,7 +58,7 @@ MIGRATIONS = {
     "cinder": ("cinder-manage db sync",),
     "heat": ("heat-manage db_sync",),
 }
-"""The command that creates each project's schema. Nova's cells need more, which :mod:`.schemas` does."""
+"""The command that creates each project's schema. Nova's cells need more, which :mod:`.services.schemas` does."""
 
 
 class Api(NamedTuple):
@@ -85,7 +93,7 @@ def services_on(site: Site, node: str) -> list[str]:
 def packages(site: Site, node: str) -> list[str]:
     """Return the Debian packages that *node* needs, except for fence agents and Quorate's own."""
     own = (package for name in services_on(site, node) for package in _PACKAGES.get(name, (name,)))
-    return list(dict.fromkeys((*_STACK, *own)))
+    return list(dict.fromkeys((*_STACK, *AGENT_LIBRARIES, *own)))
 
 
 def units(site: Site, node: str) -> list[str]:

@@ -22,6 +22,11 @@ def command(name: str, *arguments: str) -> list[str]:
     return ["sh", "-c", read_script(__name__, f"{name}.sh"), name, *arguments]
 
 
+def python_command(name: str) -> list[str]:
+    """Return the command line that runs the program ``scripts/NAME.py``, with Debian's libraries."""
+    return ["python3", "-I", "-c", read_script(__name__, f"{name}.py")]
+
+
 def run(remote: Remote, node: str, name: str, *arguments: str, stdin: bytes | None = None, timeout: float = 60) -> str:
     """Run the script *name* as root on *node*, and return its untrusted output.
 

@@ -85,7 +85,8 @@ def _check_collations(schema: Schema) -> Iterator[Finding]:
         used.append((table.label, table.collation))
     for label, collation in used:
         if not is_supported(collation):
-            closest, fix = closest_collation(collation), ""
+            closest = closest_collation(collation)
+            fix = ""
             if closest != collation:
                 fix = f"replaced with {closest}; only characters from Unicode 6 on sort differently"
             yield Finding(rules.COLLATION, label, collation, "MySQL does not support this collation", fix=fix)

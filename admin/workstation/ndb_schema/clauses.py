@@ -44,13 +44,15 @@ def with_hidden_clauses(schema: Schema, sql: bytes, connection: Connection) -> S
         return schema
     statements = "".join(f"SHOW CREATE TABLE {quoted(table.database, table.name)};" for table in schema.tables)
     (version,), *shown = connection.rows(f"SELECT VERSION(); {statements}")
-    tables, findings = [], []
+    tables = []
+    findings = []
     for table, (_, definition) in zip(schema.tables, shown, strict=True):
         tables.append(_with_hash_keys(table, definition))
         if "\n  PERIOD FOR `" in definition:
             findings.append(Finding(rules.MARIADB_SYNTAX, table.label, "", "MySQL does not support PERIOD FOR"))
     for (kind, clause), places in offsets.items():
-        omitted, advice = len(places), "add it to the output if you need it"
+        omitted = len(places)
+        advice = "add it to the output if you need it"
         if kind == "hash":
             omitted -= sum(key.hashed for table in tables for key in table.keys)
             advice = "such a key gets an ordered index"
@@ -59,7 +61,15 @@ def with_hidden_clauses(schema: Schema, sql: bytes, connection: Connection) -> S
             advice = "MariaDB ignores it, so name a mysqld with --server"
         if omitted > 0 and kind != "period":
             reason = f"{clause} is neither checked nor converted in {omitted} of {len(places)} places; {advice}"
-            findings.append(Finding(rules.OMITTED_CLAUSE, "", "", reason, sql.count(b"\n", 0, places[0]) + 1))
+            findings.append(
+                Finding(
+                    rule=rules.OMITTED_CLAUSE,
+                    table="",
+                    column="",
+                    reason=reason,
+                    line=sql.count(b"\n", 0, places[0]) + 1,
+                )
+            )
     return replace(schema, tables=tuple(tables), findings=(*schema.findings, *findings))
 
 

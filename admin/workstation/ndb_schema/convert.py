@@ -80,7 +80,15 @@ def convert(schema: Schema, connection: Connection, *, small: bool = False) -> C
         return _refused(schema, refusals)
     warnings = [finding for finding in all_findings if finding.rule.severity is Severity.WARNING]
     warnings += [narrowing.finding for narrowing in narrowings]
-    return Conversion(schema, after, fixes, (), replacements, narrowings, tuple(warnings))
+    return Conversion(
+        schema=schema,
+        after=after,
+        fixes=fixes,
+        refusals=(),
+        replacements=replacements,
+        narrowings=narrowings,
+        warnings=tuple(warnings),
+    )
 
 
 def _refused(schema: Schema, refusals: list[Refusal]) -> Conversion:

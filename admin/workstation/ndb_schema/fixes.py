@@ -229,7 +229,8 @@ class _Fixer:
             self._refuse(finding, "the TEXT columns do not fit into the row as VARCHAR")
             return
         for column in columns:
-            kind, length = _TO_INLINE_TYPE[column.kind], lengths[column.name]
+            kind = _TO_INLINE_TYPE[column.kind]
+            length = lengths[column.name]
             unit = "characters" if kind == "VARCHAR" else "bytes"
             capacity_note = (
                 "" if column.name in tiny else f"; it holds at most {length:,} {unit} (before: 65,535 bytes)"

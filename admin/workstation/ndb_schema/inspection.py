@@ -251,7 +251,8 @@ class _Inspector:
 
     def _exact_default(self, row: Record) -> str:
         """information_schema is in utf8mb3, which loses other characters and binary data. Ask for the value itself."""
-        column, table = quoted(row["column_name"]), quoted(self.database, row["table_name"])
+        column = quoted(row["column_name"])
+        table = quoted(self.database, row["table_name"])
         ((digits,),) = self.connection.rows(
             f"CREATE TEMPORARY TABLE quorate_default ENGINE=InnoDB SELECT {column} FROM {table} LIMIT 0;"
             f"INSERT INTO quorate_default VALUES (); SELECT HEX({column}) FROM quorate_default"
@@ -278,7 +279,14 @@ class _Inspector:
             for row in sorted(rows, key=lambda row: int(row["seq_in_index"]))
         )
         invisible = ignored or first.get("is_visible") == "NO"
-        return Key(kind, first["index_name"], parts, first["index_type"] == "HASH", invisible, first["index_comment"])
+        return Key(
+            kind=kind,
+            name=first["index_name"],
+            parts=parts,
+            hashed=first["index_type"] == "HASH",
+            invisible=invisible,
+            comment=first["index_comment"],
+        )
 
     def _foreign_key(self, row: Record, references: list[Record]) -> ForeignKey:
         name = row["constraint_name"]
@@ -295,7 +303,8 @@ class _Inspector:
         )
 
     def _check(self, row: Record) -> Check:
-        name, expression = row["constraint_name"], self._expression(row, "check_clause")
+        name = row["constraint_name"]
+        expression = self._expression(row, "check_clause")
         if row.get("level") == "Column":
             return Check("", expression, enforced=True, column=name)
         return Check(name, expression, row.get("enforced") != "NO")

@@ -95,7 +95,8 @@ def _batches(rows: list[str]) -> Iterator[list[str]]:
         size += len(row)
         if size >= _INSERT_SIZE or end == len(rows):
             yield rows[start:end]
-            start, size = end, 0
+            start = end
+            size = 0
 
 
 def _selected(column: Column) -> str:
@@ -124,7 +125,8 @@ def _stored_objects(objects: Sequence[StoredObject], connection: Connection) -> 
     for stored in sorted(objects, key=lambda stored: stored.database):
         use = f"USE {quoted(stored.database)};\n" if stored.database else ""
         (row,) = connection.rows(f"{use}SHOW CREATE {stored.kind} {quoted(stored.name)}")
-        mode, zone = "", "+00:00"
+        mode = ""
+        zone = "+00:00"
         if stored.kind == "VIEW":
             _, definition, _, collation = row
             if not stored.database:

@@ -29,7 +29,8 @@ from sqlalchemy.exc import InvalidRequestError
 _KEY = "quorate_ndb"
 # The attribute of an execution context that says how to handle a temporary error.
 _ON_ERROR = "quorate_ndb_on_error"
-_REPEAT, _REPORT_DEADLOCK = "repeat", "report a deadlock"
+_REPEAT = "repeat"
+_REPORT_DEADLOCK = "report a deadlock"
 _READ_ONLY_STATEMENTS = ("SELECT", "SHOW", "SET", "BEGIN", "START")
 # Others, such as CALL and ALTER, may have committed a part of their work before they failed.
 _ATOMIC_STATEMENTS = ("SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE")
@@ -75,7 +76,8 @@ class NdbPlugin(CreateEnginePlugin):
         event.listen(engine, "commit", _raise_if_aborted)
 
     def _commit(self, dialect: Any, commit: Callable[[Any], None], pooled: Any) -> None:
-        if not pooled.info.pop(_KEY, _Transaction()).has_written:
+        transaction = pooled.info.pop(_KEY, _Transaction())
+        if not transaction.has_written:
             _retry(partial(commit, pooled), partial(commit, pooled), pooled)
         # Services run their schema migrations on MariaDB before conversion. The procedure does not exist there.
         elif self.durable and not dialect.is_mariadb:
@@ -173,6 +175,7 @@ def _rollback_to_savepoint(connection: Connection, name: str) -> None:
     aborted = transaction.savepoints.get(name, True)
     # Execute it as a statement, so that SQLAlchemy recognizes a lost connection.
     connection.exec_driver_sql("ROLLBACK")
-    transaction.has_written, transaction.aborted = False, aborted
+    transaction.has_written = False
+    transaction.aborted = aborted
     if aborted:
         raise InvalidRequestError(_ABORTED_MESSAGE)

@@ -6,6 +6,7 @@ import difflib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
+from enum import StrEnum
 
 from quorate.admin.workstation.ndb_schema.behaviour import DIFFERENCES
 from quorate.admin.workstation.ndb_schema.convert import Conversion
@@ -17,18 +18,35 @@ from quorate.admin.workstation.ndb_schema.schema import Schema
 Json = dict[str, object]
 
 
-def verdict(findings: Iterable[Finding]) -> str:
-    """Return ``invalid`` if NDB would reject something, else ``unknown`` if something was not checked, or ``valid``."""
+class Verdict(StrEnum):
+    """The result of checking a schema."""
+
+    VALID = "valid"
+    INVALID = "invalid"
+    UNKNOWN = "unknown"
+
+
+def verdict(findings: Iterable[Finding]) -> Verdict:
+    """Return INVALID if NDB would reject something, else UNKNOWN if something was not checked, or else VALID."""
     severities = {finding.rule.severity for finding in findings}
-    return "invalid" if Severity.ERROR in severities else "unknown" if Severity.UNKNOWN in severities else "valid"
+    if Severity.ERROR in severities:
+        return Verdict.INVALID
+    if Severity.UNKNOWN in severities:
+        return Verdict.UNKNOWN
+    return Verdict.VALID
 
 
 def summary(findings: Iterable[Finding]) -> str:
     """Count the errors and the statements that were not checked. Return "" if there are none."""
     counts = Counter(finding.rule.severity for finding in findings)
-    errors, unknown = counts[Severity.ERROR], counts[Severity.UNKNOWN]
-    parts = (errors and format_count(errors, "error"), unknown and f"{format_count(unknown, 'statement')} not checked")
-    return ", ".join(part for part in parts if part)
+    errors = counts[Severity.ERROR]
+    unknown = counts[Severity.UNKNOWN]
+    parts = []
+    if errors:
+        parts.append(format_count(errors, "error"))
+    if unknown:
+        parts.append(f"{format_count(unknown, 'statement')} not checked")
+    return ", ".join(parts)
 
 
 def format_count(count: int, noun: str) -> str:
@@ -53,7 +71,7 @@ def as_json(name: str, schema: Schema, findings: Sequence[Finding], *, differenc
     data: Json = {
         "file": name,
         "tables": len(schema.tables),
-        "compatible": {"valid": True, "invalid": False}.get(verdict(findings)),
+        "compatible": {Verdict.VALID: True, Verdict.INVALID: False}.get(verdict(findings)),
         "findings": [_finding_json(finding) for finding in findings],
     }
     if differences:

@@ -169,7 +169,7 @@ def _rejections(output: Iterable[str]) -> Iterator[Finding]:
             reason = f"the temporary server rejected this statement: {message}"
             if "_0900_" in message:
                 reason += "; for a dump from MySQL, name its mysqld with --server"
-            yield Finding(rule, "", "", reason, int(number or 0))
+            yield Finding(rule=rule, table="", column="", reason=reason, line=int(number or 0))
         elif (engine := _UNKNOWN_ENGINE.match(line)) and not is_ndb(engine[1]):
             yield Finding(rules.NOT_CHECKED, "", "", f"the temporary server does not have the engine {engine[1]}")
 
@@ -190,7 +190,9 @@ def temporary_server(
     client = _find([flavour, "mariadb"], path)
     with tempfile.TemporaryDirectory(prefix="quorate-ndb-") as name, tempfile.TemporaryFile() as log:
         directory = Path(name)
-        server = Server(directory, client, _prepare(directory, path), timeout, max_size)
+        server = Server(
+            directory=directory, client=client, process=_prepare(directory, path), timeout=timeout, max_size=max_size
+        )
         argv = [
             *("sh", f"{name}/temporary_server.sh", name, str(max_size * 1024), flavour, program),
             *(f"--datadir={name}/data", f"--socket={name}/socket", f"--tmpdir={name}"),
@@ -202,7 +204,8 @@ def temporary_server(
             argv, stdin=subprocess.PIPE, stdout=log, stderr=log, start_new_session=True, **server.process
         ) as supervisor:
             try:
-                if not _wait_for_start(replace(server, timeout=_START_TIMEOUT), supervisor):
+                has_started = _wait_for_start(replace(server, timeout=_START_TIMEOUT), supervisor)
+                if not has_started:
                     lines = _last_lines(log) or ["no output"]
                     cause = next((line for line in lines if "[ERROR]" in line), lines[-1])
                     raise Unavailable(f"{program} did not start as an unprivileged user in {directory.parent}: {cause}")

@@ -39,7 +39,8 @@ def hash_only(fixes: Fixes) -> Fixes:
     (``Dbdict::trans_commit_first`` in the MySQL source). ID columns account for a third of the OpenStack indexes.
     A composite key keeps its ordered index, for lookups by its leading columns.
     """
-    table, key = fixes.after, fixes.after.primary
+    table = fixes.after
+    key = fixes.after.primary
     if key is None or key.hashed or len(key.parts) > 1 or has_special_engine(table):
         return fixes
     change = Change("hash-only", table.label, key.name, "a hash-only primary key shortens data node restarts")

@@ -23,7 +23,8 @@ CA_LIFETIME = timedelta(days=20 * 365)
 NODE_LIFETIME = timedelta(days=5 * 365)
 _CLOCK_SKEW = timedelta(days=1)
 _COMMON_NAME_LENGTH = 64
-_CA, _CA_KEY = "ca.pem", "ca-key.pem"
+_CA = "ca.pem"
+_CA_KEY = "ca-key.pem"
 
 _Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
@@ -71,7 +72,8 @@ class Authority:
         It must be valid now, and for all *names*, which are host names or IP addresses. The common name of a new one
         is *common_name*, or else *holder*. A new one is also valid for the *optional* names.
         """
-        file, key_file = f"{holder}.crt", f"{holder}.key"
+        file = f"{holder}.crt"
+        key_file = f"{holder}.key"
         if self._has(file) and not self._has(key_file):
             raise self._problem(key_file, f"is missing; supply the key of {file}")
         key = self._key(key_file)
@@ -111,7 +113,8 @@ class Authority:
 
     def _chain_fault(self, chain: list[x509.Certificate]) -> str:
         """Follow the issuers to a root in ``ca.pem``. OpenSSL does not stop at a trusted intermediate CA."""
-        now, current = datetime.now(UTC), chain[0]
+        now = datetime.now(UTC)
+        current = chain[0]
         candidates = [*self._trusted, *chain[1:]]
         for _ in range(len(candidates) + 1):
             subject = "" if current is chain[0] else "has a CA that "

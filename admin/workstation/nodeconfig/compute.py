@@ -17,7 +17,8 @@ UNIT = "/etc/systemd/system/quorate-compute"
 NOVA_OPTIONS = "/etc/nova/nova.conf.d/61-quorate-pci.conf"
 FLAVOR_SCRIPT = "/usr/local/sbin/quorate-set-flavors"
 _MLX4_PORT_TYPES = {"ib": "1", "eth": "2"}
-_MIN_MONITOR_TIMEOUT, _MAX_MONITOR_TIMEOUT = 5000, 60000
+_MIN_MONITOR_TIMEOUT = 5000
+_MAX_MONITOR_TIMEOUT = 60000
 
 
 def files(site: Site) -> dict[str, list[ConfigFile]]:
@@ -25,7 +26,13 @@ def files(site: Site) -> dict[str, list[ConfigFile]]:
     compute = site.topology.compute
     api = site.services.get("nova-api")
     offered = [setting.passthrough for setting in compute.settings if setting.passthrough]
-    controllers = set() if not offered else set(api.hosts) if api else {node.name for node in site.topology.nodes}
+    controllers: set[str]
+    if not offered:
+        controllers = set()
+    elif api:
+        controllers = set(api.hosts)
+    else:
+        controllers = {node.name for node in site.topology.nodes}
     selected: dict[str, list[int]] = {host: [] for host in controllers}
     for index, setting in enumerate(compute.settings):
         for host in setting.hosts:

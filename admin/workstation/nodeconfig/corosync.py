@@ -22,7 +22,9 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     topology = site.topology
     if topology.remotes:
         path = "/etc/pacemaker/authkey"
-        yield ConfigFile(path, secrets.binary_key("pacemaker-authkey"), "root", "haclient", 0o640, key_store=path)
+        yield ConfigFile(
+            path, secrets.binary_key("pacemaker-authkey"), owner="root", group="haclient", mode=0o640, key_store=path
+        )
     if not isinstance(host, Node):
         return
     first = topology.nodes[0]

@@ -17,7 +17,7 @@ from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.agents.common import sql_readiness
 from quorate.agents.common.clustered import parse_peers
 from quorate.agents.ndb.sql import OPTION_FILE
-from quorate.cib.topology.model import GALERA_TLS_MODES
+from quorate.cib.topology.model import TlsMode
 from quorate.cib.topology.tls import MYSQL_DIRECTORY
 from quorate.lib.errors import Problem
 from quorate.lib.probes.haproxy import CHECK_USER
@@ -60,13 +60,15 @@ def _readiness_password(secrets: Secrets) -> str:
 
 
 def _galera_files(site: Site, galera: Deployed, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    mode, user, certificate = site.topology.tls, galera.parameters["user"], b""
-    if mode != "none":
+    mode = site.topology.tls
+    user = galera.parameters["user"]
+    certificate = b""
+    if mode != TlsMode.NONE:
         authority = Authority(secrets, "galera-tls", mutual=True)
         certificate, key = authority.identity(host.name, ())
         yield ConfigFile(f"{MYSQL_DIRECTORY}/galera-ca.pem", authority.trusted)
         yield ConfigFile(f"{MYSQL_DIRECTORY}/galera.crt", certificate)
-        yield ConfigFile(f"{MYSQL_DIRECTORY}/galera.key", key, "root", user, 0o640)
+        yield ConfigFile(f"{MYSQL_DIRECTORY}/galera.key", key, owner="root", group=user, mode=0o640)
     check = render_template("galera-tls.sh", **galera.parameters, mode=mode, certificate=certificate.decode())
     if tls.has_packet_filter(galera):
         check += _check_source_address(galera, host)
@@ -91,15 +93,16 @@ def _galera_options(site: Site, galera: Deployed, host: Host, secrets: Secrets) 
     settings = {name.replace("-", "_"): value for name, value in site.config.options("galera").items()}
     # The IST receiver listens on wsrep_node_address by itself.
     provider_options = {"gmcast.listen_addr": f"tcp://{bracketed(host.address)}:{port}"}
-    if site.topology.tls in GALERA_TLS_MODES:
+    if site.tls_everywhere:
         names = {"ca": "galera-ca.pem", "cert": "galera.crt", "key": "galera.key"}
         provider_options |= {f"socket.ssl_{option}": f"{MYSQL_DIRECTORY}/{name}" for option, name in names.items()}
-    if site.topology.tls == "transition":
-        provider_options["socket.dynamic"] = "true"
     # A second wsrep_provider_options line would replace the first.
-    given = (settings.pop(f"{prefix}wsrep_provider_options", "").strip("\"'") for prefix in ("", "loose_"))
-    pairs = (option.partition("=") for option in ";".join(given).split(";"))
-    provider_options |= {name.strip(): value.strip() for name, _, value in pairs if name.strip()}
+    for setting in ("wsrep_provider_options", "loose_wsrep_provider_options"):
+        given = settings.pop(setting, "")
+        for option in given.strip("\"'").split(";"):
+            name, _, value = option.partition("=")
+            if name.strip():
+                provider_options[name.strip()] = value.strip()
     return render_template(
         "galera.cnf",
         site=site,

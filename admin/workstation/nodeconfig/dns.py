@@ -16,7 +16,8 @@ NAMED_CONF = "/etc/quorate/dns-alias.named.conf"
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     """Yield the files of *host*, if it runs an alias. Raises Problem if an existing key is unusable."""
-    dns, aliases = site.frontend.dns, (resource for resource in site.topology.resources if resource.alias_of)
+    dns = site.frontend.dns
+    aliases = (resource for resource in site.topology.resources if resource.alias_of)
     if dns and any(allowed_nodes(alias.placement, (host,)) for alias in aliases):
         name, statement = secrets.tsig_key(KEY_SECRET, "quorate-dns-alias")
         yield ConfigFile(dns.key_file, statement, mode=0o600, key_store=dns.key_file)

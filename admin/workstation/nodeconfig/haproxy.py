@@ -64,8 +64,14 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         ]
         for service in http
     }
+    if site.database is None:
+        database_listeners = 0
+    elif database_address:
+        database_listeners = 2
+    else:
+        database_listeners = 1
     listeners = {
-        "database": 0 if site.database is None else 2 if database_address else 1,
+        "database": database_listeners,
         "broker": _BROKER_PARTS if site.manages_brokers else 0,
         "loopback": sum(bool(service.project) for service in http),
         "front_end": sum(map(len, addresses.values())),
@@ -106,7 +112,7 @@ def read_listeners(text: str) -> Iterator[Listener]:
             heading = re.fullmatch(r"listen ([a-z-]+)", line)
             service = heading[1] if heading else ""
         elif service and (bind := _BIND.fullmatch(line)):
-            yield Listener(service, bind[1], bind[2])
+            yield Listener(service, socket=bind[1], options=bind[2])
 
 
 def _maxconn(site: Site, host: Host, secrets: Secrets, listeners: dict[str, int]) -> int:

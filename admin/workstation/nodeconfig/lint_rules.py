@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorate.admin.workstation.nodeconfig.installer import install_script
+from quorate.admin.workstation.nodeconfig.render import render, require_deployable
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.cib.lint.rule import ERROR, NOTE, Context, Violation, rule
 from quorate.lib.errors import Problem
@@ -20,11 +23,6 @@ from quorate.lib.errors import Problem
 def topology_not_renderable(context: Context) -> Iterator[Violation]:
     if context.topology is None:
         return
-    # Jinja2 and cryptography are slow to import, and a CIB does not need them.
-    from quorate.admin.workstation.nodeconfig.installer import install_script
-    from quorate.admin.workstation.nodeconfig.render import render
-    from quorate.admin.workstation.nodeconfig.secrets import Secrets
-
     try:
         for host, files in render(context.topology, Secrets({})).files.items():
             install_script(host, files)
@@ -42,8 +40,6 @@ def topology_not_renderable(context: Context) -> Iterator[Violation]:
 def topology_not_deployable(context: Context) -> Iterator[Violation]:
     if context.topology is None:
         return
-    from quorate.admin.workstation.nodeconfig.render import require_deployable
-
     try:
         site = Site(context.topology)
     except Problem:

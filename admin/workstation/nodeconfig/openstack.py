@@ -65,14 +65,22 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
             yield from read_by([service.name], [_default_file(site, host, service, service.agent, secrets)])
     for project, services in projects.items():
         sections = _sections(site, host, services, secrets)
-        content, names = render_template("oslo.conf", sections=sections), tuple(service.name for service in services)
+        content = render_template("oslo.conf", sections=sections)
+        names = tuple(service.name for service in services)
         for config, user in {service.parameters["config"]: service.parameters["user"] for service in services}.items():
             path = f"{config}.d/{FRAGMENT}"
             check = render_template("heat-key.sh", config=config, path=path, user=user) if project == "heat" else b""
             if sections.get("keystone_authtoken", {}).get("auth_type") == _AUTH_PLUGIN:
                 check += render_template("auth-plugin.sh", path=path)
             yield ConfigFile(
-                path, content, "root", user, 0o640, precondition=check.decode(), overrides=config, read_by=names
+                path,
+                content,
+                owner="root",
+                group=user,
+                mode=0o640,
+                precondition=check.decode(),
+                overrides=config,
+                read_by=names,
             )
         if site.tls_everywhere:
             yield from read_by(names, _tls_files(site, host, services, secrets))
@@ -88,7 +96,8 @@ def key_repository(site: Site, section: str, secrets: Secrets) -> Iterator[Confi
 
     A rotation adds a higher index, which tells newer keys from older.
     """
-    name, user = KEY_REPOSITORIES[section], site.services["keystone"].parameters["user"]
+    name = KEY_REPOSITORIES[section]
+    user = site.services["keystone"].parameters["user"]
     options = site.config.options("openstack", "keystone", section)
     directory = options.get("key_repository", f"/etc/keystone/{name}").rstrip("/")
     keys = secrets.key_repository(name)
@@ -96,7 +105,15 @@ def key_repository(site: Site, section: str, secrets: Secrets) -> Iterator[Confi
     check = render_template("newer-keys.sh", directory=directory, primary=int(primary)).decode()
     for index, key in keys.items():
         precondition = check if index == primary else ""
-        yield ConfigFile(f"{directory}/{index}", key, user, user, 0o600, directory, precondition=precondition)
+        yield ConfigFile(
+            f"{directory}/{index}",
+            key,
+            owner=user,
+            group=user,
+            mode=0o600,
+            key_store=directory,
+            precondition=precondition,
+        )
 
 
 def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -110,7 +127,11 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
             sections["vnc"] = {"novncproxy_base_url": f"{site.external_endpoint(console).url}/vnc_lite.html"}
         directory = "/etc/nova/nova.conf.d"
         yield ConfigFile(
-            f"{directory}/{FRAGMENT}", render_template("oslo.conf", sections=sections), "root", "nova", 0o640
+            f"{directory}/{FRAGMENT}",
+            render_template("oslo.conf", sections=sections),
+            owner="root",
+            group="nova",
+            mode=0o640,
         )
         yield ConfigFile("/etc/default/nova-compute", render_template("daemon.default", directory=directory))
     if "neutron-rpc-server" in site.services:
@@ -121,7 +142,7 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
                 sections["DEFAULT"]["nova_metadata_protocol"] = "https"
                 sections["DEFAULT"] |= {"auth_ca_cert": metadata.ca_file} if metadata.ca_file else {}
         content = render_template("oslo.conf", sections=sections)
-        yield ConfigFile(f"/etc/neutron/agent.conf.d/{FRAGMENT}", content, "root", "neutron", 0o640)
+        yield ConfigFile(f"/etc/neutron/agent.conf.d/{FRAGMENT}", content, owner="root", group="neutron", mode=0o640)
 
 
 def _tls_directory(project: str) -> str:
@@ -140,7 +161,8 @@ def _tls_files(site: Site, host: Host, services: list[Deployed], secrets: Secret
 def _default_file(
     site: Site, host: Host, service: Deployed, agent: type[ApiService | RpcService], secrets: Secrets
 ) -> ConfigFile:
-    path, directory = f"/etc/default/{agent.default_file or agent.default_unit}", f"{service.parameters['config']}.d"
+    path = f"/etc/default/{agent.default_file or agent.default_unit}"
+    directory = f"{service.parameters['config']}.d"
     stable_names = b""
     if service.project not in _WITHOUT_BROKER and rabbitmq.uses_quorum_queues(site, secrets):
         stable_names = render_template("queue-manager.default", name=service.name, project=service.project)
@@ -160,7 +182,8 @@ def _default_file(
 
 
 def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets) -> Sections:
-    project, locate = services[0].project, partial(site.endpoint, client=host)
+    project = services[0].project
+    locate = partial(site.endpoint, client=host)
     sections: Sections = defaultdict(dict, DEFAULT={})
     for service in services:
         sections.update(_database_sections(site, host, service, secrets))
@@ -399,7 +422,13 @@ def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secre
         ca_file=ca_file,
         behind_tls=bool(site.certificate) or (site.tls_everywhere and dashboard.uses_tls),
     )
-    yield ConfigFile("/etc/openstack-dashboard/local_settings.d/_6000_quorate.py", content, "root", "www-data", 0o640)
+    yield ConfigFile(
+        "/etc/openstack-dashboard/local_settings.d/_6000_quorate.py",
+        content,
+        owner="root",
+        group="www-data",
+        mode=0o640,
+    )
     module = f"/usr/lib/python3/dist-packages/{_HORIZON_OVERRIDES.replace('.', '/')}.py"
     yield ConfigFile(module, read_script(__name__, "horizon_overrides.py").encode())
     keys = "/etc/apache2/quorate-tls" if site.tls_everywhere and dashboard.serves_our_certificate else ""

@@ -37,7 +37,8 @@ def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]
         with ExitStack() as lock, ExitStack() as undo:
             _make_directory(directory, undo)
             fcntl.flock(lock.enter_context(_opened(directory)), fcntl.LOCK_EX)
-            nodes, store = directory / "nodes", directory / "secrets"
+            nodes = directory / "nodes"
+            store = directory / "secrets"
             _require_ours(nodes)
             existing = read_secrets(store)
             secrets = Secrets(existing, str(store))
@@ -66,7 +67,8 @@ def replace_secrets(directory: Path, values: Mapping[str, bytes]) -> None:
     are named before their passwords change, a staged Fernet key becomes the primary before it is replaced, and no
     certificate remains without its key. A new subdirectory, such as a CA or a key repository, appears as a whole.
     """
-    store, staging = directory / "secrets", directory / ".new-secrets"
+    store = directory / "secrets"
+    staging = directory / ".new-secrets"
     existing = read_secrets(store)
     changed = [name for name, value in values.items() if existing.get(name) != value]
     removed = existing.keys() - values.keys()

@@ -34,7 +34,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     if named := [name for name, member in broker.hosts.items() if not numeric(member.address)]:
         raise Problem(f"remotes: RabbitMQ listens on the address of {named[0]}, so that must be an IP address")
     parameters = broker.parameters
-    user, vhost = parameters["user"], services_vhost(broker)
+    user = parameters["user"]
+    vhost = services_vhost(broker)
     account, password = login(secrets)
     settings = {
         **_listeners(site, broker, host),
@@ -55,7 +56,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "default_user_tags.administrator": "false",
     } | site.config.options("rabbitmq")
     content = render_template("settings.conf", settings=settings)
-    yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, "root", user, 0o640)
+    yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, owner="root", group=user, mode=0o640)
     content = render_template("rabbitmq-env.conf", variables=_environment(site, broker, host), inetrc=_INETRC)
     same_protocol = render_template("erlang-tls.sh", user=user, tls=site.tls_everywhere).decode()
     yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content, precondition=same_protocol)
@@ -73,7 +74,9 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     content = render_template("settings.conf", settings=credentials)
     yield ConfigFile(parameters["credentials_file"] or _LOGIN, content, mode=0o400)
     cookie = f"{parameters['home']}/.erlang.cookie"
-    yield ConfigFile(cookie, secrets.password("erlang-cookie").encode(), user, user, 0o400, key_store=cookie)
+    yield ConfigFile(
+        cookie, secrets.password("erlang-cookie").encode(), owner=user, group=user, mode=0o400, key_store=cookie
+    )
 
 
 def transport_url(broker: Deployed, servers: Sequence[str], secrets: Secrets) -> str:
@@ -123,7 +126,7 @@ def _distribution_files(host: Host, secrets: Secrets, user: str) -> Iterator[Con
     certificate, key = authority.identity(host.name, [host.name])
     yield ConfigFile(f"{_TLS}/erlang-ca.pem", authority.trusted)
     yield ConfigFile(f"{_TLS}/erlang.crt", certificate)
-    yield ConfigFile(f"{_TLS}/erlang.key", key, "root", user, 0o640)
+    yield ConfigFile(f"{_TLS}/erlang.key", key, owner="root", group=user, mode=0o640)
     yield ConfigFile(f"{_TLS}/erlang.config", render_template("erlang-tls.config", directory=_TLS))
 
 

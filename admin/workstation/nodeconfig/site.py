@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from quorate.agents.registry import SERVICE_AGENTS
-from quorate.cib.topology.model import Node, Placement, Remote, Topology
+from quorate.cib.topology.model import Node, Placement, Remote, TlsMode, Topology
 from quorate.cib.topology.placement import allowed_nodes
 from quorate.cib.topology.tls import CA_FILE, has_default_http_server, parameters_with_tls
 from quorate.lib.errors import Problem
@@ -122,7 +122,7 @@ class Site:
         self.frontend = topology.frontend
         self.hosts: tuple[Host, ...] = (*topology.nodes, *topology.remotes)
         self.ipv6 = ":" in topology.nodes[0].address
-        self.tls_everywhere = topology.tls == "all"
+        self.tls_everywhere = topology.tls == TlsMode.ALL
         rendered = PROXY_CERTIFICATE if self.tls_everywhere and self.frontend.addresses else ""
         self.certificate = self.frontend.certificate or rendered
         self.services = self._deploy()

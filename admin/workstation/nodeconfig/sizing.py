@@ -19,7 +19,8 @@ _SPARE_CONNECTIONS = 200
 """For health checks, migrations and operators."""
 _WORKER_MIB = 256
 # The defaults of oslo.db.
-_POOL_SIZE, _OVERFLOW = 5, 50
+_POOL_SIZE = 5
+_OVERFLOW = 50
 
 
 class MachineSize(NamedTuple):

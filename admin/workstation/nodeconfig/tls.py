@@ -10,7 +10,7 @@ from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
-from quorate.cib.topology.model import GALERA_TLS_MODES
+from quorate.cib.topology.model import TlsMode
 from quorate.cib.topology.tls import CA_FILE, WITHOUT_TLS, has_default_http_server
 from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import split_port
@@ -42,7 +42,7 @@ def check(site: Site) -> None:
         )
     options = {name.replace("-", "_"): value for name, value in site.config.options("galera").items()}
     method = options.get("wsrep_sst_method")
-    if site.topology.tls != "none" and method not in (None, "mariabackup", "mariadb-backup"):
+    if site.topology.tls != TlsMode.NONE and method not in (None, "mariabackup", "mariadb-backup"):
         raise Problem("config.galera.wsrep_sst_method: only mariabackup is set up for TLS; remove this setting")
     if "galera" in site.services:
         site.warnings.update(_galera_warnings(site.topology.tls, site.services["galera"]))
@@ -61,31 +61,37 @@ def has_packet_filter(galera: Deployed) -> bool:
     return galera.parameters["packet_filter"] == "true"
 
 
-def _galera_warnings(mode: str, galera: Deployed) -> Iterator[str]:
-    if mode in GALERA_TLS_MODES:
+def _galera_warnings(mode: TlsMode, galera: Deployed) -> Iterator[str]:
+    if mode == TlsMode.ALL:
+        # https://github.com/percona/galera/pull/273
         yield (
-            f"tls: '{mode}' turns on Galera's own TLS, which has a bug that can damage a file or crash a server; "
+            "tls: 'all' turns on Galera's own TLS, which has a bug that can damage a file or crash a server; "
             "see 'Secure a cluster with TLS'"
         )
-    if mode not in ("replication", "all") and not has_packet_filter(galera):
+    elif not has_packet_filter(galera):
         yield f"tls: with '{mode}' and no packet_filter, anyone who can reach Galera can join it and read all data"
 
 
 def _hand_written(site: Site) -> Iterator[str]:
     for path, value in site.config.settings:
-        section, setting = path[0], f"{'.'.join(path[2:] if path[0] == 'openstack' else path[1:])}={value}"
+        section, *names = path
+        if section == "openstack":
+            _project, *names = names
+        setting = f"{'.'.join(names)}={value}"
         # With a broker outside the topology, only the operator knows its settings.
         if section in _RESERVED and (section != "openstack" or "rabbitmq" in site.services):
             is_listener = site.tls_everywhere and section == "rabbitmq" and setting.startswith("listeners.tcp")
             if is_listener or re.search(_RESERVED[section], setting):
                 yield f"config.{'.'.join(path)}"
     for service in site.services.values():
-        place, parameters = f"services.{service.name}.parameters", service.parameters
+        place = f"services.{service.name}.parameters"
+        parameters = service.parameters
         if service.name == "rabbitmq" and site.tls_everywhere and parameters["tls_port"] in ("0", parameters["port"]):
             yield f"{place}.tls_port"
         if not has_default_http_server(service.agent, parameters):
             continue
-        if service.name in WITHOUT_TLS or (service.name, service.port, site.tls_everywhere) == ("dashboard", 80, False):
+        is_plain_dashboard = service.name == "dashboard" and service.port == 80 and not site.tls_everywhere
+        if service.name in WITHOUT_TLS or is_plain_dashboard:
             wrong = service.uses_tls
         else:
             wrong = site.tls_everywhere and (parameters["tls"] == "false" or parameters["ca_file"] != CA_FILE)
@@ -104,7 +110,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     if not deployed:
         return
     authority = Authority(secrets, "ndb-tls", mutual=True)
-    directory, user = deployed[0].parameters["certificates"].rstrip("/"), deployed[0].parameters["user"]
+    directory = deployed[0].parameters["certificates"].rstrip("/")
+    user = deployed[0].parameters["user"]
     # Programs such as ndb_mgm and ndb_restore need the API node's certificate on every host.
     for name in sorted({"ndb-sql", *(service.name for service in deployed)}):
         file, common_name = _NDB_NODES[name]
@@ -113,7 +120,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         same_ca = render_template("ndb-tls.sh", path=path, user=user, certificate=certificate.decode()).decode()
         # NDB reads the trusted CAs from the end of the certificate's file.
         yield ConfigFile(path, certificate + authority.trusted, precondition=same_ca, read_by=(name,))
-        yield ConfigFile(f"{directory}/{file}-private-key", key, "root", user, 0o640, read_by=(name,))
+        yield ConfigFile(f"{directory}/{file}-private-key", key, owner="root", group=user, mode=0o640, read_by=(name,))
 
 
 def ca_file(secrets: Secrets, path: str = CA_FILE) -> ConfigFile:
@@ -129,12 +136,13 @@ def server_files(site: Site, host: Host, secrets: Secrets, directory: str, group
     certificate, key = identity(site, host, secrets)
     yield ca_file(secrets, f"{directory}/ca.pem")
     yield ConfigFile(f"{directory}/node.crt", certificate)
-    yield ConfigFile(f"{directory}/node.key", key, "root", group, 0o640)
+    yield ConfigFile(f"{directory}/node.key", key, owner="root", group=group, mode=0o640)
 
 
 def identity(site: Site, host: Host, secrets: Secrets) -> Identity:
     """Return the certificate of the services on *host*. It has every name by which a client can reach them."""
-    frontend, names = site.frontend, [host.name, host.address]
+    frontend = site.frontend
+    names = [host.name, host.address]
     local = [service for service in site.services.values() if host.name in service.hosts]
     names += [split_port(service.parameters.get("host_header", ""))[0] for service in local]
     if site.database in local and site.proxy_hosts:

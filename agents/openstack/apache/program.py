@@ -1,5 +1,8 @@
 """Run the Apache program with the environment that Debian's apache2ctl would give it."""
 
+# A probe or a failing depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.rc import ERR_ARGS, OcfError

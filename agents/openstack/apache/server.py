@@ -17,7 +17,7 @@ from quorate.agents.openstack.parameters import APACHE_BINARY, APACHE_LOG
 from quorate.agents.openstack.server import Server
 from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.startup import POLL_INTERVAL
-from quorate.lib.ocf.supervised import best_effort
+from quorate.lib.ocf.termination import terminate
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, OcfError
 from quorate.lib.system import process as processes
@@ -43,11 +43,12 @@ class Apache(Server):
 
     def __init__(self, service: Service) -> None:
         super().__init__(service)
-        given, instance = self.params.given, service.context.instance
+        given = self.params.given
+        instance = service.context.instance
         httpd = self.params.text("unit").startswith("httpd")
         binary = given.get("binary", "/usr/sbin/httpd" if httpd else APACHE_BINARY)
         config = normpath(given.get(service.apache_config_parameter, apache_processes.default_config(binary)))
-        self._program = Program(self.host, instance, binary, config, self.params.text("envvars"))
+        self._program = Program(self.host, instance, binary=binary, config=config, envvars=self.params.text("envvars"))
         self._shared = SharedState(self.host, instance, config)
 
     # --- configuration
@@ -77,17 +78,26 @@ class Apache(Server):
         return {port for mount in self._mounts for _, port, _ in self._config.sockets(mount)}
 
     def endpoint(self) -> Endpoint:
-        service, wanted = self.service, self.params.number("port")
+        service = self.service
+        wanted = self.params.number("port")
         path = service.health_path.removeprefix(service.url_prefix)
         endpoints = [
-            Endpoint(numeric(address), port, tls, service.choose_host(mount.virtual_host.names), mount.prefix + path)
+            Endpoint(
+                bind=numeric(address),
+                port=port,
+                tls=tls,
+                authority=service.choose_host(mount.virtual_host.names),
+                path=mount.prefix + path,
+            )
             for mount in self._mounts
             for address, port, tls in self._config.sockets(mount)
             if port == wanted or "port" not in self.params.given
         ]
         if not endpoints:
             path = self._mounts[0].prefix + path if self._mounts else service.health_path
-            return Endpoint("", wanted, self._config.uses_tls(wanted), service.choose_host([]), path)
+            return Endpoint(
+                bind="", port=wanted, tls=self._config.uses_tls(wanted), authority=service.choose_host([]), path=path
+            )
         return max(
             endpoints,
             key=lambda endpoint: (
@@ -98,7 +108,9 @@ class Apache(Server):
         )
 
     def validate(self) -> None:
-        service, path, parameter = self.service, self._program.config, self.service.apache_config_parameter
+        service = self.service
+        path = self._program.config
+        parameter = self.service.apache_config_parameter
         self._require_program(self._program.binary)
         self.params.require_files(self.host.files, *self.params.given.keys() & {"envvars"})
         if not self.host.files.exists(path):
@@ -143,8 +155,9 @@ class Apache(Server):
         return APACHE_RULE.path(conf_dir=directories[0]) if directories else ""
 
     def _install_rule(self) -> bool:
-        """Return whether the file has changed. Apache must then be started or reloaded."""
-        files, path = self.host.files, self._rule_path()
+        """Write the rule for the markers, and return whether it has changed. Apache then needs a start or a reload."""
+        files = self.host.files
+        path = self._rule_path()
         if not path or (files.exists(path) and files.read(path) == self._shared.rule()):
             return False
         files.write(path, self._shared.rule(), 0o644)
@@ -167,9 +180,7 @@ class Apache(Server):
             self._shared.register(mount.script for mount in self._mounts)
 
     def attach(self) -> bool:
-        best_effort(
-            self.service.context, self.service.deadline, "registering with Apache's other resources", self._register
-        )
+        self.service.processes.best_effort("registering with Apache's other resources", self._register)
         if self._shared.is_marked() or not (self.service.processes.record() or self._is_configured()):
             return False
         if main := self._find_main():
@@ -177,7 +188,8 @@ class Apache(Server):
         return True
 
     def before_start(self) -> None:
-        if not self._shared.lock(self.service.deadline.share(0.5)):
+        is_locked = self._shared.lock(self.service.deadline.share(0.5))
+        if not is_locked:
             raise OcfError(ERR_GENERIC, "Timed out waiting for another resource to start or stop Apache")
         self._register()
         main = self._find_main()
@@ -196,7 +208,8 @@ class Apache(Server):
         # A server that listens nowhere is still starting.
         is_current = not ports or self.service.health.endpoint().port in ports
         if is_current and self._shared.is_marked():
-            is_current = (self._unload(main) and "" not in self._groups()) or not self._shared.was_loaded()
+            had_daemons = self._unload(main)
+            is_current = (had_daemons and "" not in self._groups()) or not self._shared.was_loaded()
         if not is_current:
             self.service.context.log.warning(
                 "start: reloading Apache, because the application has no daemon process in it"
@@ -229,7 +242,8 @@ class Apache(Server):
         self._shared.mark()
         # First, because requests for a hung application may occupy all of Apache's workers.
         self._unload(main)
-        if self._install_rule():
+        has_new_rule = self._install_rule()
+        if has_new_rule:
             self._program.reload(main.pid, service.deadline)
         if not self._rejects_requests(main):
             service.context.log.warning(f"stop: Apache does not reject requests, so it also stops for {users}")
@@ -244,7 +258,9 @@ class Apache(Server):
         def remaining() -> list[Process]:
             return [p for p in daemons if processes.read_recorded_process(self.host, PidRecord(p.pid, p.start))]
 
-        processes.terminate(self.host, remaining, 0, self.service.deadline.within(UNLOAD_TIMEOUT), 0.75)
+        terminate(
+            self.host, remaining, main=0, deadline=self.service.deadline.within(UNLOAD_TIMEOUT), graceful_share=0.75
+        )
         return bool(daemons)
 
     def _rejects_requests(self, main: Process) -> bool:
@@ -255,7 +271,8 @@ class Apache(Server):
             endpoint = next(endpoints)
             attempt = self.service.deadline.within(ATTEMPT_TIMEOUT)
             try:
-                if health.fetch(self.host, main.pid, endpoint, attempt, STOPPED_MESSAGE.encode())[1].matched:
+                _, response = health.fetch(self.host, main.pid, endpoint, attempt, expect=STOPPED_MESSAGE.encode())
+                if response.matched:
                     return True
             except HealthCheckError:
                 pass

@@ -21,7 +21,8 @@ Symptoms = tuple[Symptom, ...]
 
 # Seconds. erl_call costs milliseconds of CPU, and rabbitmqctl about a second.
 ERL_CALL_PAUSE = 0.4
-CTL_TIMEOUT, CTL_PAUSE = 15.0, 5.0
+CTL_TIMEOUT = 15.0
+CTL_PAUSE = 5.0
 # Seconds for which an answer is used if no newer one arrives.
 MAX_AGE = 12.0
 # Only an alarm has the severity 1.
@@ -53,7 +54,8 @@ class AlarmWatch:
     def _ask(self) -> None:
         pause = CTL_PAUSE
         try:
-            if answer := _ask_with_erl_call(self._broker):
+            answer = _ask_with_erl_call(self._broker)
+            if answer:
                 pause = ERL_CALL_PAUSE
             else:
                 answer = _ask_with_ctl(self._broker)
@@ -66,7 +68,7 @@ class AlarmWatch:
 
 
 def _ask_with_erl_call(broker: Broker) -> Symptoms | None:
-    """Return None if that is not possible."""
+    """Return the symptoms, or None if erl_call cannot be used or gets no answer."""
     output = erl_call.evaluate(broker, erlang.call("read_alarms"), caller="quorate-alarms")
     symptoms = []
     for resource, describe in (("memory", memory_symptom), ("disk", disk_symptom)):
@@ -79,7 +81,8 @@ def _ask_with_erl_call(broker: Broker) -> Symptoms | None:
 
 def _ask_with_ctl(broker: Broker) -> Symptoms:
     status = broker.control(Deadline(broker.host.clock, CTL_TIMEOUT)).mapping("status")
-    alarms, memory = status.get("alarms"), status.get("memory")
+    alarms = status.get("alarms")
+    memory = status.get("memory")
     if not isinstance(alarms, list) or not isinstance(memory, dict) or not isinstance(memory.get("total"), dict):
         raise OcfError(ERR_GENERIC, "rabbitmqctl status does not show the alarms and the memory")
     own = [each.get("resource") for each in alarms if isinstance(each, dict) and each.get("node") == broker.name()]

@@ -1,4 +1,4 @@
-"""RabbitMQ's readiness check, which is a confirmed test message and a write to its disk, and a handshake over TLS."""
+"""RabbitMQ's readiness check, which is a confirmed test message and a write to its disk."""
 
 from __future__ import annotations
 
@@ -6,13 +6,15 @@ import os
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pika import spec
+
 from quorate.agents.rabbitmq.checks.status_cache import read_links
 from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, PROBE_PREFIX
 from quorate.lib.ocf.readiness import ACTION, LocalFault, Unverified, require_working_disk
 from quorate.lib.probes import amqp
 from quorate.lib.probes.amqp import Login, QueueType
-from quorate.lib.probes.tcp import AMQP_HEADER, Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.disk import DiskProbe
@@ -23,10 +25,14 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 
-# Seconds for closing a connection, and between two counts of the peers, which read all of /proc/net/tcp.
-CLOSE_TIMEOUT, COUNT_INTERVAL = 0.5, 15.0
-# Seconds after which a queue that confirms nothing is replaced: once a peer has left, and in any case.
-FAILOVER_TIME, STUCK_TIME = 0.75, 15.0
+# Seconds for closing a connection.
+CLOSE_TIMEOUT = 0.5
+# Seconds between two counts of the peers, which read all of /proc/net/tcp.
+COUNT_INTERVAL = 15.0
+# Seconds after which a queue that confirms nothing is replaced, once a peer has left.
+FAILOVER_TIME = 0.75
+# Seconds after which such a queue is replaced in any case.
+STUCK_TIME = 15.0
 # Seconds after which a working queue is replaced, because nothing else repairs its missing replicas.
 QUEUE_LIFETIME = 600.0
 
@@ -77,7 +83,8 @@ class ReadinessCheck:
         self._gauges["rabbitmq_alarm"] = int(is_blocked)
 
     def _count_members(self) -> None:
-        broker, now = self._broker, self._broker.host.clock.monotonic()
+        broker = self._broker
+        now = self._broker.host.clock.monotonic()
         if now >= self._count_at:
             links = read_links(broker.host, broker.params.number("distribution_port"), broker.other_peers().values())
             self._links = set(links)
@@ -90,7 +97,10 @@ class ReadinessCheck:
         if not path:
             raise Unverified("Messages are not verified: set parameter credentials_file")
         try:
-            if self._session is None or not self._try_current_queue(self._session, deadline):
+            is_delivered = False
+            if self._session is not None:
+                is_delivered = self._try_current_queue(self._session, deadline)
+            if not is_delivered:
                 self.close(timeout=0)
                 self._session = self._connect(self._login(path), deadline)
                 self._session.round_trip(deadline)
@@ -134,7 +144,7 @@ class ReadinessCheck:
                     raise
             except HealthCheckError as error:
                 # The queue expires during a long alarm.
-                if isinstance(error, amqp.Closed) and error.code == amqp.NOT_FOUND:
+                if isinstance(error, amqp.Closed) and error.code == spec.NOT_FOUND:
                     return False
                 if not error.timed_out or deadline.passed():
                     raise
@@ -148,9 +158,15 @@ class ReadinessCheck:
         self._user = login.username
         self._working_links = self._links
         self._renew_at = deadline.clock.monotonic() + QUEUE_LIFETIME
-        queue = f"{PROBE_PREFIX}{broker.node()}-{os.urandom(6).hex()}"
-        choose_type = partial(self._queue_type, login)
-        return amqp.Session(broker.host, broker.endpoint(), login, queue, deadline, choose_type, self._record_alarm)
+        return amqp.Session(
+            broker.host,
+            broker.endpoint(),
+            login,
+            queue=f"{PROBE_PREFIX}{broker.node()}-{os.urandom(6).hex()}",
+            deadline=deadline,
+            choose_type=partial(self._queue_type, login),
+            on_alarm=self._record_alarm,
+        )
 
     def _queue_type(self, login: Login, major_version: int) -> QueueType:
         if self._broker.context.action != ACTION:
@@ -169,11 +185,11 @@ class ReadinessCheck:
 
 
 def _explain(error: amqp.Closed, user: str) -> OcfError:
-    if error.code in (amqp.ACCESS_REFUSED, amqp.NOT_ALLOWED):
+    if error.code in (spec.ACCESS_REFUSED, spec.NOT_ALLOWED):
         # Clients may have other accounts.
         fix = f"correct the account in credentials_file, or repair the user {user} with rabbitmqctl"
         return Unverified(f"Messages are not verified: {fix}; {error.detail}")
-    if error.code == amqp.INTERNAL_ERROR and error.method == amqp.OPEN:
+    if error.code == spec.INTERNAL_ERROR and error.refuses_vhost:
         # RabbitMQ has given up restarting it (rabbit_reader:is_vhost_alive).
         return LocalFault(f"A virtual host is down on this broker: {error.detail}")
     return OcfError(DEGRADED, f"The broker refused a test message: {error.detail}")
@@ -197,22 +213,3 @@ def read_login(host: Host, path: str) -> Login:
     if kind not in (None, QueueType.CLASSIC, QueueType.QUORUM):
         raise OcfError(ERR_ARGS, f"queue_type in {path} must be classic or quorum (parameter credentials_file)")
     return Login(values["username"], values["password"], values.get("vhost", "/"), QueueType(kind) if kind else None)
-
-
-def tls_handshake(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> None:
-    """Check that *endpoint* answers with AMQP's Connection.Start over TLS. Raises HealthCheckError.
-
-    The certificate is not verified, because it need not be issued for that address.
-    """
-    import ssl
-
-    from quorate.lib.probes.tls import TlsConnection
-
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    with Connection(host, endpoint, deadline) as connection:
-        channel = TlsConnection(connection, context)
-        channel.send(AMQP_HEADER)
-        if channel.receive(1) != b"\x01":
-            raise HealthCheckError(f"{connection.label} answers over TLS, but not with AMQP Connection.Start")

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Literal
+from enum import StrEnum
+from typing import TYPE_CHECKING
 
-from quorate.agents.rabbitmq.checks import amqp_check, partitions
+from quorate.agents.rabbitmq.checks import partitions, tls_check
 from quorate.agents.rabbitmq.checks.status_cache import StatusCache, read_links
 from quorate.agents.rabbitmq.queues import policies
 from quorate.agents.rabbitmq.queues.queue_check import MIN_COMMAND_TIME, OutOfTime, QueueCheck, run_check
@@ -27,7 +28,12 @@ if TYPE_CHECKING:
     from quorate.agents.rabbitmq.server.cluster_status import Status
 
 
-Check = Literal["status", "message"]
+class Check(StrEnum):
+    """The checks whose second failure in a row restarts the broker."""
+
+    STATUS = "status"
+    MESSAGE = "message"
+
 
 # The fraction of the action's time for these checks. On an overloaded node they use all that they get, and the agent
 # needs seconds to start and to exit. If Pacemaker's timeout expired, it would restart a broker that serves.
@@ -40,13 +46,16 @@ NO_RETRY = "no retry"
 class DeepMonitor:
     """One deep monitor. Its checks return lists of problems, worded for the exit reason.
 
-    *explain_timeout* and *check_readiness* are the methods of :class:`Daemon`.
-    *skipped_changes* returns whether *may_change* has refused a repair during this action.
+    Args:
+        explain_timeout: See :meth:`Processes.explain_timeout`.
+        check_readiness: See :meth:`Daemon.check_readiness`.
+        skipped_changes: Returns whether *may_change* has refused a repair during this action.
     """
 
     def __init__(
         self,
         broker: Broker,
+        *,
         explain_timeout: Callable[[float], tuple[str, bool]],
         check_readiness: Callable[[Deadline], None],
         may_change: MayChange,
@@ -100,7 +109,7 @@ class DeepMonitor:
         partitions.fail_if_separate(self._broker, status)
         if status.get("alarms"):
             # An alarm blocks publishers on purpose.
-            self._clear_failure("message")
+            self._clear_failure(Check.MESSAGE)
         elif not message_sent:
             message_problems = self._check_message()
         problems = cluster_status.service_problems(status) + message_problems
@@ -115,7 +124,7 @@ class DeepMonitor:
             if error.status == TOOL_TIMED_OUT:
                 # The host is overloaded, which also explains a slow message. Failing could restart all brokers at once.
                 if message_sent:
-                    self._clear_failure("message")
+                    self._clear_failure(Check.MESSAGE)
                 raise OcfError(DEGRADED, error.reason) from None
             # With TLS, a starved tool exceeds the broker's 7 s limit for the handshake, and an expired certificate
             # fails it on all nodes at once. A restart helps in neither case. The tool does not always name the
@@ -125,8 +134,8 @@ class DeepMonitor:
                 raise OcfError(DEGRADED, error.reason) from None
             if error.status != EX_TEMPFAIL and not uses_tls:
                 raise
-            raise OcfError(DEGRADED, self._record_failure("status", error.reason)) from None
-        self._clear_failure("status")
+            raise OcfError(DEGRADED, self._record_failure(Check.STATUS, error.reason)) from None
+        self._clear_failure(Check.STATUS)
         return status
 
     def _check_message(self) -> list[str]:
@@ -136,12 +145,12 @@ class DeepMonitor:
             raise
         except OcfError as error:
             # The broker has answered, or was not asked.
-            self._clear_failure("message")
+            self._clear_failure(Check.MESSAGE)
             is_expected = self._skipped_changes() or not self._params.text("credentials_file")
             return [] if isinstance(error, Unverified) and is_expected else [error.reason]
         except HealthCheckError as error:
-            return [self._record_failure("message", error.detail)]
-        self._clear_failure("message")
+            return [self._record_failure(Check.MESSAGE, error.detail)]
+        self._clear_failure(Check.MESSAGE)
         return []
 
     def _record_failure(self, check: Check, detail: str) -> str:
@@ -150,7 +159,8 @@ class DeepMonitor:
         Raises OcfError(ERR_GENERIC) on the second failure in a row at the same depth, unless the broker is overloaded.
         Failures at different depths do not add up, because both monitors may hit the same load peak.
         """
-        marker, since = self._broker.state.unresponsive, self._host.clock.time()
+        marker = self._broker.state.unresponsive
+        since = self._host.clock.time()
         failure = f"{self._depth} {check}"
         if marker.exists():
             previous, _, timestamp = marker.read().partition(" since ")
@@ -182,7 +192,7 @@ class DeepMonitor:
     def _check_tls(self) -> list[str]:
         deadline = self._deadline.within(self._params.seconds("check_timeout"))
         try:
-            amqp_check.tls_handshake(self._host, self._broker.endpoint("tls_port"), deadline)
+            tls_check.tls_handshake(self._host, self._broker.endpoint("tls_port"), deadline)
         except HealthCheckError as error:
             return [error.detail]
         return []
@@ -232,7 +242,8 @@ class DeepMonitor:
                 marker.write(NO_RETRY)
 
     def _check_cluster(self, status: Status) -> list[str]:
-        broker, cache = self._broker, self._cache
+        broker = self._broker
+        cache = self._cache
         queues = QueueCheck(broker, self._may_change, status, cache.vhosts)
         # Missing members are only logged: their own nodes report the failure, and this broker still serves.
         for message in cluster_status.missing_members(status, [broker.name_of(node) for node in broker.peers()]):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.agents.rabbitmq.checks.alarms import AlarmWatch
@@ -10,12 +11,10 @@ from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.lib.ocf.symptoms import Examination
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.process import Process
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from quorate.lib.system.host import Host
-    from quorate.lib.system.process import Process
 
 # Seconds without an examination after which the broker may have paused and returned unnoticed, with empty mirrors.
 MAX_GAP = 30.0
@@ -48,7 +47,8 @@ class Examiner:
 
     def examine(self, deadline: Deadline, *, is_blocked: bool) -> Examination:
         """See :meth:`Daemon.examine`. is_blocked: An alarm of some broker blocks the readiness check."""
-        broker, state = self._broker, self._broker.state
+        broker = self._broker
+        state = self._broker.state
         if not is_blocked:
             # The next alarm may be another broker's, so no answer is kept for it.
             self._alarms = None

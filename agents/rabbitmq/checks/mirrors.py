@@ -21,7 +21,8 @@ ERL_CALL_PAUSE = 2.0
 # Seconds after its start from which a broker that cannot be asked counts as synchronised.
 ASSUMED_SYNC_TIME = 600.0
 # The results of check_mirrors.erl.
-CURRENT, BEHIND = "mirrors_current", "mirrors_behind"
+CURRENT = "mirrors_current"
+BEHIND = "mirrors_behind"
 
 
 class MirrorWatch:

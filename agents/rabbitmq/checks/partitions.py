@@ -43,7 +43,8 @@ def fail_if_separate(broker: Broker, status: Status | None = None) -> None:
 
 def _separate_majority(broker: Broker, status: Status | None) -> tuple[list[str], bool]:
     """Return the majority that serves without this broker (or []), and whether this broker lists it as members."""
-    size, control = len(broker.peers()), broker.control(broker.deadline().share(0.7))
+    size = len(broker.peers())
+    control = broker.control(broker.deadline().share(0.7))
 
     def majority_of(nodes: list[str]) -> list[str]:
         return nodes if 2 * len(nodes) > size else []

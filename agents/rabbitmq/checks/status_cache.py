@@ -43,24 +43,30 @@ class StatusCache:
         try:
             data = json.loads(self._marker.read())
             if data["links"] == self._links:
-                self.status, self._checked_at = data["status"], data["checked_at"]
+                self.status = data["status"]
+                self._checked_at = data["checked_at"]
                 if 0 <= self._clock.time() - self._checked_at < FULL_CHECK_INTERVAL:
                     self.vhosts = data["vhosts"]
         except (OSError, ValueError, KeyError, TypeError):
-            self.status, self.vhosts = {}, None
+            self.status = {}
+            self.vhosts = None
 
     def store_status(self, status: Status) -> None:
         """Cache a healthy status, and make a full check due."""
-        self.status, self.vhosts, self._checked_at = status, None, 0.0
+        self.status = status
+        self.vhosts = None
+        self._checked_at = 0.0
         self._save()
 
     def store_full_check(self, vhosts: list[str]) -> None:
         """Record that a full check has found no problems."""
-        self.vhosts, self._checked_at = vhosts, self._clock.time()
+        self.vhosts = vhosts
+        self._checked_at = self._clock.time()
         self._save()
 
     def clear(self) -> None:
-        self.status, self.vhosts = {}, None
+        self.status = {}
+        self.vhosts = None
         self._marker.remove()
 
     def _save(self) -> None:

@@ -6,23 +6,33 @@ of 0, so that the operator's policies win.
 
 from __future__ import annotations
 
+import json
+from collections.abc import Sequence
+from enum import StrEnum
+from typing import TYPE_CHECKING
+
 from quorate.agents.rabbitmq.parameters import UNSET
+from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, version_of
 from quorate.agents.rabbitmq.server.ctl import EX_DATAERR, EX_USAGE, Control, ControlError
+from quorate.lib.ocf.params import Params
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from typing import Literal
-
-    from quorate.agents.rabbitmq.server.broker import Broker, MayChange
+    from quorate.agents.rabbitmq.server.broker import MayChange
     from quorate.agents.rabbitmq.server.cluster_status import Row
-    from quorate.lib.ocf.params import Params
 
-    Definition = dict[str, object]
+Definition = dict[str, object]
 
 NAME = "quorate-mirror"
 PRIORITY = -1_000_000
+
+
+class PolicyChange(StrEnum):
+    """What our policy needs in one virtual host."""
+
+    SET = "set"
+    CLEAR = "clear"
+    KEEP = "keep"
 
 
 def managed_vhosts(params: Params) -> list[str]:
@@ -39,13 +49,11 @@ def mirror_definition(mirror: str, count: int, sync: str) -> Definition | None:
     return definition
 
 
-def required_change(
-    policies: Sequence[Row], pattern: str, definition: Definition | None
-) -> Literal["set", "clear", "keep"]:
+def required_change(policies: Sequence[Row], pattern: str, definition: Definition | None) -> PolicyChange:
     """Return what to do with our policy, given a virtual host's ``list_policies`` rows."""
     current = next((row for row in policies if row.get("name") == NAME), None)
     if definition is None:
-        return "clear" if current else "keep"
+        return PolicyChange.CLEAR if current else PolicyChange.KEEP
     up_to_date = (
         current is not None
         and _definition_of(current) == definition
@@ -53,7 +61,7 @@ def required_change(
         and current.get("apply-to", "queues") == "queues"
         and _priority_of(current) == PRIORITY
     )
-    return "keep" if up_to_date else "set"
+    return PolicyChange.KEEP if up_to_date else PolicyChange.SET
 
 
 def overriding_without_mirrors(policies: Sequence[Row]) -> list[str]:
@@ -97,7 +105,9 @@ def reapply(params: Params, control: Control, vhost: str) -> None:
 
 
 def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version: tuple[int, int]) -> None:
-    control, pattern, mode = broker.control(), broker.params.text("mirror_pattern"), broker.params.text("mirror")
+    control = broker.control()
+    pattern = broker.params.text("mirror_pattern")
+    mode = broker.params.text("mirror")
     definition = _configured_definition(broker.params)
     if definition is not None and version >= MIRRORING_REMOVED_IN:
         # The start or reload has already logged a warning.
@@ -109,7 +119,7 @@ def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version:
             f"Classic queues that match policy {', '.join(others)}{where} are not mirrored: it takes precedence over "
             f"{NAME}. Add ha-mode to its definition to mirror them"
         )
-    if required_change(policies, pattern, definition) == "keep" or not may_change(f"update policy {NAME}"):
+    if required_change(policies, pattern, definition) is PolicyChange.KEEP or not may_change(f"update policy {NAME}"):
         return
     if definition is None:
         control.text("clear_policy", "--vhost", vhost, NAME)
@@ -132,7 +142,8 @@ def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version:
 
 
 def _apply_default_queue_type(broker: Broker, may_change: MayChange) -> list[str]:
-    control, desired = broker.control(), broker.params.text("default_queue_type")
+    control = broker.control()
+    desired = broker.params.text("default_queue_type")
     try:
         rows = control.rows("list_vhosts", "name", "default_queue_type")
     except ControlError as error:
@@ -141,7 +152,8 @@ def _apply_default_queue_type(broker: Broker, may_change: MayChange) -> list[str
         return ["This RabbitMQ version does not support a default queue type (parameter default_queue_type)"]
     problems = []
     for row in rows:
-        vhost, current = str(row.get("name")), str(row.get("default_queue_type"))
+        vhost = str(row.get("name"))
+        current = str(row.get("default_queue_type"))
         if current in ("undefined", "None", ""):
             current = "classic"
         if vhost not in managed_vhosts(broker.params) or current == desired:
@@ -166,15 +178,11 @@ def _configured_definition(params: Params) -> Definition | None:
 
 
 def _set_policy(control: Control, vhost: str, pattern: str, definition: Definition) -> None:
-    import json
-
     text = json.dumps(definition, sort_keys=True)
     control.text("set_policy", "--vhost", vhost, "--apply-to", "queues", f"--priority={PRIORITY}", NAME, pattern, text)
 
 
 def _definition_of(row: Row) -> object:
-    import json
-
     # Some versions print the definition as a string that contains JSON.
     definition = row.get("definition")
     return json.loads(definition) if isinstance(definition, str) else definition

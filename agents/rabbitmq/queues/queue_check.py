@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from functools import partial
+from typing import TYPE_CHECKING
 
 from quorate.agents.rabbitmq.queues import policies, queue_repair
+from quorate.agents.rabbitmq.queues.queue_repair import QueueId
 from quorate.agents.rabbitmq.server import cluster_status, stores
+from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, has_one_replica, version_of
 from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, TOOL_TIMED_OUT, Control, ControlError
 from quorate.agents.rabbitmq.state import RUN
 from quorate.lib.rc import OcfError
+from quorate.lib.system.deadline import Deadline
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-
-    from quorate.agents.rabbitmq.queues.queue_repair import QueueId
-    from quorate.agents.rabbitmq.server.broker import Broker, MayChange
+    from quorate.agents.rabbitmq.server.broker import MayChange
     from quorate.agents.rabbitmq.server.cluster_status import Row, Status
-    from quorate.lib.system.deadline import Deadline
 
 # The number of suspect quorum queues for which one monitor runs quorum_status.
 MAX_RAFT_CHECKS = 3
@@ -43,7 +44,8 @@ def run_check(deadline: Deadline, subject: str, check: Callable[[], list[str]]) 
 
 def unreplicated_queues(broker: Broker, status: Status, deadline: Deadline) -> str:
     """Describe the queues that have too few replicas, if several brokers exist and all run. Raises ControlError."""
-    members, running = cluster_status.members_of(status), cluster_status.string_list(status.get("running_nodes"))
+    members = cluster_status.members_of(status)
+    running = cluster_status.string_list(status.get("running_nodes"))
     if len(members) < 2 or set(members) - set(running):
         return ""
     columns = cluster_status.queue_columns(has_mirroring=version_of(status, broker.name()) < MIRRORING_REMOVED_IN)
@@ -69,31 +71,32 @@ def repair_mirrors_after_pause(broker: Broker, may_change: MayChange) -> None:
         if version_of(status, broker.name()) < MIRRORING_REMOVED_IN:
             queue_repair.unblock_queues(broker, control)
             queues = QueueCheck(broker, may_change, status, control=control)
-            if queues.add_missing_mirrors(queues.scan()):
+            added = queues.add_missing_mirrors(queues.scan())
+            if added:
                 # That resynchronises every queue of the policy, which can block them again.
                 queue_repair.unblock_queues(broker, control)
     except OcfError as error:
         broker.log.info(f"monitor: mirror repair postponed to the next depth-20 monitor: {error.reason}")
 
 
+@dataclass
 class Scan:
     """The findings of one pass over all queues."""
 
-    def __init__(self) -> None:
-        # (problem, queue name for display)
-        self.problems: list[tuple[str, str]] = []
-        # One message per virtual host whose queues could not be listed.
-        self.errors: list[str] = []
-        # Mirrored queues that use our policy.
-        self.vhosts_missing_mirrors: set[str] = set()
-        self.unsynchronised: list[QueueId] = []
-        self.quorum_queues: set[QueueId] = set()
-        # Quorum queues to check with quorum_status: down, without an online leader, or with too few members.
-        self.suspect: list[QueueId] = []
-        # Quorum queues whose member on this broker is down while the leader and a majority are online.
-        self.local_member_down: list[QueueId] = []
-        # Streams without a replica on this broker.
-        self.absent_streams: list[QueueId] = []
+    # (problem, queue name for display)
+    problems: list[tuple[str, str]] = field(default_factory=list)
+    # One message per virtual host whose queues could not be listed.
+    errors: list[str] = field(default_factory=list)
+    # Mirrored queues that use our policy.
+    vhosts_missing_mirrors: set[str] = field(default_factory=set)
+    unsynchronised: list[QueueId] = field(default_factory=list)
+    quorum_queues: set[QueueId] = field(default_factory=set)
+    # Quorum queues to check with quorum_status: down, without an online leader, or with too few members.
+    suspect: list[QueueId] = field(default_factory=list)
+    # Quorum queues whose member on this broker is down while the leader and a majority are online.
+    local_member_down: list[QueueId] = field(default_factory=list)
+    # Streams without a replica on this broker.
+    absent_streams: list[QueueId] = field(default_factory=list)
 
 
 class QueueCheck:
@@ -123,7 +126,8 @@ class QueueCheck:
     def check_and_repair(self) -> list[str]:
         """Repair the queues where possible, and return the remaining problems. Raises ControlError."""
         scan = self.scan()
-        added, synchronised = self.add_missing_mirrors(scan), self._synchronise_mirrors(scan)
+        added = self.add_missing_mirrors(scan)
+        synchronised = self._synchronise_mirrors(scan)
         if added or synchronised:
             scan = self.scan()
         if scan.quorum_queues and scan.problems and stores.are_quorum_queues_down(self._broker):
@@ -136,12 +140,14 @@ class QueueCheck:
             problems += queue_repair.add_stream_replicas(self._broker, self._deadline.share(0.5), scan.absent_streams)
         if scan.quorum_queues and self._broker.params.flag("inject_code"):
             problems += run_check(self._deadline, "quorum queue logs", self._check_local_members)
-        if self._finish_replacements(scan):
+        finished = self._finish_replacements(scan)
+        if finished:
             scan = self.scan()
         if down_before := scan.local_member_down:
             # Scan again, because a member also appears to be down while its queue is being declared.
             scan = self.scan()
-            if self._replace_members([queue for queue in scan.local_member_down if queue in down_before]):
+            replaced = self._replace_members([queue for queue in scan.local_member_down if queue in down_before])
+            if replaced:
                 scan = self.scan()
         suspects = list(dict.fromkeys([*scan.suspect, *self._stale_leaders]))
         suspects = [(vhost, name) for vhost, name in suspects if not cluster_status.is_probe_queue(name)]
@@ -160,7 +166,8 @@ class QueueCheck:
 
     def _scan_vhost(self, scan: Scan, vhost: str) -> list[str]:
         for row in self._list_queues(vhost):
-            name, uses_our_policy = str(row.get("name")), row.get("policy") == policies.NAME
+            name = str(row.get("name"))
+            uses_our_policy = row.get("policy") == policies.NAME
             if cluster_status.is_probe_queue(name):
                 continue
             mirrors = self._expected_mirrors() if uses_our_policy else 1
@@ -193,12 +200,14 @@ class QueueCheck:
             timed_out = error.status in (EX_TEMPFAIL, TOOL_TIMED_OUT) or "unresponsive" in error.reason
             if not (timed_out and has_mirroring and self._may_change("unblock queues")):
                 raise
-            if not queue_repair.unblock_queues(self._broker, self._control):
+            unblocked = queue_repair.unblock_queues(self._broker, self._control)
+            if not unblocked:
                 raise
         return self._control.rows(*args)
 
     def _expected_mirrors(self) -> int:
-        params, brokers = self._broker.params, len(self._serving)
+        params = self._broker.params
+        brokers = len(self._serving)
         replicas = min(brokers, params.number("mirror_count")) if params.text("mirror") == "exactly" else brokers
         return replicas - 1
 
@@ -207,7 +216,8 @@ class QueueCheck:
 
         RabbitMQ does not replace a mirror whose node it considered dead in a partition while that node kept running.
         """
-        params, changed = self._broker.params, False
+        params = self._broker.params
+        changed = False
         for vhost in sorted(scan.vhosts_missing_mirrors.intersection(policies.managed_vhosts(params))):
             if not self._may_change("add mirrors"):
                 break

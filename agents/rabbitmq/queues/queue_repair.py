@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
+import json
+
 from quorate.agents.rabbitmq.server import erlang
+from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.ctl import Control, ControlError
+from quorate.lib.ocf.log import Log
+from quorate.lib.system.deadline import Deadline
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.server.broker import Broker
-    from quorate.lib.ocf.log import Log
-    from quorate.lib.system.deadline import Deadline
-
-    # (virtual host, queue name)
-    QueueId = tuple[str, str]
+# (virtual host, queue name)
+QueueId = tuple[str, str]
 
 # From this version on, RabbitMQ corrects names.dets when a member starts.
 NAMES_DETS_FIXED_IN = (3, 13)
@@ -79,8 +78,6 @@ def replace_member(broker: Broker, control: Control, queue: QueueId, *, delete: 
 
 def unfinished_replacements(broker: Broker) -> set[QueueId]:
     """Return the queues from which the agent, and not an operator, may have deleted the member on *broker*."""
-    import json
-
     try:
         return {(str(vhost), str(name)) for vhost, name in json.loads(broker.state.replacing.read())}
     except (OSError, ValueError, TypeError, RecursionError):
@@ -96,8 +93,6 @@ def forget_replacement(broker: Broker, queue: QueueId) -> None:
 
 
 def _record_replacements(broker: Broker, queues: set[QueueId]) -> None:
-    import json
-
     if queues:
         broker.state.replacing.write(json.dumps(sorted(queues)))
     else:

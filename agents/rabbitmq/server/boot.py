@@ -145,7 +145,8 @@ class InDoubtResolver:
         """Ask one more peer if the boot is stalled. Return the node state to publish."""
         now = self._clock.monotonic()
         if log != self._log:
-            self._log, self._last_progress_at = log, now
+            self._log = log
+            self._last_progress_at = now
         if now - self._last_progress_at > (STALLED_BOOT_THRESHOLD if log else EMPTY_LOG_TIMEOUT):
             remaining = states.keys() - self._stopped_earlier - set(self._requested)
             if eligible := [node for node in remaining if self._would_wait_for_us(states[node])]:

@@ -3,6 +3,9 @@
 Nothing is read until it is needed, because a stop must work with an invalid configuration.
 """
 
+# A probe or a failing depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import parse_peers
@@ -90,7 +93,8 @@ class Broker:
 
     def pin_configured_env(self) -> None:
         """Save the configured name and directory, so that later edits take effect only at the next start."""
-        self._env, self._membership = self._configured_env(), None
+        self._env = self._configured_env()
+        self._membership = None
         self.state.node_env.write(self._env.encode())
 
     def _configured_env(self) -> NodeEnv:
@@ -106,7 +110,8 @@ class Broker:
     def record_database(self) -> None:
         """Record the serving broker's database for :meth:`last_database`. Errors are only logged."""
         try:
-            last, current = self.last_database(), self.env().encode()
+            last = self.last_database()
+            current = self.env().encode()
             if not last or last.encode() != current:
                 self.state.last_database.write(current)
         except (OSError, OcfError) as error:
@@ -134,7 +139,7 @@ class Broker:
 
     def membership(self) -> Membership:
         if self._membership is None:
-            self._membership = Membership(self.host, self.state, self.peers(), self.node(), self.name())
+            self._membership = Membership(self.host, self.state, peers=self.peers(), node=self.node(), name=self.name())
         return self._membership
 
     def synchronise_membership(self) -> None:
@@ -180,7 +185,13 @@ class Broker:
         """Return the CLI tools, limited by *deadline* (default: the action's)."""
         # Offline commands start Mnesia themselves, so in-doubt transactions block them too.
         env = {**self._variables(), "ERL_AFLAGS": " ".join(_mnesia_flags(alone=True))}
-        return Control(self.host, deadline or self.deadline(), self.params.text("ctl"), env, self.params.text("user"))
+        return Control(
+            self.host,
+            deadline or self.deadline(),
+            program=self.params.text("ctl"),
+            environment=env,
+            user=self.params.text("user"),
+        )
 
     def _variables(self) -> dict[str, str]:
         return {
@@ -229,7 +240,8 @@ class Broker:
         if self._env_unreadable:
             return []
         try:
-            directory, log_name = self.env().directory, f"/{self.name()}.log"
+            directory = self.env().directory
+            log_name = f"/{self.name()}.log"
         except (OcfError, OSError, ValueError) as error:
             # Do not try again: a stop polls this method, and each attempt may take until its timeout.
             self._env_unreadable = True

@@ -3,6 +3,9 @@
 Messages name only the first of several queues, because crm_mon shows about 130 characters of an exit reason.
 """
 
+# A probe or a failing depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 TYPE_CHECKING = False
@@ -95,7 +98,8 @@ def maintenance_problems(status: Status) -> list[str]:
 
 def missing_members(status: Status, expected: Sequence[str]) -> list[str]:
     """Describe the members that are not running, and the *expected* brokers that are not members."""
-    running, members = string_list(status.get("running_nodes")), members_of(status)
+    running = string_list(status.get("running_nodes"))
+    members = members_of(status)
     stopped = [name for name in members if name not in running]
     non_members = [name for name in expected if name not in members]
     messages = [f"members not running: {', '.join(sorted(stopped))}"] if stopped else []
@@ -195,7 +199,8 @@ def has_replaceable_member(row: Row, broker: str) -> bool:
     """Return whether a quorum queue's member on *broker* is down while a majority is online and has a leader."""
     if row.get("type") != "quorum":
         return False
-    members, online = string_list(row.get("members")), string_list(row.get("online"))
+    members = string_list(row.get("members"))
+    online = string_list(row.get("online"))
     missing = broker in members and broker not in online
     return missing and _has_leader(row) and 2 * len(online) > len(members)
 

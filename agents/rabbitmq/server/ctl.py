@@ -3,6 +3,9 @@
 Each call starts an Erlang VM and costs half a second of CPU, so a routine depth-0 monitor must not make any.
 """
 
+# A probe or a failing depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.lib.rc import ERR_GENERIC, OcfError

@@ -125,7 +125,8 @@ class DataDirectory:
     def has_lost_schema(self) -> bool:
         """Whether the Mnesia schema of an existing database is unusable, so that RabbitMQ must not boot from it."""
         lists = self._node_lists(MEMBERS)
-        members, disc_nodes = lists[0], lists[-1]
+        members = lists[0]
+        disc_nodes = lists[-1]
         if self.uses_khepri() or self._env.name in members - disc_nodes:
             return False
         return (self.has_database() or len(members) > 1) and self._read(f"{self.path}/{SCHEMA}")[4:8] != DETS_MAGIC

@@ -55,7 +55,9 @@ def resolve(host: Host, params: Params, timeout: float) -> NodeEnv:
     Raises:
         OcfError: ERR_ARGS if the file cannot be evaluated or gives an invalid node name.
     """
-    home, user, prefix = params.text("home"), params.text("user"), params.text("nodename")
+    home = params.text("home")
+    user = params.text("user")
+    prefix = params.text("nodename")
     if host.user_id(user) is None:
         raise OcfError(ERR_ARGS, f"User {user} does not exist (parameter user)")
     status, values = _evaluate(host, params, ("NODENAME", "MNESIA_BASE", "MNESIA_DIR"), timeout)
@@ -63,7 +65,9 @@ def resolve(host: Host, params: Params, timeout: float) -> NodeEnv:
     if status or not values or any("\n" in value for value in values.values()):
         # The shell's message is omitted: it may quote a line that contains the Erlang cookie.
         raise OcfError(ERR_ARGS, f"Cannot evaluate {ENV_FILE} as {user} (status {status}): check syntax and mode")
-    hostname, forced, configured = values["host"], values["RABBITMQ_NODENAME"], values["NODENAME"]
+    hostname = values["host"]
+    forced = values["RABBITMQ_NODENAME"]
+    configured = values["NODENAME"]
     directory = _effective(values, "MNESIA_DIR")
     base = _absolute(_effective(values, "MNESIA_BASE") or DEFAULT_BASE, home)
     own_prefix, _, own_host = (forced or configured).partition("@")

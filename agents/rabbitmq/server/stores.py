@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+from typing import TYPE_CHECKING
 
+from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import string_list
 from quorate.agents.rabbitmq.server.ctl import EX_UNAVAILABLE
 
-TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.server.broker import Broker, MayChange
+    from quorate.agents.rabbitmq.server.broker import MayChange
 
 
 def are_quorum_queues_down(broker: Broker) -> bool:

@@ -42,4 +42,4 @@ def notify_of_loss(cluster: Cluster, cib: Element, nodes: Collection[str], delay
     }
     for alias, parameters in configured_aliases(cib).items():
         if not unmanaged_reason(cib, alias, cluster.known_node):
-            start_action(cluster, alias, "notify", parameters | notification, delay)
+            start_action(cluster, alias, "notify", parameters | notification, delay=delay)

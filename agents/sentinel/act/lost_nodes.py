@@ -47,8 +47,8 @@ class LostNodeHandler:
         cluster: Cluster,
         log: Log,
         instance: str = "",
-        avoid: Callable[[Collection[str]], None] = lambda _: None,
         *,
+        avoid: Callable[[Collection[str]], None] = lambda _: None,
         on_absence: Callable[[Collection[str]], None] = lambda _: None,
     ) -> None:
         self._on_absence = on_absence

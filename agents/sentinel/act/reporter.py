@@ -36,11 +36,6 @@ class OutcomeKind(StrEnum):
     CANCELLED = "cancelled"
 
 
-REPORTED = OutcomeKind.REPORTED
-FAILED = OutcomeKind.FAILED
-CANCELLED = OutcomeKind.CANCELLED
-
-
 @dataclass(frozen=True)
 class Outcome:
     """The result of handling an incident. *retry* is true if it was suppressed for a reason that may be temporary."""
@@ -166,7 +161,7 @@ class Reporter:
         self._last_error = ""
         running: list[tuple[Incident, RunningCommand]] = []
         for incident in active:
-            veto = report_veto(cib, incident.key[0], node)
+            veto = report_veto(cib, incident.key.instance, node)
             if veto.reason:
                 yield Outcome(incident, OutcomeKind.SUPPRESSED, veto.reason, retry=veto.retry)
             elif not self._is_current(incident):
@@ -175,7 +170,7 @@ class Reporter:
                 yield Outcome(incident, OutcomeKind.CANCELLED)
             else:
                 try:
-                    running.append((incident, self._cluster.report_failure(incident.key[0])))
+                    running.append((incident, self._cluster.report_failure(incident.key.instance)))
                 except OSError as error:
                     yield Outcome(incident, OutcomeKind.FAILED, f"crm_resource: {error.strerror}")
         for incident, command in running:

@@ -167,7 +167,7 @@ class SickNodes:
             stopped_member.record(self._host, resource, finding.cause, finding.evidence, run_dir=self._run_dir)
         except OSError as error:
             self._log.warning(f"Cannot record why {resource} is stopped: {error}")
-        agent.cut_off()
+        agent.processes.cut_off()
         self._on_stopped(resource, f"Stopped by {' and '.join(finding.witnesses)}: {finding.evidence}")
 
     def _disconnect_stopped_members(self, situation: Situation) -> None:

@@ -7,7 +7,7 @@ Invariants:
     3. A stall of the sentinel discards failed checks, but never a process exit.
     4. An instance in a crash loop is left to Pacemaker's monitors.
 
-Times are seconds on one monotonic clock. A *key* is ``(instance, pid, process start time)``.
+Times are seconds on one monotonic clock.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-Key = tuple[str, int, int]
+from quorate.lib.ocf.watch_records import WatchRecord
 
 # Consecutive check errors that count as a failure.
 FAILURE_THRESHOLD = 3
@@ -45,7 +45,18 @@ class State(StrEnum):
     SUPPRESSED = "suppressed"
 
 
-ALIVE = State.ALIVE
+@dataclass(frozen=True)
+class ProcessKey:
+    """Identifies one run of the resource *instance*. *start* is the process's start time in clock ticks since boot."""
+
+    instance: str
+    pid: int
+    start: int
+
+    @classmethod
+    def of(cls, record: WatchRecord) -> ProcessKey:
+        """Return the key of the process in *record*."""
+        return cls(record.instance, record.pid, record.start)
 
 
 @dataclass(eq=False)
@@ -58,7 +69,7 @@ class Incident:
         retry_at: When to submit it again, or 0 if no retry is scheduled.
     """
 
-    key: Key
+    key: ProcessKey
     reason: str
     at: float
     exited: bool
@@ -80,7 +91,7 @@ class InstanceState:
         errors: The failed checks that were not timeouts.
     """
 
-    key: Key
+    key: ProcessKey
     counts_from: float
     checked_at: float | None = None
     dead: bool = False
@@ -95,7 +106,8 @@ class InstanceState:
 
     def reset_failures(self) -> None:
         """Reset the failure counters and cancel the open incident, unless it is a process exit."""
-        self.failed_checks = self.errors = 0
+        self.failed_checks = 0
+        self.errors = 0
         if self.incident is not None and not self.incident.exited:
             self.close_incident()
 
@@ -126,14 +138,14 @@ class StateMachine:
 
     # --- registration
 
-    def watch(self, key: Key, now: float) -> bool:
+    def watch(self, key: ProcessKey, now: float) -> bool:
         """Start watching a process and return whether it is new. A process that is already watched keeps its state."""
-        tracked = self.instances.get(key[0])
+        tracked = self.instances.get(key.instance)
         if tracked is not None:
             if tracked.key == key:
                 return False
             tracked.close_incident()
-        self.instances[key[0]] = InstanceState(key, counts_from=now)
+        self.instances[key.instance] = InstanceState(key, counts_from=now)
         return True
 
     def forget(self, instance: str) -> None:
@@ -155,13 +167,13 @@ class StateMachine:
             return State.FAILED
         return State.SUSPECT if tracked.failed_checks else State.ALIVE
 
-    def _current(self, key: Key) -> InstanceState | None:
-        tracked = self.instances.get(key[0])
+    def _current(self, key: ProcessKey) -> InstanceState | None:
+        tracked = self.instances.get(key.instance)
         return tracked if tracked is not None and tracked.key == key else None
 
     # --- observations
 
-    def on_exit(self, key: Key, now: float) -> None:
+    def on_exit(self, key: ProcessKey, now: float) -> None:
         """Record that the process has exited."""
         tracked = self._current(key)
         if tracked is None or tracked.dead:
@@ -169,8 +181,8 @@ class StateMachine:
         tracked.dead = True
         if tracked.reported:
             return
-        if self._in_crash_loop(key[0], now):
-            self._crash_loop_until[key[0]] = now + CRASH_LOOP_WINDOW
+        if self._in_crash_loop(key.instance, now):
+            self._crash_loop_until[key.instance] = now + CRASH_LOOP_WINDOW
             tracked.close_incident()
             tracked.left_to_monitors = True
             return
@@ -187,7 +199,7 @@ class StateMachine:
             self._report(tracked, PROCESS_EXITED, now, exited=True)
 
     def on_check(
-        self, key: Key, started: float, now: float, detail: str, *, timed_out: bool, check_timeout: float
+        self, key: ProcessKey, started: float, now: float, detail: str, *, timed_out: bool, check_timeout: float
     ) -> None:
         """Record a health check. The arguments are those of ``health_checks.CheckResult``."""
         tracked = self._current(key)
@@ -209,7 +221,7 @@ class StateMachine:
             tracked.left_to_monitors
             or tracked.incident is not None
             or tracked.in_flight is not None
-            or self._in_crash_loop(key[0], now)
+            or self._in_crash_loop(key.instance, now)
         ):
             return
         # Only a check that waited as long as the monitor would proves a hang. Any number of shorter timeouts could come
@@ -230,7 +242,7 @@ class StateMachine:
 
     def on_reported(self, incident: Incident, now: float) -> None:
         """Record a successful report. It counts even if the incident was cancelled in the meantime."""
-        instance = incident.key[0]
+        instance = incident.key.instance
         self.counts[instance] = self.counts.get(instance, 0) + 1
         self._report_times.setdefault(instance, []).append(now)
         tracked = self._clear_in_flight(incident)
@@ -310,7 +322,7 @@ class StateMachine:
         return now < self._crash_loop_until.get(instance, 0.0)
 
     def _report(self, tracked: InstanceState, reason: str, now: float, *, exited: bool) -> None:
-        instance = tracked.key[0]
+        instance = tracked.key.instance
         recent = [
             timestamp for timestamp in self._report_times.get(instance, []) if now - timestamp <= CRASH_LOOP_WINDOW
         ]
@@ -322,7 +334,7 @@ class StateMachine:
                 f"leaving it to Pacemaker's monitors until it has not crashed for {CRASH_LOOP_WINDOW:.0f} s"
             )
             return
-        tracked.incident = Incident(tracked.key, reason, now, exited)
+        tracked.incident = Incident(tracked.key, reason, at=now, exited=exited)
         self._submit(tracked, tracked.incident)
 
     def _submit(self, tracked: InstanceState, incident: Incident) -> None:

@@ -153,8 +153,9 @@ def _encode_instance(report: Report, now: float) -> list[Any]:
 
 
 def _decode_instance(fields: list[Any], now: float) -> Report:
-    agent, state, reason, fault, withdrawn, age, *newer = fields
-    port, writer, is_steady, member, *_ = (*newer, None, None, None, None)
+    agent, state, reason, fault, withdrawn, age, port, writer, *newer = fields
+    # Version 0.3 sends neither of these.
+    is_steady, member, *_ = (*newer, None, None)
     return Report(
         str(agent),
         Verdict(state if state in (READY, NOT_READY) else UNKNOWN, str(reason), is_broken=bool(fault)),

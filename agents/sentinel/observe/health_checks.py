@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from quorate.agents.sentinel.decide.state_machine import Key
+from quorate.agents.sentinel.decide.state_machine import ProcessKey
 from quorate.lib.ocf.agent import Agent, Context
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params
@@ -47,7 +47,7 @@ class CheckResult:
         healthy: A depth-0 monitor would succeed and have no work to do, so a health lease may be granted.
     """
 
-    key: Key
+    key: ProcessKey
     started: float
     ended: float
     detail: str
@@ -117,7 +117,7 @@ class HealthChecker:
                 return None
         ended = clock.monotonic()
         return CheckResult(
-            self.watched.key,
+            ProcessKey.of(self.watched),
             started,
             ended,
             detail,

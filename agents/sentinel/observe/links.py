@@ -34,7 +34,7 @@ TIMEOUT = 3.25
 HANDSHAKE_TIME = 2.0
 """Further seconds for the first answer of a peer."""
 REFRESH_INTERVAL = 10.0
-"""Seconds between two looks at the routes and interfaces."""
+"""Seconds between two readings of the routes and interfaces."""
 MAX_BATCH = 256
 """The packets that a round reads from one socket."""
 FLOOD = 64
@@ -166,7 +166,8 @@ class _Heartbeat:
 
     @classmethod
     def decode(cls, key: bytes, frame: bytes) -> _Heartbeat | None:
-        signature, body = frame[:_SIGNATURE_SIZE], frame[_SIGNATURE_SIZE:]
+        signature = frame[:_SIGNATURE_SIZE]
+        body = frame[_SIGNATURE_SIZE:]
         if not hmac.compare_digest(signature, hmac.digest(key, body, "sha256")):
             return None
         try:

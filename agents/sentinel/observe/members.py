@@ -147,7 +147,7 @@ class Examiner:
             self._samples.append(sample_cpu(self._pids))
         expected = SAMPLES_PER_ROUND * SAMPLE_INTERVAL + time.thread_time() - used_before
         self._delays.append(time.monotonic() - started - expected)
-        self._note(cpu_symptom(list(self._samples)))
+        self._record_symptom(cpu_symptom(list(self._samples)))
 
     def _measure_disk(self) -> None:
         path = self.agent.data_path()
@@ -156,9 +156,9 @@ class Examiner:
         with suppress(DiskProblem):
             self._disk.check(TIMEOUT)
         seconds = self._disk.seconds()
-        self._note(
+        self._record_symptom(
             Symptom(Cause.DISK, f"A write to the disk of {path} has taken {seconds:.1f} s", seconds / SLOW_WRITE)
         )
 
-    def _note(self, symptom: Symptom) -> None:
+    def _record_symptom(self, symptom: Symptom) -> None:
         self._symptoms[symptom.cause] = (time.monotonic(), symptom)

@@ -7,7 +7,7 @@ import select
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from quorate.agents.sentinel.decide.state_machine import Key
+from quorate.agents.sentinel.decide.state_machine import ProcessKey
 from quorate.lib.system import process as processes
 from quorate.lib.system.process import PidRecord
 
@@ -26,10 +26,10 @@ class PidWatcher:
         self._host = host
         self._poll = poll
         self._open = pidfd_open
-        self._fds: dict[Key, int] = {}
-        self._by_fd: dict[int, Key] = {}
+        self._fds: dict[ProcessKey, int] = {}
+        self._by_fd: dict[int, ProcessKey] = {}
         # Processes without a pidfd.
-        self._polled: set[Key] = set()
+        self._polled: set[ProcessKey] = set()
 
     @property
     def needs_polling(self) -> bool:
@@ -39,14 +39,14 @@ class PidWatcher:
     def __contains__(self, fd: int) -> bool:
         return fd in self._by_fd
 
-    def add(self, key: Key) -> bool:
+    def add(self, key: ProcessKey) -> bool:
         """Watch the process identified by *key*. Return false if it has already exited."""
         if key in self._fds or key in self._polled:
             return True
         fd = -1
         if self._open is not None:
             try:
-                fd = self._open(key[1])
+                fd = self._open(key.pid)
             except ProcessLookupError:
                 return False
             except OSError:
@@ -65,7 +65,7 @@ class PidWatcher:
         self._poll.register(fd, select.POLLIN)
         return True
 
-    def drop(self, key: Key) -> None:
+    def drop(self, key: ProcessKey) -> None:
         """Stop watching the process, if it is watched."""
         self._polled.discard(key)
         fd = self._fds.pop(key, None)
@@ -74,22 +74,22 @@ class PidWatcher:
             self._poll.unregister(fd)
             os.close(fd)
 
-    def exited(self, fds: Iterable[int]) -> list[Key]:
+    def exited(self, fds: Iterable[int]) -> list[ProcessKey]:
         """Return the exited processes among the ready *fds*, and stop watching them.
 
         Each exit is confirmed in ``/proc``, because a descriptor number may have been reused since the event.
         """
         return self._drop_all(key for fd in fds if (key := self._by_fd.get(fd)) is not None and not self._is_alive(key))
 
-    def poll_exited(self) -> list[Key]:
+    def poll_exited(self) -> list[ProcessKey]:
         """Return the exited processes among those without a pidfd, and stop watching them."""
         return self._drop_all(key for key in self._polled if not self._is_alive(key))
 
-    def _drop_all(self, keys: Iterable[Key]) -> list[Key]:
+    def _drop_all(self, keys: Iterable[ProcessKey]) -> list[ProcessKey]:
         exited = list(keys)
         for key in exited:
             self.drop(key)
         return exited
 
-    def _is_alive(self, key: Key) -> bool:
-        return processes.read_recorded_process(self._host, PidRecord(key[1], key[2])) is not None
+    def _is_alive(self, key: ProcessKey) -> bool:
+        return processes.read_recorded_process(self._host, PidRecord(key.pid, key.start)) is not None

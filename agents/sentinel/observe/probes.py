@@ -15,10 +15,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.agents.common.clustered import Clustered
+from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.evidence import SLOW_WORK
 from quorate.agents.sentinel.decide.reports import Path, Probe, Reach, Situation, Target
-from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.log import Log
 from quorate.lib.probes.haproxy import Server
 from quorate.lib.probes.tcp import LOCAL_ERRORS, Connection, HealthCheckError, NotConnectedError
@@ -58,7 +58,9 @@ class Probes:
                 results[target] = Probe(results[target].reach, probe.seconds) if hides_failure else probe
         return results
 
-    def test_connections(self, situation: Situation, addresses: Mapping[str, str], proxies: Collection[Daemon]) -> None:
+    def test_connections(
+        self, situation: Situation, addresses: Mapping[str, str], proxies: Collection[Haproxy]
+    ) -> None:
         """Connect to the instances on the nodes in *addresses* for which *proxies* have no result, if that is due."""
         if situation.now >= self._connect_at:
             self._connect_at = situation.now + CONNECT_INTERVAL
@@ -100,7 +102,7 @@ class Probes:
             connection.receive(4096)
 
     def _test_connections(
-        self, endpoints: Mapping[Target, Endpoint], nodes: Collection[str], proxies: Collection[Daemon]
+        self, endpoints: Mapping[Target, Endpoint], nodes: Collection[str], proxies: Collection[Haproxy]
     ) -> None:
         reaches: dict[Target, Reach] = {}
         for proxy in proxies:
@@ -176,7 +178,10 @@ def connect_all(endpoints: Collection[Endpoint], timeout: float) -> dict[Endpoin
                 pending[client.fileno()] = (endpoint, client)
                 poll.register(client, select.POLLOUT)
         end = time.monotonic() + timeout
-        while pending and (events := poll.poll(max(0.0, end - time.monotonic()) * 1000)):
+        while pending:
+            events = poll.poll(max(0.0, end - time.monotonic()) * 1000)
+            if not events:
+                break
             for descriptor, _ in events:
                 poll.unregister(descriptor)
                 endpoint, client = pending.pop(descriptor)

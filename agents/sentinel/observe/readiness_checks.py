@@ -29,7 +29,7 @@ MIN_PAUSE = 0.2
 RETURN_INTERVAL = 1.0
 """The most seconds between two checks while an instance is returning to service."""
 MAX_OVERRUN = 5.0
-"""Seconds after which a check that should have ended no longer vouches for anything."""
+"""Seconds after which an overdue check makes the readiness unknown."""
 STEADY_AFTER = 6.0
 """Seconds for which the peers' probes may still show the time before an instance began to work."""
 WAIT_MEMORY = 3.0
@@ -45,7 +45,7 @@ def create_agent(host: Host, log: Log, agent_class: type[Agent], record: WatchRe
 def assess(agent: Daemon) -> Verdict:
     """Run the readiness check of *agent* within its ``readiness_timeout``. An error in the check makes it unknown."""
     try:
-        agent.deadline = Deadline(agent.host.clock, agent.readiness_timeout())
+        agent.deadline = Deadline(agent.host.clock, readiness.check_timeout(agent.params))
         agent.check_readiness(agent.deadline)
     except (readiness.Unverified, LoginRefused) as error:
         return Verdict(UNKNOWN, redact(error.reason if isinstance(error, OcfError) else error.detail))
@@ -58,7 +58,7 @@ def assess(agent: Daemon) -> Verdict:
     return Verdict(READY)
 
 
-class Surroundings(Protocol):
+class ClusterView(Protocol):
     """What a check needs to know about the cluster. The argument is a resource id."""
 
     def unmanaged_reason(self, name: str) -> str: ...
@@ -75,7 +75,7 @@ class CheckedInstance:
         stop_reason: Why the sentinel has killed the instance, or "".
     """
 
-    def __init__(self, agent: Daemon, surroundings: Surroundings) -> None:
+    def __init__(self, agent: Daemon, cluster_view: ClusterView) -> None:
         self.name = agent.context.instance
         self.agent = agent
         self.tracker = Tracker()
@@ -83,7 +83,7 @@ class CheckedInstance:
         self.port = 0
         self.writer: str | None = ""
         self.stop_reason = ""
-        self._surroundings = surroundings
+        self._cluster_view = cluster_view
         self._clock = agent.host.clock
         self._is_closed = False
         self._valid_until = self._clock.monotonic() + MAX_OVERRUN
@@ -107,7 +107,7 @@ class CheckedInstance:
         return max([0.0 if started is None else now - started, *recent])
 
     def report(self, now: float, member: Member | None = None) -> Report:
-        """Return what the peers are told about the instance."""
+        """Return the report on the instance that is sent to the peers."""
         if self.stop_reason:
             return Report(self.agent.name, Verdict(NOT_READY, self.stop_reason), withdrawn=True)
         is_overdue = now > self._valid_until
@@ -123,6 +123,7 @@ class CheckedInstance:
         )
 
     def _run(self, after_check: Callable[[CheckedInstance, bool], None]) -> None:
+        readiness.preload(self.agent.readiness_module())
         last_error = ""
         while not self._is_closed:
             self.wake.clear()
@@ -144,13 +145,14 @@ class CheckedInstance:
         interval = self.agent.readiness_interval
         if self.tracker.withdrawn and self.tracker.verdict.state == READY:
             interval = min(interval, RETURN_INTERVAL)
-        if self.wake.wait(max(MIN_PAUSE, started + interval - self._clock.monotonic())):
+        was_woken = self.wake.wait(max(MIN_PAUSE, started + interval - self._clock.monotonic()))
+        if was_woken:
             self._clock.sleep(max(0.0, started + MIN_PAUSE - self._clock.monotonic()))
 
     def _check(self) -> bool:
         """Run one check, and return whether it has changed the state or the withdrawal."""
         agent = self.agent
-        unmanaged = self._surroundings.unmanaged_reason(self.name)
+        unmanaged = self._cluster_view.unmanaged_reason(self.name)
         peers = self._comparable_peers()
         started = self._clock.monotonic()
         if unmanaged:
@@ -166,15 +168,15 @@ class CheckedInstance:
             self._works_since = ended
         # The DNS aliases need the port of every service. Galera runs a command for it, so it is asked only once.
         if agent.ignores_empty_connections or not self.port:
-            agent.deadline = Deadline(self._clock, agent.readiness_timeout())
+            agent.deadline = Deadline(self._clock, readiness.check_timeout(agent.params))
             with suppress(OcfError, OSError):
-                self.port = (agent.listens_on() or ("", 0))[1]
+                _, self.port = agent.listens_on() or ("", 0)
         if peers and not self._comparable_peers():
             # A shared cause has shown itself during the check.
             peers = []
         before = self.report(started)
         self.tracker.record(verdict, started=started, ended=ended, peers=peers)
-        self._valid_until = ended + agent.readiness_interval + agent.readiness_timeout() + MAX_OVERRUN
+        self._valid_until = ended + agent.readiness_interval + readiness.check_timeout(agent.params) + MAX_OVERRUN
         if before.verdict.state == verdict.state and before.withdrawn == self.tracker.withdrawn:
             return False
         self._log_change(before)
@@ -182,7 +184,7 @@ class CheckedInstance:
 
     def _comparable_peers(self) -> list[Report]:
         # Only a second failure in a row is compared with them.
-        return self._surroundings.comparable_peers(self.name) if self.tracker.verdict.state == NOT_READY else []
+        return self._cluster_view.comparable_peers(self.name) if self.tracker.verdict.state == NOT_READY else []
 
     def _assess(self, started: float) -> Verdict:
         self._running_since = started

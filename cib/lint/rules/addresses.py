@@ -43,7 +43,8 @@ def _placing_attributes(cib: CibView, address: Primitive) -> Iterator[str]:
 
 def _link_attributes(cib: CibView, address: Primitive) -> Iterator[str]:
     """Yield the node attributes in which a clone reports on a link that may be the one of *address*."""
-    ip, interface = numeric(value(address.parameters, "ip") or ""), value(address.parameters, "nic")
+    ip = numeric(value(address.parameters, "ip") or "")
+    interface = value(address.parameters, "nic")
     for check in cib.primitives:
         if check.agent == "ocf:quorate:carrier" and cib.clone_of(check.id):
             # With an invalid parameter, the agent checks nothing.

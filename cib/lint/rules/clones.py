@@ -8,12 +8,12 @@ from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.constraints import JUNCTION, kind_of, needs_any_instance
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.resources import Container
+from quorate.cib.query.resources import Container, ResourceKind
 from quorate.cib.query.values import boolean, number
 
 
 def _clones(context: Context) -> Iterator[Container]:
-    return (container for container in context.cib.containers if container.kind == "clone")
+    return (container for container in context.cib.containers if container.kind == ResourceKind.CLONE)
 
 
 @rule(
@@ -44,7 +44,7 @@ def clone_order_without_interleave(context: Context) -> Iterator[Violation]:
             continue
         if "clone-min" in primary.meta or value(primary.meta, "clone-max") == "1":
             continue
-        if dependent.kind == "clone" and not dependent.interleave:
+        if dependent.kind == ResourceKind.CLONE and not dependent.interleave:
             reported.add(dependent.id)
             text = f"{dependent.id} is ordered after {primary.id} ({edge.element.get('id')}) without interleave=true"
             if not (_may_run_anywhere(context, dependent) and _may_run_anywhere(context, primary)):
@@ -101,7 +101,7 @@ def clone_address(context: Context) -> Iterator[Violation]:
     cib = context.cib
     for primitive in cib.services:
         clone = cib.clone_of(primitive.id)
-        if primitive.type not in ADDRESS_AGENTS or clone is None or clone.unique or clone.kind != "clone":
+        if primitive.type not in ADDRESS_AGENTS or clone is None or clone.unique or clone.kind != ResourceKind.CLONE:
             continue
         if len(cib.hosts) == 1:
             continue
@@ -141,7 +141,7 @@ def promotable_missing(context: Context) -> Iterator[Violation]:
     for primitive in cib.services:
         metadata = context.agents.find(primitive.standard, primitive.provider, primitive.type)
         clone = cib.clone_of(primitive.id)
-        if metadata is None or clone is None or clone.kind != "clone" or clone.promotable:
+        if metadata is None or clone is None or clone.kind != ResourceKind.CLONE or clone.promotable:
             continue
         if metadata.has("promote") and metadata.has("demote") and "promotable" not in clone.own_meta:
             yield Violation(clone.element, f"{clone.id} is not promotable, but {primitive.agent} has a promote action")

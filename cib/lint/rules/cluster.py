@@ -11,6 +11,7 @@ from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.pacemaker.quorum import lacks_third_vote, without_spare_member
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import permitted_nodes, preferences
+from quorate.cib.query.resources import ResourceKind
 from quorate.cib.query.values import INFINITY, boolean, number
 
 
@@ -104,7 +105,8 @@ def queues_not_replicated(context: Context) -> Iterator[Violation]:
     fix="restrict it with a location constraint; in a topology, list the remote nodes under 'remotes'",
 )
 def data_service_on_remote_node(context: Context) -> Iterator[Violation]:
-    cib, now = context.cib, datetime.now(UTC)
+    cib = context.cib
+    now = datetime.now(UTC)
     for resource in (
         service for service in cib.services if service.has_data and cib.remotes and service.id not in cib.remotes
     ):
@@ -221,7 +223,7 @@ def opt_in_without_location(context: Context) -> Iterator[Violation]:
 
 
 def _is_in_bundle(context: Context, containers: tuple[str, ...]) -> bool:
-    return any(context.cib.container_by_id[name].kind == "bundle" for name in containers)
+    return any(context.cib.container_by_id[name].kind == ResourceKind.BUNDLE for name in containers)
 
 
 @rule(

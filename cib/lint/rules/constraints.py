@@ -96,7 +96,8 @@ def order_cycle(context: Context) -> Iterator[Violation]:
     for edge in context.cib.orders:
         if kind_of(edge.element) == "Serialize" or edge.first == edge.then:
             continue
-        first, then = (edge.first, edge.first_detail or "start"), (edge.then, edge.then_detail or "start")
+        first = (edge.first, edge.first_detail or "start")
+        then = (edge.then, edge.then_detail or "start")
         edges[first].append(then)
         edge_by_ends[first, then] = edge
     for cycle in cycles(edges):

@@ -19,11 +19,11 @@ from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 def crm_verify_error(context: Context) -> Iterator[Violation]:
     root = context.cib.root
     # crm_verify does not say which element violates the schema.
-    if context.objections.errors and (error := schema_error(root)):
+    if context.verify_messages.errors and (error := schema_error(root)):
         element, message = error
         yield Violation(element, f"invalid for schema {root.get('validate-with')}: {message}")
         return
-    for message in context.objections.errors:
+    for message in context.verify_messages.errors:
         yield Violation(context.cib.configuration, message)
 
 
@@ -35,7 +35,7 @@ def crm_verify_error(context: Context) -> Iterator[Violation]:
     fix="correct what Pacemaker reports",
 )
 def crm_verify_warning(context: Context) -> Iterator[Violation]:
-    for message in context.objections.warnings:
+    for message in context.verify_messages.warnings:
         yield Violation(context.cib.configuration, message)
 
 

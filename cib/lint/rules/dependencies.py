@@ -9,7 +9,7 @@ from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.cluster import CibView, replicas
 from quorate.cib.query.constraints import Edge
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.resources import PROMOTED_ROLES, UNPROMOTED_ROLES, Container, Primitive
+from quorate.cib.query.resources import PROMOTED_ROLES, UNPROMOTED_ROLES, Container, Primitive, ResourceKind
 from quorate.cib.query.values import INFINITY, boolean, number
 
 _STORAGE_AGENTS = ("Filesystem", "LVM", "LVM-activate")
@@ -62,7 +62,8 @@ def promoted_colocation_missing(context: Context) -> Iterator[Violation]:
         clone = cib.clone_of(edge.first)
         if clone is None or not clone.promotable or cib.clone_of(edge.then) or edge.then_detail != "start":
             continue
-        companions, role = context.relations.companions(edge.then), roles.get((edge.then, clone.id))
+        companions = context.relations.companions(edge.then)
+        role = roles.get((edge.then, clone.id))
         if (clone.id, True) in companions or role in UNPROMOTED_ROLES:
             continue
         if clone.promoted_max >= _instances(cib, clone):
@@ -131,7 +132,10 @@ def colocation_reversed(context: Context) -> Iterator[Violation]:
 def clone_notify_missing(context: Context) -> Iterator[Violation]:
     for primitive in context.cib.services:
         clone = context.cib.clone_of(primitive.id)
-        if clone is None or boolean(value(primitive.meta if clone.kind == "bundle" else clone.meta, "notify")):
+        if clone is None:
+            continue
+        meta = primitive.meta if clone.kind == ResourceKind.BUNDLE else clone.meta
+        if boolean(value(meta, "notify")):
             continue
         if primitive.standard == "ocf" and _needs_notifications(context, primitive, clone):
             yield Violation(clone.element, f"{clone.id} lacks notify=true, which {primitive.agent} relies on")
@@ -159,7 +163,7 @@ def _mandatory_colocations(context: Context) -> list[Edge]:
 
 def _instances(cib: CibView, clone: Container) -> int:
     """Return the maximum number of instances. A configuration that lists no nodes is assumed to have two."""
-    if clone.kind == "bundle":
+    if clone.kind == ResourceKind.BUNDLE:
         return replicas(clone)
     return number(value(clone.meta, "clone-max")) or len(cib.hosts) or 2
 

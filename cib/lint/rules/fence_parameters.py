@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from quorate.cib.formats.yaml_source import suggest
 from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
-from quorate.cib.query.fence_targets import shared_targets
+from quorate.cib.query.fence_targets import DeviceSettings, shared_targets
 from quorate.cib.query.fencing import Device
 
 _FENCER_PARAMETERS = ("priority", "provides", "stonith-timeout")
@@ -24,12 +24,12 @@ _FENCER_PARAMETERS = ("priority", "provides", "stonith-timeout")
 def fencing_shared_target(context: Context) -> Iterator[Violation]:
     cib = context.cib
     devices = (
-        (
-            device.id,
-            device.primitive.type,
-            {name: pair.value for name, pair in device.primitive.parameters.items() if not pair.conditional},
+        DeviceSettings(
+            id=device.id,
+            agent=device.primitive.type,
+            parameters={name: pair.value for name, pair in device.primitive.parameters.items() if not pair.conditional},
             # A host list may also contain other names of the same node.
-            [name for name in device.hosts or () if name in cib.node_names or not cib.nodes],
+            nodes=[name for name in device.hosts or () if name in cib.node_names or not cib.nodes],
         )
         for device in cib.devices
     )

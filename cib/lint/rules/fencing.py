@@ -11,6 +11,7 @@ from quorate.cib.query.addresses import front_end_addresses, requires_fencing
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.fencing import WATCHDOG, Level
 from quorate.cib.query.nvpairs import value
+from quorate.cib.query.resources import ResourceKind
 from quorate.cib.query.values import boolean
 
 _TEST_AGENTS = ("ssh", "null", "external/ssh", "external/null", "dummy", "fence_dummy")
@@ -242,7 +243,7 @@ def fencing_not_required(context: Context) -> Iterator[Violation]:
         pair = primitive.meta.get("requires")
         if pair is not None and pair.value.lower() == "quorum" and primitive.id in addresses:
             continue
-        cloned = any(cib.container_by_id[name].kind != "group" for name in primitive.containers)
+        cloned = any(cib.container_by_id[name].kind != ResourceKind.GROUP for name in primitive.containers)
         if pair is not None and pair.value.lower() in ("nothing", "quorum") and not (cloned or primitive.has_data):
             connection = primitive.agent == "ocf:pacemaker:remote"
             yield Violation(pair.element, f"{primitive.id} has requires={pair.value}", advisory=connection)

@@ -67,7 +67,8 @@ def ndb_parameters_differ(context: Context) -> Iterator[Violation]:
     for agent, names in _MATCHING.items():
         for resource in _resources(context, agent):
             for name, counterpart in names.items():
-                own, expected = _effective(resource, name), _effective(managers[0], counterpart)
+                own = _effective(resource, name)
+                expected = _effective(managers[0], counterpart)
                 if own.rstrip("/") != expected.rstrip("/"):
                     text = f"{resource.id} has {name}={own}, but {managers[0].id} has {counterpart}={expected}"
                     yield Violation(resource.element, text)

@@ -38,7 +38,9 @@ _DIAGNOSTIC_LEVEL = 20
 def role_of(operation: Operation) -> str:
     """Return the normalised role: ``promoted``, ``stopped``, ``started``, or ``unpromoted`` for any other or none."""
     lower = operation.role.lower()
-    return "promoted" if lower in _PROMOTED else lower if lower in ("stopped", "started") else "unpromoted"
+    if lower in _PROMOTED:
+        return "promoted"
+    return lower if lower in ("stopped", "started") else "unpromoted"
 
 
 @rule(

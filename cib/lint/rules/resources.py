@@ -29,7 +29,7 @@ _GENERIC_PARAMETERS = ("OCF_CHECK_LEVEL", "trace_ra", "trace_file", "trace_dir")
     fix="set is-managed=true when maintenance is complete",
 )
 def resource_unmanaged(context: Context) -> Iterator[Violation]:
-    yield from _find_meta_flag(context, "is-managed", False, "is not managed")
+    yield from _find_meta_flag(context, "is-managed", bad_value=False, text="is not managed")
 
 
 @rule(
@@ -40,7 +40,7 @@ def resource_unmanaged(context: Context) -> Iterator[Violation]:
     fix="set maintenance=false when maintenance is complete",
 )
 def resource_maintenance(context: Context) -> Iterator[Violation]:
-    yield from _find_meta_flag(context, "maintenance", True, "is in maintenance")
+    yield from _find_meta_flag(context, "maintenance", bad_value=True, text="is in maintenance")
 
 
 def _find_meta_flag(context: Context, name: str, bad_value: bool, text: str) -> Iterator[Violation]:

@@ -39,7 +39,7 @@ _DEFAULT_PASSWORDS = {
 def _secrets(context: Context) -> Iterator[tuple[str, Pair]]:
     for primitive in context.cib.primitives:
         for pair in primitive.parameters.values():
-            if pair.value and secret.objection(pair.name, pair.value) is not None:
+            if pair.value and secret.refusal_reason(pair.name, pair.value) is not None:
                 yield primitive.id, pair
 
 
@@ -88,8 +88,9 @@ def secret_in_attribute(context: Context) -> Iterator[Violation]:
         "op_defaults//nvpair",
     ):
         for element in configuration.iterfind(path):
-            name, text = element.get("name", str(element.tag)), element.get("value", "")
-            if text and secret.objection(name, text) is not None:
+            name = element.get("name", str(element.tag))
+            text = element.get("value", "")
+            if text and secret.refusal_reason(name, text) is not None:
                 yield Violation(element, f"{name} contains a plain-text secret")
 
 

@@ -5,6 +5,13 @@ import os
 import pwd
 import sys
 
+# Positions in /proc/PID/stat, counted from the field after the command. See proc_pid_stat(5).
+_STATE = 0
+_PARENT = 1
+_SESSION = 3
+_THREADS = 17
+_START_TIME = 19
+
 
 def main() -> None:
     request = json.loads(sys.argv[1])
@@ -23,11 +30,11 @@ def main() -> None:
         processes.append(
             [
                 int(pid),
-                int(fields[1]),
-                int(fields[3]),
-                int(fields[19]),
-                fields[0],
-                int(fields[17]),
+                int(fields[_PARENT]),
+                int(fields[_SESSION]),
+                int(fields[_START_TIME]),
+                fields[_STATE],
+                int(fields[_THREADS]),
                 head.partition(" (")[2],
                 users.get(owner, str(owner)),
                 [text for text in request["arguments"] if text.encode() in argv],

@@ -11,8 +11,10 @@ import time
 
 
 def main() -> None:
-    count, end = mmap.mmap(-1, 1), time.monotonic() + 1
-    if not os.fork():
+    count = mmap.mmap(-1, 1)
+    end = time.monotonic() + 1
+    child_pid = os.fork()
+    if not child_pid:
         os.closerange(0, 3)
         with tempfile.TemporaryFile(dir=sys.argv[1], buffering=0) as file:
             while time.monotonic() < end and count[0] < 255:

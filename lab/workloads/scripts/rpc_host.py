@@ -43,8 +43,8 @@ class Service:
     """Like nova-compute, it has a connection for consuming, one for replies, and a pool for sending."""
 
     def __init__(self, job: dict[str, str]) -> None:
-        import oslo_messaging as messaging
-        from oslo_config import cfg
+        import oslo_messaging as messaging  # noqa: PLC0415 (must follow eventlet's monkey patching)
+        from oslo_config import cfg  # noqa: PLC0415 (must follow eventlet's monkey patching)
 
         directories = [path for path in [f"{job['config']}.d"] if os.path.isdir(path)]
         cfg.CONF([], default_config_files=[job["config"]], default_config_dirs=directories)
@@ -53,7 +53,8 @@ class Service:
         with contextlib.suppress(cfg.NoSuchOptError):
             cfg.CONF.set_override("use_queue_manager", False, "oslo_messaging_rabbit")
             self._transport = messaging.get_rpc_transport(cfg.CONF)
-        self._topic, self._name = job["topic"], job["name"]
+        self._topic = job["topic"]
+        self._name = job["name"]
         self.endpoint = Endpoint()
         target = messaging.Target(self._topic, self._topic)
         self._server = messaging.get_rpc_server(self._transport, target(server=self._name), [self.endpoint])
@@ -66,7 +67,8 @@ class Service:
         done.append("cast")
         self._client.prepare(fanout=True).cast({}, "note", kind="fanout", number=number)
         done.append("fanout")
-        if self._client.prepare(server=peer).call({}, "echo", number=number) != number:
+        reply = self._client.prepare(server=peer).call({}, "echo", number=number)
+        if reply != number:
             raise ValueError("the reply belongs to another call")
         done.append("call")
 
@@ -132,9 +134,10 @@ def main() -> None:
     listener = socket.create_server((job["address"], 0))
     print(listener.getsockname()[1], flush=True)
     os.environ["EVENTLET_NO_GREENDNS"] = "yes"
-    import eventlet
+    import eventlet  # noqa: PLC0415 (reads EVENTLET_NO_GREENDNS)
 
-    if os.fork():
+    child_pid = os.fork()
+    if child_pid:
         os._exit(0)
     os.setsid()
     null = os.open(os.devnull, os.O_RDWR)
@@ -143,7 +146,8 @@ def main() -> None:
     logging.disable()
     # As nova-compute and Neutron's agents do.
     eventlet.monkey_patch()
-    host, listener = Host(job, eventlet), eventlet.greenio.GreenSocket(listener)
+    host = Host(job, eventlet)
+    listener = eventlet.greenio.GreenSocket(listener)
     while True:
         eventlet.spawn(host.serve, listener.accept()[0])
 

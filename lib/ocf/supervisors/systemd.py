@@ -18,7 +18,8 @@ from quorate.lib.system.systemd import QUERY_TIMEOUT, RUNTIME_UNIT_DIR, Unit, is
 
 STATE = ("Id", "ActiveState", "SubState", "Job", "MainPID", "ControlGroup", "Type")
 # Seconds. The poll interval doubles up to the maximum.
-POLL_INTERVAL, MAX_POLL_INTERVAL = 0.02, 0.5
+POLL_INTERVAL = 0.02
+MAX_POLL_INTERVAL = 0.5
 # Fits into the margin between an action's deadline and its timeout.
 JOURNAL_TIMEOUT = 2.0
 # Skips the ordering against other jobs, also for a job that is already queued.
@@ -181,7 +182,8 @@ class SystemdSupervisor(Supervisor):
 
     def exit_status(self, pid: int, deadline: Deadline) -> int | None:
         unit = self._unit.show(deadline, "ExecMainCode", "ExecMainStatus")
-        code, status = int(unit["ExecMainCode"] or 0), int(unit["ExecMainStatus"] or 0)
+        code = int(unit["ExecMainCode"] or 0)
+        status = int(unit["ExecMainStatus"] or 0)
         return {os.CLD_EXITED: status, os.CLD_KILLED: -status, os.CLD_DUMPED: -status}.get(code)
 
     def output(self, lines: int) -> list[str]:
@@ -233,7 +235,8 @@ class SystemdSupervisor(Supervisor):
         return self._state["ActiveState"] == "activating" or not self._state["Type"].startswith("notify")
 
     def processes(self) -> list[Process]:
-        host, cgroup = self._host, self._state["ControlGroup"]
+        host = self._host
+        cgroup = self._state["ControlGroup"]
         if self._foreign or not cgroup:
             return []
         return [

@@ -20,15 +20,16 @@ from quorate.agents.rabbitmq.queues.policies import mirror_definition
 from quorate.lab.cluster.config import with_lab_settings
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.process import Processes
+from quorate.lab.faults.power import PowerAction, PowerFault
+from quorate.lab.faults.process import Processes, SignalName
+from quorate.lab.faults.selection import NodesAt
 from quorate.lab.services import service
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 from quorate.lib.version import version_tuple
 from tests.bench.amqp_scale.connection import Login
 from tests.bench.amqp_scale.oslo import Oslo
-from tests.bench.amqp_scale.settings import KILL, Settings
+from tests.bench.amqp_scale.settings import FaultKind, Settings
 
 VHOST = "amqp-scale"
 _SETUP_TIMEOUT = 300.0
@@ -38,7 +39,8 @@ _IPV4 = Path("/proc/sys/net/ipv4")
 
 def client_settings(lab: Lab, settings: Settings) -> Oslo:
     """Return the lab's version of oslo.messaging, with the options that the clients are to use."""
-    node, options = lab.nodes[0], {}
+    node = lab.nodes[0]
+    options = {}
     if settings.client_settings == "rendered":
         sections = hypervisor_messaging(Site(with_lab_settings(lab.topology)), Secrets(lab.secrets.files))
         options = dict(sections["oslo_messaging_rabbit"])
@@ -96,25 +98,28 @@ def has_vhost(lab: Lab) -> bool:
 
 
 @contextmanager
-def injected(lab: Lab, fault: str, node: str) -> Iterator[float]:
+def injected(lab: Lab, fault: FaultKind, node: str) -> Iterator[float]:
     """Kill the broker on *node*, or pull its plug until the block ends. Yield the monotonic time of the fault."""
-    if fault == KILL:
+    if fault == FaultKind.KILL:
         broker = service("rabbitmq")
-        sent = Processes(broker.user, broker.commands).send_signal(lab, node, "KILL").sent
+        sent = Processes(broker.user, broker.commands).send_signal(lab, node, SignalName.KILL).sent
         # Containers share the host's wall clock.
         yield time.monotonic() - (time.time() - sent)
     else:
         with ExitStack() as plug:
             # The injection takes seconds, and the node falls silent somewhere in between.
-            with _signs_of_life(lab.address(node)) as moments:
-                plug.enter_context(PowerFault("pull-plug", (lab.nodes.index(node) + 1,)).inject(lab, random.Random()))
+            with _reachable_times(lab.address(node)) as moments:
+                plug.enter_context(
+                    PowerFault(PowerAction.PULL_PLUG, NodesAt(lab.nodes.index(node) + 1)).inject(lab, random.Random())
+                )
             yield moments[-1]
 
 
 @contextmanager
-def _signs_of_life(address: str) -> Iterator[list[float]]:
+def _reachable_times(address: str) -> Iterator[list[float]]:
     """Yield a list of monotonic times: now, and then whenever the broker at *address* accepts a connection."""
-    moments, done = [time.monotonic()], threading.Event()
+    moments = [time.monotonic()]
+    done = threading.Event()
 
     def watch() -> None:
         while not done.wait(0.1):

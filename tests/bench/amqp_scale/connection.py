@@ -58,7 +58,8 @@ class Login:
 
 
 class Connection(asyncio.Protocol):
-    """Like py-amqp, it makes one request at a time. Each can raise ConnectionLost. *reason* says why it *closed*."""
+    """Like py-amqp, it makes one request at a time. Each can raise ConnectionLost.
+    The event *closed* is set when the connection has ended, and *reason* then has the cause."""
 
     def __init__(self, oslo: Oslo, on_message: Callable[[bytes], None]) -> None:
         self.closed = asyncio.Event()
@@ -182,7 +183,8 @@ class Connection(asyncio.Protocol):
         """A client that waits for the broker sends no heartbeats, and its socket times out after one interval."""
         if self.closed.is_set():
             return
-        now, rate = time.monotonic(), self._oslo.heartbeat_rate
+        now = time.monotonic()
+        rate = self._oslo.heartbeat_rate
         if self._reply:
             if now - max(self._received_at, self._sent_at) > heartbeat:
                 self.close("timed out waiting for the broker")

@@ -75,4 +75,10 @@ class EventLog:
         first = [times[0] - fault if times else math.inf for times in arrivals]
         median, last = (None if math.isinf(each) else each for each in (statistics.median_low(first), max(first)))
         gaps = (later - earlier for times in arrivals for earlier, later in itertools.pairwise([*times, now]))
-        return Recovery(len(hosts), sum(map(bool, arrivals)), median, last, max(gaps, default=None))
+        return Recovery(
+            total=len(hosts),
+            answered=sum(map(bool, arrivals)),
+            median_s=median,
+            all_s=last,
+            later_gap_s=max(gaps, default=None),
+        )

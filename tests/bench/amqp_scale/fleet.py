@@ -72,7 +72,8 @@ class Fleet:
 
     def fanout(self) -> set[int]:
         """Cast to all hypervisors. Return a set that fills with those that receive the message."""
-        context, token = self._context, secrets.token_hex(8)
+        context = self._context
+        token = secrets.token_hex(8)
         body = encode({"method": "announce", "args": {"token": token}})
         context.spawn(self._conductors[0].send(context.oslo.fanout_exchange("compute"), "", body))
         return context.events.casts[token]
@@ -96,7 +97,9 @@ class Fleet:
 
     async def _run_real_services(self) -> None:
         """Run ``real_services.py``. It gets the password on standard input, and ends when that is closed."""
-        settings, login, events = self._context.settings, self._context.login, self._context.events
+        settings = self._context.settings
+        login = self._context.login
+        events = self._context.events
         account = f"{login.user}:{quote(login.password, safe='')}"
         urls = {}
         for number in self.groups["real"]:

@@ -77,11 +77,24 @@ class Oslo:
     def server_queues(self, topic: str, host: str) -> list[Queue]:
         """Return what an RPC server consumes: the topic's shared queue, its own queue, and a fanout queue."""
         arguments = self._queue_type("rabbit_quorum_queue")
-        names, fanout = (topic, f"{topic}.{host}"), self.fanout_exchange(topic)
-        queues = [Queue(name, self.exchange.durable, arguments, self.exchange, name) for name in names]
+        names = (topic, f"{topic}.{host}")
+        fanout = self.fanout_exchange(topic)
+        queues = [
+            Queue(name=name, durable=self.exchange.durable, arguments=arguments, exchange=self.exchange, key=name)
+            for name in names
+        ]
         if self.enabled("rabbit_stream_fanout"):
             age = f"{self.number('rabbit_transient_queues_ttl'):.0f}s"
-            return [*queues, Queue(fanout.name, True, {"x-queue-type": "stream", "x-max-age": age}, fanout, topic)]
+            return [
+                *queues,
+                Queue(
+                    name=fanout.name,
+                    durable=True,
+                    arguments={"x-queue-type": "stream", "x-max-age": age},
+                    exchange=fanout,
+                    key=topic,
+                ),
+            ]
         return [*queues, self.transient_queue(fanout.name)._replace(exchange=fanout, key=topic)]
 
     def transient_queue(self, prefix: str) -> Queue:

@@ -19,7 +19,7 @@ from tests.bench.amqp_scale.counters import EventLog
 from tests.bench.amqp_scale.fleet import Fleet, raise_open_file_limit
 from tests.bench.amqp_scale.report import Report, Round
 from tests.bench.amqp_scale.service import POOL_SIZE, Context
-from tests.bench.amqp_scale.settings import POWER_OFF, Settings
+from tests.bench.amqp_scale.settings import FaultKind, Settings
 from tests.bench.results import Stats
 
 _FLEET_POLL_INTERVAL = 0.25
@@ -68,7 +68,8 @@ def _proxies(lab: Lab, settings: Settings, connections: int) -> AbstractContextM
     if settings.client_settings == "stock":
         return nullcontext()
     hosts = [*settings.controllers, *(f"hv{number}" for number in range(settings.hypervisors))]
-    rendered, broker = brokers.rendered_proxy(lab), lab.address(lab.nodes[0])
+    rendered = brokers.rendered_proxy(lab)
+    broker = lab.address(lab.nodes[0])
     return proxy.running(brokers.python_command(lab), rendered, broker, hosts, connections)
 
 
@@ -88,7 +89,9 @@ class _Run:
         self._last_fault = 0.0
 
     def fill_report(self) -> None:
-        report, events, used = self._report, self._events, time.process_time()
+        report = self._report
+        events = self._events
+        used = time.process_time()
         try:
             # asyncio.run waits for its threads, so this also heals a fault whose injection was interrupted.
             with self._fault:
@@ -99,7 +102,8 @@ class _Run:
             events.crashed(error)
         now = time.monotonic()
         report.cpu = (time.process_time() - used) / (now - self._phases[0][1])
-        report.errors, report.lag = events.errors.most_common(), events.lag
+        report.errors = events.errors.most_common()
+        report.lag = events.lag
         report.problems += [
             f"{result.title}: {result.casts} confirmed casts did not arrive"
             for result in report.rounds
@@ -117,7 +121,9 @@ class _Run:
             report.brokers += usage.usage(phase, [each for each in self._samples if since <= each.at <= until])
 
     async def _execute(self) -> None:
-        lab, settings, report = self._lab, self._settings, self._report
+        lab = self._lab
+        settings = self._settings
+        report = self._report
         login = Login({node: lab.address(node) for node in lab.nodes}, *lab.amqp_login(), VHOST, proxies=self._proxies)
         context = Context(settings, report.oslo, login, self._events)
         self._fleet = Fleet(context, brokers.python_command(lab) if settings.real else ())
@@ -127,15 +133,15 @@ class _Run:
             await self._connect()
             failed: set[str] = set()
             for fault, node in settings.faults:
-                if failed and self._going_well:
+                if failed and self._has_no_problems:
                     await self._wait_for_lab(lambda: not health.health_problems(lab), "the lab did not become healthy")
-                if not self._going_well:
+                if not self._has_no_problems:
                     break
                 if node in failed:
                     node, _ = (await self._fleet.connections()).most_common(1)[0]
                 failed.add(node)
                 await self._round(fault, node)
-            if self._going_well:
+            if self._has_no_problems:
                 status = await asyncio.to_thread(lambda: brokers.control(lab).mapping("cluster_status"))
                 report.problems += [f"RabbitMQ has an alarm: {alarm}" for alarm in brokers.alarms(status)]
         finally:
@@ -149,7 +155,7 @@ class _Run:
         self._report.connected_s = time.monotonic() - self._phases[0][1]
         self._fleet.start_load()
         await self._check_fleet()
-        if self._going_well:
+        if self._has_no_problems:
             await self._begin_phase("steady load")
             self._events.lag.clear()
             # A round sends the same casts, so the fault does not raise the load.
@@ -158,8 +164,9 @@ class _Run:
             for sender in senders:
                 sender.stop()
 
-    async def _round(self, fault: str, node: str) -> None:
-        fleet, report = self._fleet, self._report
+    async def _round(self, fault: FaultKind, node: str) -> None:
+        fleet = self._fleet
+        report = self._report
         result = Round(f"round {len(report.rounds) + 1}, {fault} {node}", (await fleet.connections())[node])
         await self._begin_phase(result.title)
         cancelled_before = self._events.cancelled
@@ -188,7 +195,7 @@ class _Run:
                 self._progress.note(f"{result.title}: the broker rejoined after {result.rejoined_s:.1f} s")
 
         try:
-            if fault == POWER_OFF:
+            if fault == FaultKind.POWER_OFF:
                 await recover()
                 powered_on = time.monotonic()
                 await asyncio.to_thread(self._fault.close)
@@ -196,21 +203,23 @@ class _Run:
             else:
                 await asyncio.gather(recover(), rejoin(fault_at))
             casts.stop()
-            if self._going_well:
+            if self._has_no_problems:
                 # These messages follow the casts through the same queues, so no cast is under way afterwards.
                 result.unreached = await self._check_fleet()
             elif result.rejoined_s and not await asyncio.to_thread(brokers.has_vhost, self._lab):
                 report.unknown.append("the brokers were reset, and lost the benchmark's vhost")
         finally:
             evaluate()
-            result.casts, result.fanouts = casts.deliveries(), fanouts.deliveries()
+            result.casts = casts.deliveries()
+            result.fanouts = fanouts.deliveries()
             result.cancelled = self._events.cancelled - cancelled_before
 
     async def _check_fleet(self) -> int | None:
         """Require a new answer from every hypervisor, and then that all receive a fanout. Return how many did not."""
         if not await self._wait_for_answers(time.monotonic(), "with all brokers running"):
             return None
-        reached, total = self._fleet.fanout(), self._settings.hypervisors
+        reached = self._fleet.fanout()
+        total = self._settings.hypervisors
         await self._wait(
             lambda: len(reached) == total, _FANOUT_TIMEOUT, lambda: f"a fanout reached {len(reached)} of {total}"
         )
@@ -247,15 +256,17 @@ class _Run:
         return False
 
     @property
-    def _going_well(self) -> bool:
+    def _has_no_problems(self) -> bool:
         return not (self._report.problems or self._events.defects)
 
     async def _show_progress(self) -> None:
-        settings, events = self._settings, self._events
+        settings = self._settings
+        events = self._events
         while True:
             earlier = events.errors.copy()
             await asyncio.sleep(_PROGRESS_INTERVAL)
-            now, (phase, began) = time.monotonic(), self._phases[-1]
+            now = time.monotonic()
+            phase, began = self._phases[-1]
             since = max(self._last_fault, now - 2 * settings.interval)
             groups = (
                 f"{events.answering(hosts, since)}/{len(hosts)} {kind}" for kind, hosts in self._fleet.groups.items()

@@ -91,7 +91,8 @@ class Link:
                     self._connection.close(str(error))
 
     async def _maintain(self) -> None:
-        context, failures = self._context, 0
+        context = self._context
+        failures = 0
         while True:
             connection = self._connection = Connection(context.oslo, self._on_message)
             failures += 1
@@ -148,7 +149,8 @@ class Conductor:
                 self._idle.append(link)
 
     def _on_request(self, body: bytes) -> None:
-        context, key = self._context, f"compute.hv{decode(body)['args']['number']}"
+        context = self._context
+        key = f"compute.hv{decode(body)['args']['number']}"
         context.spawn(self.send(context.oslo.exchange, key, body, context.settings.interval))
 
 
@@ -191,7 +193,10 @@ class Hypervisor:
 
     async def _reply(self, queue: str, body: bytes) -> None:
         deadline = time.monotonic() + self._context.oslo.number("kombu_missing_consumer_retry_timeout")
-        while not await self._sender.publish(None, queue, body) and time.monotonic() < deadline:
+        while True:
+            is_delivered = await self._sender.publish(None, queue, body)
+            if is_delivered or time.monotonic() >= deadline:
+                break
             self._context.events.error("a reply was rejected, or its queue does not exist")
             await asyncio.sleep(_REPLY_RETRY_DELAY)
 

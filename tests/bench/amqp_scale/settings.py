@@ -3,10 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import StrEnum
 
 from quorate.lib.errors import Problem
 
-KILL, POWER_OFF = "kill", "power-off"
+
+class FaultKind(StrEnum):
+    """What a round does to a broker."""
+
+    KILL = "kill"
+    POWER_OFF = "power-off"
 
 
 @dataclass(frozen=True)
@@ -48,6 +54,7 @@ class Settings:
         return [f"controller{number}" for number in range(self.conductors)]
 
     @property
-    def faults(self) -> list[tuple[str, str]]:
+    def faults(self) -> list[tuple[FaultKind, str]]:
         """The fault and the node of each round."""
-        return [each for each in ((KILL, self.kill), (POWER_OFF, self.power_off)) if each[1]] * self.rounds
+        nodes = {FaultKind.KILL: self.kill, FaultKind.POWER_OFF: self.power_off}
+        return [(fault, node) for fault, node in nodes.items() if node] * self.rounds

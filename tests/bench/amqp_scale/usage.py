@@ -46,7 +46,7 @@ def sample(lab: ClusterUnderTest, node: str, at: float) -> Sample | None:
     # rabbitmqctl also runs as beam.smp. The broker is the largest such process.
     erlang_vms = [process for process in running if process.command == "beam.smp"]
     broker = max(erlang_vms, key=lambda process: process.rss, default=None)
-    return Sample(node, at, broker.pid, broker.own, broker.rss) if broker else None
+    return Sample(node=node, at=at, pid=broker.pid, cpu=broker.own, rss=broker.rss) if broker else None
 
 
 def usage(phase: str, samples: Sequence[Sample]) -> tuple[Usage, ...]:
@@ -61,13 +61,13 @@ def usage(phase: str, samples: Sequence[Sample]) -> tuple[Usage, ...]:
             used += later.cpu - (earlier.cpu if later.pid == earlier.pid else 0.0)
         usages.append(
             Usage(
-                node,
-                phase,
-                seconds,
-                used / seconds if seconds > 0 else 0.0,
-                series[-1].rss,
-                max(entry.rss for entry in series),
-                series[-1].pid != series[0].pid,
+                node=node,
+                phase=phase,
+                seconds=seconds,
+                cpu=used / seconds if seconds > 0 else 0.0,
+                rss=series[-1].rss,
+                peak_rss=max(entry.rss for entry in series),
+                restarted=series[-1].pid != series[0].pid,
             )
         )
     return tuple(usages)

@@ -6,7 +6,8 @@ import time
 
 
 def main() -> None:
-    tick, page = os.sysconf("SC_CLK_TCK"), os.sysconf("SC_PAGE_SIZE")
+    tick = os.sysconf("SC_CLK_TCK")
+    page = os.sysconf("SC_PAGE_SIZE")
     processes = []
     for pid in os.listdir("/proc"):
         if not pid.isdigit() or int(pid) == os.getpid():
@@ -19,7 +20,8 @@ def main() -> None:
         except OSError:
             continue
         fields = tail.split()
-        own, children = int(fields[11]) + int(fields[12]), int(fields[13]) + int(fields[14])
+        own = int(fields[11]) + int(fields[12])
+        children = int(fields[13]) + int(fields[14])
         processes.append(
             {
                 "pid": int(pid),

@@ -23,7 +23,9 @@ def main() -> None:
         used = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
         return used * 1000, os.waitstatus_to_exitcode(status)
 
-    baseline, argv, env = work["baseline"], work["argv"], {**os.environ, **work["env"]}
+    baseline = work["baseline"]
+    argv = work["argv"]
+    env = {**os.environ, **work["env"]}
     cpu(baseline, env), cpu(argv, env)  # Warm up the page cache.
     pairs = [(cpu(argv, env), cpu(baseline, env)) for _ in range(work["runs"])]
     print(

@@ -12,6 +12,7 @@ sys.path.insert(0, __file__.rpartition("/resource.d/")[0] + "/lib")
 import quorate
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.lib.ocf.dispatch import run
+from quorate.lib.system import enable_site_packages
 
 MESSAGE_DIRS = ("msg_stores", "quorum")
 """The storage directories of classic and quorum queues."""
@@ -25,4 +26,5 @@ class LossyRabbitMQ(RabbitMQ):
 
 
 if __name__ == "__main__":
+    enable_site_packages()
     sys.exit(run(LossyRabbitMQ, sys.argv[1:], quorate.__version__))

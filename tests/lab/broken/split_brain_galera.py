@@ -13,6 +13,7 @@ import quorate
 from quorate.agents.galera.agent import Galera
 from quorate.agents.galera.client import Component
 from quorate.lib.ocf.dispatch import run
+from quorate.lib.system import enable_site_packages
 
 
 class SplitBrainGalera(Galera):
@@ -27,4 +28,5 @@ class SplitBrainGalera(Galera):
 
 
 if __name__ == "__main__":
+    enable_site_packages()
     sys.exit(run(SplitBrainGalera, sys.argv[1:], quorate.__version__))

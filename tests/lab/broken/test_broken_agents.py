@@ -20,8 +20,8 @@ from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, VALID
 from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.helpers import ALL
-from quorate.lab.faults.process import Signal
+from quorate.lab.faults.process import Signal, SignalName
+from quorate.lab.faults.selection import ALL_NODES
 from quorate.lab.healing import healed_by
 from quorate.lab.workloads.queue import delete_old_queues
 from tests.support.lab.release import needs_mirrors
@@ -69,7 +69,7 @@ def test_checkers_detect_deleted_messages(lab: Lab, tmp_path: Path) -> None:
     scenario = Scenario(
         "lossy-rabbitmq",
         "kill -9 of rabbitmq on all nodes, with an agent that deletes its messages",
-        Signal("KILL", "rabbitmq", ALL),
+        Signal(SignalName.KILL, "rabbitmq", ALL_NODES),
         workloads=("queue-mirrored",),
         expect=INVALID,
     )
@@ -91,7 +91,7 @@ def test_checkers_detect_galera_split_brain(lab: Lab, tmp_path: Path) -> None:
     scenario = Scenario(
         "split-brain-galera",
         "kill -9 of galera on all nodes, with an agent that bootstraps a cluster at every start",
-        Signal("KILL", "galera", ALL),
+        Signal(SignalName.KILL, "galera", ALL_NODES),
         workloads=("sql-set",),
         expect=INVALID,
     )

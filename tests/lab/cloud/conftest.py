@@ -14,7 +14,7 @@ from quorate.lab.docker import archive, bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
 from quorate.lab.images.layers import IMAGE_LABEL
-from tests.lab.conftest import NAME, SUBNET
+from tests.support.lab.environment import NAME, SUBNET
 from tests.support.lab.release import RELEASE
 from tests.support.lab.sandbox import Sandbox
 
@@ -24,7 +24,7 @@ PROFILE = os.environ.get("QUORATE_PROFILE") or "full"
 @pytest.fixture(scope="session")
 def shared_cloud() -> Lab:
     topology = paths.default_topology(RELEASE, os.environ.get("QUORATE_DB") or paths.DATABASES[0])
-    opened = open_lab(NAME, engine.connect(), topology, SUBNET, PROFILE)
+    opened = open_lab(NAME, engine.connect(), topology=topology, subnet=SUBNET, profile=PROFILE)
     bringup.up(opened, RELEASE, layout.topology_text(topology, SUBNET, PROFILE))
     return opened
 
@@ -39,7 +39,8 @@ def lab(shared_cloud: Lab) -> Lab:
 @pytest.fixture(scope="session")
 def workstation(shared_cloud: Lab) -> Iterator[Sandbox]:
     """A container with the stock clients. It knows only the lab's DNS server and the aliases."""
-    client, lab_layout = shared_cloud.client, shared_cloud.layout
+    client = shared_cloud.client
+    lab_layout = shared_cloud.layout
     container = client.containers.run(
         layers.ensure_clients(client, RELEASE),
         ["sleep", "infinity"],

@@ -95,7 +95,8 @@ def test_server_create_with_a_controller_off(lab: Lab, workstation: Sandbox, nod
         output = workstation.sh(f"{CREATE} -f json without-{node}")
         print(f"{node}: a server was active {time.monotonic() - began:.0f} s after the power-off")
         server = json.loads(output[output.index("{") :])
-        assert (server["status"], "10.0." in str(server["addresses"])) == ("ACTIVE", True)
+        assert server["status"] == "ACTIVE"
+        assert "10.0." in str(server["addresses"])
         lost = dict(lab.topology.frontend.addresses)[node]
         await_state("record withdrawn", lambda: lost not in workstation.sh("getent ahostsv4 compute.cloud.test"))
         workstation.sh(f"openstack server delete --wait without-{node}")
@@ -121,9 +122,12 @@ def test_heat_creates_a_volume_without_the_node_of_cinder_volume(lab: Lab, works
 @pytest.mark.parametrize("admin", [True, False], ids=["admin", "member"])
 def test_every_panel_of_horizon_loads(lab: Lab, workstation: Sandbox, admin: bool) -> None:
     auth = cloud.cloud_settings(lab, admin=admin, aliases=True)["auth"]
-    url, dns = "http://dashboard.cloud.test/horizon/", lab.layout.servers[layout.DNS]
+    url = "http://dashboard.cloud.test/horizon/"
+    dns = lab.layout.servers[layout.DNS]
     image = workstation.container.attrs["Image"]
-    panels = check_horizon(lab.client, lab.layout.network, url, auth["username"], auth["password"], dns, image=image)
+    panels = check_horizon(
+        lab.client, lab.layout.network, url, user=auth["username"], password=auth["password"], dns=dns, image=image
+    )
     assert {"project/instances", "project/images", "project/routers"} <= set(panels)
     assert ("admin/hypervisors" in panels) == admin
 
@@ -148,7 +152,8 @@ def test_horizon_session_survives_its_node(lab: Lab, workstation: Sandbox) -> No
 @pytest.mark.timeout(3600)
 def test_tempest_has_the_same_results_with_a_controller_off(lab: Lab, workstation: Sandbox) -> None:
     with cloud.connection(lab) as connection:
-        image, flavor = connection.get_image(cloud.IMAGE), connection.get_flavor(cloud.FLAVOR)
+        image = connection.get_image(cloud.IMAGE)
+        flavor = connection.get_flavor(cloud.FLAVOR)
     auth = cloud.cloud_settings(lab, admin=True, aliases=True)["auth"]
     workstation.sh("[ -d /tmp/tempest ] || tempest init /tmp/tempest")
     settings = TEMPEST.format(password=auth["password"], url=auth["auth_url"], image=image.id, flavor=flavor.id)

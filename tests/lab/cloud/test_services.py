@@ -14,7 +14,7 @@ from quorate.agents.openstack.rpc import RpcService
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.operations import active_nodes
-from quorate.lab.faults.process import Processes
+from quorate.lab.faults.process import Processes, SignalName
 from quorate.lab.services import BASE_SERVICES, SERVICES, Service, service
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from tests.support.lab.agent_actions import maintenance_mode, ocf_tester_command
@@ -56,15 +56,16 @@ def main_pids(lab: Lab) -> dict[str, str]:
 def test_recovers_from_sigkill_and_sigstop(lab: Lab, target: Service) -> None:
     processes = Processes.of(target)
 
-    def recovers(node: str, signal: str) -> None:
-        hit = {tuple(each) for each in processes.send_signal(lab, node, signal, respawn_window=0).processes}
+    def recovers(node: str, signal: SignalName) -> None:
+        signalled = processes.send_signal(lab, node, signal, respawn_window=0)
+        hit = {tuple(each) for each in signalled.processes}
         wait_for(lambda: (now := {tuple(each) for each in processes.find(lab, node)}) and not now & hit, 90)
         health.wait_serving(lab)
         assert deep_monitor(lab, node, target.name) == (SUCCESS, "")
 
     nodes = [node_of(lab, target), min(active_nodes(lab, target.clone))]
     with ThreadPoolExecutor(len(set(nodes))) as pool:
-        list(pool.map(recovers, nodes, ["KILL", "STOP"]))
+        list(pool.map(recovers, nodes, [SignalName.KILL, SignalName.STOP]))
 
 
 @pytest.mark.timeout(1800)
@@ -87,12 +88,14 @@ def test_ocf_tester(lab: Lab) -> None:
 def test_daemon_that_no_longer_consumes_is_restarted(lab: Lab) -> None:
     """Its packets to the brokers are dropped. The process lives, and the other nodes answer on the bare topic."""
     target = service("nova-conductor")
-    node, processes = node_of(lab, target), Processes.of(target)
+    node = node_of(lab, target)
+    processes = Processes.of(target)
     before = processes.find(lab, node)
     lab.exec(node, ["iptables", "-I", *NO_BROKER.split()])
     try:
         rc, reason = deep_monitor(lab, node, target.name, check_timeout="2s")
-        assert (rc, f"conductor.{node}" in reason) == (DEGRADED, True), reason
+        assert rc == DEGRADED, reason
+        assert f"conductor.{node}" in reason, reason
         assert deep_monitor(lab, node, target.name, check_timeout="2s", unresponsive_timeout="1s")[0] == ERR_GENERIC
         wait_for(lambda: processes.find(lab, node) != before, 300)
     finally:
@@ -104,13 +107,14 @@ def test_daemon_that_no_longer_consumes_is_restarted(lab: Lab) -> None:
 def test_daemon_that_never_answers_does_not_block_pacemaker(lab: Lab) -> None:
     """The daemon retries its database for ever, although that is up for the agent and the other daemons."""
     target = service("nova-conductor")
-    node, processes = node_of(lab, target), Processes.of(target)
+    node = node_of(lab, target)
+    processes = Processes.of(target)
     override = "/etc/systemd/system/nova-conductor.service.d/incident.conf"
     variables = "OS_DATABASE__CONNECTION=mysql+pymysql://nova@127.0.0.1:9/nova OS_DATABASE__MAX_RETRIES=-1"
     write = f"printf '[Service]\\nEnvironment={variables}\\n' | install -Dm 644 /dev/stdin {override}"
     lab.exec(node, ["sh", "-c", write])
     try:
-        processes.send_signal(lab, node, "KILL", respawn_window=0)
+        processes.send_signal(lab, node, SignalName.KILL, respawn_window=0)
         # Much shorter than the start timeout.
         wait_for(lambda: any(each.node == node and "DBConnection" in each.reason for each in lab.health().failures), 90)
         assert node in active_nodes(lab, target.clone)
@@ -139,10 +143,12 @@ def stopped(lab: Lab, clone: str) -> Iterator[None]:
 def test_backend_outage_restarts_no_daemon(lab: Lab, backend: str) -> None:
     """The outage lasts longer than unresponsive_timeout and one monitor interval."""
     before = main_pids(lab)
-    clone = "rabbitmq-clone" if backend == "broker" else "ndb-sql-clone" if lab.on_ndb else "galera-clone"
+    database_clone = "ndb-sql-clone" if lab.on_ndb else "galera-clone"
+    clone = "rabbitmq-clone" if backend == "broker" else database_clone
     with stopped(lab, clone):
         rc, reason = deep_monitor(lab, "n1", "nova-conductor", unresponsive_timeout="0")
-        assert (rc, backend in reason) == (DEGRADED, True), reason
+        assert rc == DEGRADED, reason
+        assert backend in reason, reason
         time.sleep(170)
     health.wait_serving(lab)
     for each in DAEMONS:

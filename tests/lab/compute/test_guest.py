@@ -78,13 +78,15 @@ def test_vfs_are_created_bound_and_never_taken_from_their_user(hypervisor: Sandb
             ({"device": "01:00.1"}, ERR_INSTALLED, "is a virtual function"),
         ):
             outcome = agent("start", **changed)
-            assert (outcome.rc, named in outcome.output) == (rc, True), outcome.output
+            assert outcome.rc == rc, outcome.output
+            assert named in outcome.output, outcome.output
 
         for opened in ("device", "group"):
             outcome = guest.run("python3", "-ISc", OPEN_VF, opened)
             assert outcome.rc == 0, outcome.output
             refusal = agent("start", count=2)
-            assert (refusal.rc, "0000:01:00.2 is open" in refusal.output) == (ERR_GENERIC, True), refusal.output
+            assert refusal.rc == ERR_GENERIC, refusal.output
+            assert "0000:01:00.2 is open" in refusal.output, refusal.output
             assert agent("stop") == (SUCCESS, "")
             assert agent("monitor").rc == NOT_RUNNING
             assert agent("start") == (SUCCESS, "")
@@ -95,7 +97,8 @@ def test_vfs_are_created_bound_and_never_taken_from_their_user(hypervisor: Sandb
         guest.sh(f"echo 0000:01:00.1 > {DEVICE}/virtfn0/driver/unbind")
         assert agent("monitor").rc == ERR_GENERIC
         assert agent("start").rc == SUCCESS
-        assert (drivers(guest), identity()) == (["vfio-pci"] * 3, created)
+        assert drivers(guest) == ["vfio-pci"] * 3
+        assert identity() == created
 
         assert agent("start", count=2) == (SUCCESS, "")
         assert drivers(guest) == ["vfio-pci"] * 2
@@ -117,7 +120,8 @@ def test_start_names_the_cause_without_an_iommu(hypervisor: Sandbox, machine: di
     with boot(hypervisor, **machine) as guest:
         load_driver(guest)
         outcome = guest.agent(AGENT, "start", device=PHYSICAL_FUNCTION, count=2, vfio=True)
-        assert (outcome.rc, cause in outcome.output) == (ERR_INSTALLED, True), outcome.output
+        assert outcome.rc == ERR_INSTALLED, outcome.output
+        assert cause in outcome.output, outcome.output
         assert drivers(guest) == []
 
         fixes = doctor(guest, PHYSICAL_FUNCTION, "00:00.0")

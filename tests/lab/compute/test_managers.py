@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 from pathlib import Path
+from typing import NamedTuple
 
 from quorate.admin.workstation.nodeconfig.output import render_to
 from quorate.cib.generate.xml import render_configuration
@@ -57,12 +58,18 @@ def prepare(host: Sandbox) -> None:
     host.sh(network.ADDRESS_ECHO + FOREIGN)
 
 
-def state(host: Sandbox) -> tuple[list[str], list[str]]:
-    return sorted(host.sh("nft list ruleset").splitlines()), flows(host)
+class NetworkState(NamedTuple):
+    ruleset: list[str]
+    flows: list[str]
+
+
+def state(host: Sandbox) -> NetworkState:
+    return NetworkState(sorted(host.sh("nft list ruleset").splitlines()), flows(host))
 
 
 def assert_in_effect(host: Sandbox) -> None:
-    assert (request_metadata(host).strip(), link_to(host, STORAGE)) == ("10.0.1.10", "fast")
+    assert request_metadata(host).strip() == "10.0.1.10"
+    assert link_to(host, STORAGE) == "fast"
 
 
 def test_timer_restores_flushed_rules_and_flows(hypervisor: Sandbox, tmp_path: Path) -> None:
@@ -102,7 +109,7 @@ def test_timer_restores_flushed_rules_and_flows(hypervisor: Sandbox, tmp_path: P
     assert_in_effect(hypervisor)
 
     install(hypervisor, TIMER + METADATA, tmp_path)
-    eventually(lambda: state(hypervisor) == (started[0], foreign[1]))
+    eventually(lambda: state(hypervisor) == NetworkState(started.ruleset, foreign.flows))
     hypervisor.sh("systemctl disable --now quorate-compute.timer quorate-compute; /usr/local/sbin/quorate-compute stop")
     assert state(hypervisor) == foreign
 

@@ -98,6 +98,7 @@ def test_bad_parameters_change_nothing(hypervisor: Sandbox) -> None:
         ({"bridges": "br1", "instance": "a;b"}, ERR_CONFIGURED, "resource name"),
     ):
         outcome = hypervisor.agent(AGENT, "start", **parameters)
-        assert (outcome.rc, named in outcome.output) == (rc, True), outcome.output
+        assert outcome.rc == rc, outcome.output
+        assert named in outcome.output, outcome.output
         assert ruleset(hypervisor) == ""
         assert hypervisor.agent(AGENT, "monitor", CRM_meta_interval=0, **parameters).rc == NOT_RUNNING

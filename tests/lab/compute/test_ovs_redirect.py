@@ -43,7 +43,8 @@ def test_chosen_destinations_take_the_fast_link_while_it_is_up(switch: Sandbox) 
     assert switch.run("ip", "netns", "exec", "vm", "python3", "-c", ONE_CONNECTION) == (0, "")
     assert link_to(switch, STORAGE) == "slow"
     outcome = agent("monitor")
-    assert (outcome.rc, "p-fast is down" in outcome.output) == (DEGRADED, True)
+    assert outcome.rc == DEGRADED
+    assert "p-fast is down" in outcome.output
 
     switch.sh("ip -n site link set fast up")
     eventually(lambda: agent("monitor").rc == SUCCESS)
@@ -108,6 +109,7 @@ def test_bad_parameters_change_nothing(switch: Sandbox) -> None:
         ({"destinations": "198.51.100.99"}, ERR_GENERIC, "actions=drop"),
     ):
         outcome = switch.agent(AGENT, "start", **STEERING | changed)
-        assert (outcome.rc, named in outcome.output) == (rc, True), outcome.output
+        assert outcome.rc == rc, outcome.output
+        assert named in outcome.output, outcome.output
         assert flows(switch) == before
     assert switch.agent(AGENT, "monitor", **STEERING).rc == SUCCESS

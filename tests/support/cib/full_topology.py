@@ -9,14 +9,13 @@ import yaml
 FULL_TOPOLOGY = """\
 cluster: {name: prod, options: {placement-strategy: balanced}}
 nodes:
-  - {name: n1, address: 10.0.0.11, roles: [controller], attributes: {rack: r1}, utilization: {cpu: 16}}
-  - {name: n2, address: 10.0.0.12, roles: [controller], utilization: {cpu: 16}}
-  - {name: n3, address: 10.0.0.13, roles: [controller, messaging], utilization: {cpu: 16}}
+  - {name: n1, address: 10.0.0.11, roles: [controller], attributes: {rack: r1}}
+  - {name: n2, address: 10.0.0.12, roles: [controller]}
+  - {name: n3, address: 10.0.0.13, roles: [controller, messaging]}
 remotes:
   - name: compute[08-10]
     address: 10.0.1.[8-10]
     roles: [compute]
-    utilization: {cpu: 64}
     parameters: {reconnect_interval: 60}
   - name: edge1
 fencing:
@@ -32,7 +31,7 @@ levels:
   - {pattern: "compute.*", devices: [[bmc]]}
   - {attribute: rack, value: r1, devices: [[pdu]]}
 services:
-  galera: {utilization: {cpu: 4}}
+  galera: {}
   rabbitmq: {on: [messaging, controller], prefers: {n3: 10}}
   keystone: {}
 frontend:
@@ -57,34 +56,9 @@ resources:
     ordering: mandatory
     with: ["db:promoted"]
     meta: {resource-stickiness: 50}
-tags: {api: [keystone-clone, web]}
-alerts:
-  - name: pager
-    path: /usr/local/bin/page
-    parameters: {level: high}
-    meta: {timeout: 15s}
-    events: [nodes, fencing, attributes]
-    attributes: [rack]
-    recipients: [ops, {value: night shift, attributes: {x: 1}}]
-  - {name: log, path: /usr/local/bin/log, recipients: [/var/log/alerts]}
 invariants: {active: {default: 1, galera: 2}, progress: no}
 """
 
-RULE_BASED_DEFAULTS = """\
-defaults:
-  - name: office-hours
-    for: resources
-    when: {calendar: {hours: 9-16, weekdays: 1-5}}
-    values: {resource-stickiness: 0}
-  - name: addresses
-    for: operations
-    when: {agent: "ocf:other:address", operation: monitor}
-    values: {timeout: 33s}
-  - name: freeze
-    for: resources
-    when: {from: "2026-01-01T00:00:00", until: "2026-01-02T00:00:00"}
-    values: {is-managed: false}
-"""
 
 ROUND_ROBIN = """\
 frontend:

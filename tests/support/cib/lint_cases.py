@@ -39,7 +39,8 @@ def xml(resources: str = "", constraints: str = "", config: str = "", **attribut
 
 DUMMY = '<primitive id="{}" class="ocf" provider="pacemaker" type="Dummy"/>'
 STONITH = '<primitive id="f" class="stonith" type="fence_x"/>'
-PA, PB = DUMMY.format("a"), DUMMY.format("b")
+PA = DUMMY.format("a")
+PB = DUMMY.format("b")
 
 PAIRS: dict[str, tuple[str, str]] = {
     # fencing

@@ -4,15 +4,23 @@ from __future__ import annotations
 
 import random
 from collections.abc import Collection, Iterator, Sequence
+from typing import NamedTuple
 
 from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
 
-Instance = tuple[str, str, bool]
-"""(primitive id, node, whether it is promoted)."""
+
+class Instance(NamedTuple):
+    """A primitive that is active on a node."""
+
+    primitive: str
+    node: str
+    is_promoted: bool
+
 
 STATE_DIRECTORY = "/run"
 FAULTS = ("failure", "failed start", "promoted failure", "failed start", "loss")
-_MONITOR_MS, _PROMOTED_MONITOR_MS = 2000, 1000
+_MONITOR_MS = 2000
+_PROMOTED_MONITOR_MS = 1000
 
 
 def configuration(seed: int, nodes: Sequence[str]) -> str:
@@ -40,11 +48,12 @@ def configuration(seed: int, nodes: Sequence[str]) -> str:
 
 def fault(seed: int, active: Collection[Instance]) -> NodeLoss | Failure | FailedStart:
     """Choose a fault that hits one of the *active* instances."""
-    rng, kind = random.Random(seed), FAULTS[seed % len(FAULTS)]
-    promoted = [item for item in active if item[2]]
+    rng = random.Random(seed)
+    kind = FAULTS[seed % len(FAULTS)]
+    promoted = [item for item in active if item.is_promoted]
     # The start of ocf:pacemaker:Stateful cannot be made to fail.
-    dummies = [item for item in active if not item[0].startswith("stateful")]
-    singletons = [item for item in dummies if not item[0].startswith("clone")]
+    dummies = [item for item in active if not item.primitive.startswith("stateful")]
+    singletons = [item for item in dummies if not item.primitive.startswith("clone")]
     candidates = {"promoted failure": promoted, "failed start": dummies + 2 * singletons, "loss": promoted + singletons}
     name, node, is_promoted = rng.choice(sorted(candidates.get(kind) or active))
     if kind == "loss":

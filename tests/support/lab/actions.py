@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.logs import events, files
 from quorate.lab.logs.events import FAILED, FENCED, PACEMAKER, Event
-
-if TYPE_CHECKING:
-    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 RECOVERING = ("stop", "demote", "start", "promote")
 """Actions that can begin a recovery. Notifications do not count."""

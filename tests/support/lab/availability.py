@@ -46,7 +46,8 @@ def poll_service(
 
     Each attempt may take *timeout* seconds. With *until_up*, polling of a node stops at its first response.
     """
-    availability, stopped = Availability(nodes), threading.Event()
+    availability = Availability(nodes)
+    stopped = threading.Event()
 
     def poll(node: str, address: str) -> None:
         while not stopped.wait(interval):

@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from lxml import etree
 
-from quorate.admin.workstation.deploy.configuration import without
+from quorate.admin.workstation.deploy.cib.objects import without
 from quorate.cib.formats.safe_xml import parse_xml
 
 

@@ -95,7 +95,8 @@ class Writer:
         engine = create_engine(f"mysql+pymysql://{DATABASE}:{password}@{self.address}/{DATABASE}?plugin={self.plugin}")
         try:
             while not stop.wait(0.005):
-                row, started_at = uuid.uuid4().hex, time.monotonic()
+                row = uuid.uuid4().hex
+                started_at = time.monotonic()
                 self.last_row = row
                 with engine.begin() as connection:
                     connection.exec_driver_sql("INSERT INTO written VALUES (%s)", (row,))

@@ -57,7 +57,8 @@ def assert_rejoins(lab: Lab, fault: Incident, timeout: float = 150) -> None:
     def peers() -> list[str]:
         return [lab.exec(each, ["cat", f"/run/quorate/{fault.service}.pid"]).out for each in lab.nodes if each != node]
 
-    before, began = peers(), time.monotonic()
+    before = peers()
+    began = time.monotonic()
     with fault.inject(lab, random.Random(0)):
         while not (command := advised_rebuild(lab, fault.service, node)) and health.health_problems(lab):
             assert time.monotonic() - began < timeout, "the node has neither rejoined nor named the rebuild command"

@@ -14,7 +14,7 @@ from functools import partial
 from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers
-from quorate.lab.faults.process import Processes
+from quorate.lab.faults.process import Processes, SignalName
 from quorate.lab.healing import healed_by
 from quorate.lab.services import BASE_SERVICES, Service
 from quorate.lib.errors import Failed
@@ -27,7 +27,8 @@ DETECTION_TIMEOUT = 180.0
 RECOVERY_TIMEOUT = 300.0
 """Seconds for the service to become healthy again."""
 _RESIGNAL_PERIOD = 0.1
-_CONNECT_INTERVAL, _CONNECT_TIMEOUT = 0.05, 0.5
+_CONNECT_INTERVAL = 0.05
+_CONNECT_TIMEOUT = 0.5
 _POLL_INTERVAL = 1.0
 
 
@@ -85,10 +86,10 @@ def relative_times(
     return Detection(
         target,
         node,
-        None if times.reported is None or times.reported > times.begun else _elapsed(times.reported, origin),
-        _elapsed(times.begun, origin),
-        _elapsed(healthy, origin),
-        None if times.starting is None else _elapsed(times.starting, origin),
+        reported_s=None if times.reported is None or times.reported > times.begun else _elapsed(times.reported, origin),
+        detected_s=_elapsed(times.begun, origin),
+        recovered_s=_elapsed(healthy, origin),
+        start_s=None if times.starting is None else _elapsed(times.starting, origin),
     )
 
 
@@ -106,7 +107,7 @@ def reset_failures(lab: ClusterUnderTest) -> None:
 def measure_detection(lab: ClusterUnderTest, target: Target, node: str, *, stop: bool = False) -> Detection:
     """Kill *target* on *node*, or suspend it if *stop* is set, and time its recovery. Raises Failed on timeout."""
     log_position = actions.log_position(lab, node)
-    signal = "STOP" if stop else "KILL"
+    signal = SignalName.STOP if stop else SignalName.KILL
     healing = (
         [partial(helpers.retry_while_powered, lab, node, partial(target.processes.resume, lab, node))] if stop else []
     )
@@ -115,11 +116,21 @@ def measure_detection(lab: ClusterUnderTest, target: Target, node: str, *, stop:
         signalled = target.processes.send_signal(lab, node, signal, respawn_window=_RESIGNAL_PERIOD)
         origin = signalled.sent if stop else signalled.confirmed
         with (
-            poll_service(lab, target.service, [node], _CONNECT_INTERVAL, _CONNECT_TIMEOUT, until_up=True)
+            poll_service(
+                lab, target.service, [node], interval=_CONNECT_INTERVAL, timeout=_CONNECT_TIMEOUT, until_up=True
+            )
             if target.service
             else nullcontext(Availability(()))
         ) as availability:
-            times = _wait_for_recovery(lab, target, node, log_position, signalled.sent, availability, f"SIG{signal}")
+            times = _wait_for_recovery(
+                lab,
+                target,
+                node,
+                log_position=log_position,
+                sent=signalled.sent,
+                availability=availability,
+                signal=f"SIG{signal}",
+            )
     return relative_times(target.name, node, times, origin, availability.available_since())
 
 
@@ -127,6 +138,7 @@ def _wait_for_recovery(
     lab: ClusterUnderTest,
     target: Target,
     node: str,
+    *,
     log_position: Mapping[str, int],
     sent: float,
     availability: Availability,

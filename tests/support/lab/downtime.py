@@ -11,8 +11,9 @@ from itertools import pairwise
 from quorate.lab.cluster import health
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.helpers import WRITER, node_at
-from quorate.lab.faults.process import Processes
+from quorate.lab.faults.process import Processes, SignalName
+from quorate.lab.faults.roles import Role
+from quorate.lab.faults.selection import node_at
 from quorate.lab.services import service
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.identity import PORT, admin_token
@@ -25,17 +26,18 @@ OBSERVATION_PERIOD = 8.0
 
 def measure_keystone(lab: Lab, database: str) -> float:
     """Kill the service *database* several times. Return the median of the longest gaps between responses (s)."""
-    killed, token = service(database), admin_token(lab)
+    killed = service(database)
+    token = admin_token(lab)
     gaps = []
     for _ in range(ROUNDS):
-        node = node_at(lab, WRITER)
+        node = node_at(lab, Role.WRITER)
         endpoint = Endpoint(node, lab.address(node))
         sentinels.await_watching(lab, instances=[database])
         _longest_gap(endpoint, token, 2.0)  # a worker's first requests are slow
         with ThreadPoolExecutor(1) as pool:
             gap = pool.submit(_longest_gap, endpoint, token, OBSERVATION_PERIOD)
             time.sleep(1)
-            Processes(killed.user, killed.commands).send_signal(lab, node, "KILL", respawn_window=0)
+            Processes(killed.user, killed.commands).send_signal(lab, node, SignalName.KILL, respawn_window=0)
         gaps.append(gap.result())
         health.wait_serving(lab)
         lab.cleanup()
@@ -50,6 +52,6 @@ def _longest_gap(endpoint: Endpoint, token: str, seconds: float) -> float:
     while time.monotonic() < answered[0] + seconds:
         # Keystone closes the connection without a response if its query is interrupted.
         with suppress(ConnectionError):
-            if Http(PORT).request(endpoint, "GET", "/v3/roles", 30, {"X-Auth-Token": token}).status == 200:
+            if Http(PORT).request(endpoint, "GET", "/v3/roles", 30, headers={"X-Auth-Token": token}).status == 200:
                 answered.append(time.monotonic())
     return max(later - earlier for earlier, later in pairwise([*answered, time.monotonic()]))

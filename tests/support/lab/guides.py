@@ -38,7 +38,8 @@ class Workstation:
         self.directory = directory
         self._tools = directory / ".tools"
         self._tools.mkdir()
-        key, config = self._tools / "key", self._tools / "config"
+        key = self._tools / "key"
+        config = self._tools / "config"
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
         public = key.with_suffix(".pub").read_text()
         (self._tools / "known_hosts").write_text(f"* {public}")

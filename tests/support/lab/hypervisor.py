@@ -7,8 +7,11 @@ from collections.abc import Callable
 
 from tests.support.lab.sandbox import Sandbox
 
-GATEWAY_MAC, FAST_MAC = "52:54:00:00:00:01", "52:54:00:00:00:02"
-STORAGE, OTHER, STORAGE_V6 = "198.51.100.10", "198.51.100.20", "2001:db8:5::10"
+GATEWAY_MAC = "52:54:00:00:00:01"
+FAST_MAC = "52:54:00:00:00:02"
+STORAGE = "198.51.100.10"
+OTHER = "198.51.100.20"
+STORAGE_V6 = "2001:db8:5::10"
 STEERING = {
     "bridge": "br-data",
     "destinations": f"{STORAGE} 2001:db8:5::/64",

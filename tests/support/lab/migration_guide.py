@@ -7,7 +7,7 @@ from pathlib import Path
 
 GUIDE = Path(__file__).parents[3] / "docs" / "guides" / "migrate.md"
 
-IMPORT, SWITCH, LOAD, RESTART_N1, UPDATE_PID_FILES, SWITCH_BACK = re.findall(
+INSTALL_FROM_CLONE, IMPORT, SWITCH, LOAD, RESTART_N1, UPDATE_PID_FILES, SWITCH_BACK = re.findall(
     r"```sh\n(.*?)```", GUIDE.read_text(), re.S
 )
 

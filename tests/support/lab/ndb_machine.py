@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy import machines
-from quorate.admin.workstation.deploy.ndb_setup import NdbSetup
-from quorate.admin.workstation.deploy.plan import NodePlan
+from quorate.admin.workstation.deploy.differences import NodeDiff
+from quorate.admin.workstation.deploy.ndb.setup import NdbSetup
+from quorate.admin.workstation.deploy.nodes import machines
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.admin.workstation.progress import Progress
 from quorate.cib.topology.reader import parse_topology
@@ -28,7 +28,8 @@ class _Remote:
     nodes = (NODE,)
 
     def __init__(self, sandbox: Sandbox) -> None:
-        self._client, self._id = engine.connect(), str(sandbox.container.id)
+        self._client = engine.connect()
+        self._id = str(sandbox.container.id)
 
     def run(
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
@@ -40,11 +41,11 @@ def cluster_of(sandbox: Sandbox, config: str = "") -> Cluster:
     return Cluster(parse_topology(TOPOLOGY + config), _Remote(sandbox))
 
 
-def set_up(sandbox: Sandbox) -> NodePlan:
+def set_up(sandbox: Sandbox) -> NodeDiff:
     """Install the lab's archive and initialise the SQL node, as far as that is needed. Return what was done."""
     cluster = cluster_of(sandbox, f"config: {{ndb-archive: '{mysql_cluster.archive(engine.connect(), Progress())}'}}")
     setup = NdbSetup(cluster, Site(cluster.topology))
-    (plan,) = setup.plan([NodePlan(NODE)])
+    (plan,) = setup.plan([NodeDiff(NODE)])
     if plan.packages:
         machines.install_packages(cluster, NODE, plan.packages, b"", ())
     setup.apply(plan)

@@ -80,7 +80,8 @@ class Resource:
         """Run *action*, which may be "probe", assert that it returns *rc*, and return its output."""
         given = {"check_timeout": "90", **self._parameters, **parameters}
         if action == "probe":
-            action, given["CRM_meta_interval"] = "monitor", "0"
+            action = "monitor"
+            given["CRM_meta_interval"] = "0"
         timeout = 30 if action == "stop" else 180
         outcome = self._sandbox.agent(self._name, action, instance="", depth=0, timeout=timeout, **given)
         assert outcome.rc == rc, f"{self._name} {action}: {outcome}\n{self._sandbox.sh(f'tail -20 {AGENT_LOG}')}"

@@ -10,7 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from tests.support.lab.sandbox import AGENT_LOG, Outcome, Sandbox
 
 NAMES = ("n1.example.test", "n2.example.test")
-IPV4, IPV6 = ("192.0.2.1", "192.0.2.2"), ("fd00:51::1", "fd00:51::2")
+IPV4 = ("192.0.2.1", "192.0.2.2")
+IPV6 = ("fd00:51::1", "fd00:51::2")
 COOKIE = "echo -n cookie | install -o rabbitmq -m 400 /dev/stdin /var/lib/rabbitmq/.erlang.cookie"
 # For rabbitmq-env.conf. Busy-waiting schedulers make Erlang very slow on a loaded host.
 SMALL_VM = 'export ERL_FLAGS="+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"'

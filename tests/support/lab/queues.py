@@ -67,7 +67,7 @@ def mirrors(lab: Lab, node: str, queue: str) -> tuple[int, int]:
     out = lab.exec(node, ["rabbitmqctl", "-q", "list_queues", "name", *columns, "--formatter", "json"]).out
     (row,) = [row for row in json.loads(out) if row["name"] == queue]
     # rabbitmqctl prints an empty string instead of an empty list.
-    return len(row[columns[0]] or ()), len(row[columns[1]] or ())
+    return len(row["slave_pids"] or ()), len(row["synchronised_slave_pids"] or ())
 
 
 def message_count(lab: Lab, node: str, queue: str) -> int:

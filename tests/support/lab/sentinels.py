@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from quorate.admin.workstation.cluster_health import clones_of
 from quorate.admin.workstation.progress import Progress
@@ -17,13 +17,11 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
 from quorate.lab import layout, paths
 from quorate.lab.cluster import health
+from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import terminable
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed, Problem
-
-if TYPE_CHECKING:
-    from quorate.lab.cluster.under_test import ClusterUnderTest
 
 PROGRAM = "/usr/sbin/quorate-sentinel"
 RESOURCE = "sentinel"
@@ -88,18 +86,18 @@ def parse_status(text: str) -> Status:
     try:
         data = json.loads(text)
         return Status(
-            str(data["node"]),
-            int(data["pid"]),
-            float(data["since"]),
-            int(data["stalls"]),
-            tuple(_parse_watch(each) for each in data["watched"]),
-            tuple(
+            node=str(data["node"]),
+            pid=int(data["pid"]),
+            since=float(data["since"]),
+            stalls=int(data["stalls"]),
+            watched=tuple(_parse_watch(each) for each in data["watched"]),
+            reports=tuple(
                 FailureReport(
                     float(report["at"]), str(report["instance"]), str(report["reason"]), str(report["outcome"])
                 )
                 for report in data["reports"]
             ),
-            int(data["reported"]),
+            reported=int(data["reported"]),
         )
     except (ValueError, TypeError, KeyError) as error:
         data = " ".join(text.split())[:120] or "nothing"
@@ -109,14 +107,14 @@ def parse_status(text: str) -> Status:
 def _parse_watch(data: dict[str, Any]) -> Watch:
     last_check = data["last_check"]
     return Watch(
-        str(data["instance"]),
-        str(data["agent"]),
-        int(data["pid"]),
-        str(data["state"]),
-        int(data["failed_checks"]),
-        str(data["detail"]),
-        None if last_check is None else float(last_check),
-        int(data["reports"]),
+        instance=str(data["instance"]),
+        agent=str(data["agent"]),
+        pid=int(data["pid"]),
+        state=str(data["state"]),
+        failed_checks=int(data["failed_checks"]),
+        detail=str(data["detail"]),
+        last_check=None if last_check is None else float(last_check),
+        reports=int(data["reports"]),
     )
 
 
@@ -208,7 +206,8 @@ def is_configured(cluster: ClusterUnderTest) -> bool:
 
 def conflicts(current: str, target: str) -> list[str]:
     """Describe the resources, other than the sentinel, that the CIB *target* would remove or give another agent."""
-    new_agents, old_agents = _agents(target), _agents(current)
+    new_agents = _agents(target)
+    old_agents = _agents(current)
     return [
         f"{name} is run by {agent}, "
         + (f"not by {new_agents[name]}" if name in new_agents else "but is missing from the new CIB")

@@ -10,7 +10,7 @@ import pymysql
 
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import operations
-from quorate.lab.faults.process import Processes
+from quorate.lab.faults.process import Processes, SignalName
 from quorate.lab.services import service
 from quorate.lab.workloads.sql import make_database
 
@@ -26,7 +26,7 @@ def prepare_database(lab: Lab) -> str:
 def kill_service(lab: Lab, name: str, node: str) -> None:
     """Send SIGKILL to all processes of the service *name* on *node*."""
     target = service(name)
-    Processes(target.user, target.commands).send_signal(lab, node, "KILL", respawn_window=0)
+    Processes(target.user, target.commands).send_signal(lab, node, SignalName.KILL, respawn_window=0)
 
 
 def database(lab: Lab, node: str, password: str) -> pymysql.connections.Connection[pymysql.cursors.Cursor]:
@@ -61,7 +61,8 @@ def assert_one_primary_component(lab: Lab) -> None:
     for node in lab.nodes:
         out = lab.exec(node, ["mariadb", "-NBe", "SHOW STATUS LIKE 'wsrep_cluster_%'"]).out
         status = dict(line.split("\t") for line in out.splitlines())
-        assert (status["wsrep_cluster_size"], status["wsrep_cluster_status"]) == ("3", "Primary")
+        assert status["wsrep_cluster_size"] == "3"
+        assert status["wsrep_cluster_status"] == "Primary"
         uuids.add(status["wsrep_cluster_state_uuid"])
     assert len(uuids) == 1
 

@@ -48,7 +48,8 @@ def wait_for(sandbox: Sandbox, condition: str) -> None:
 def expect(sandbox: Sandbox, name: str, action: str, rc: int = SUCCESS, timeout: int = 180, **parameters: str) -> str:
     """Run an action, which may be "probe", assert its exit code and return its output."""
     if action == "probe":
-        action, parameters = "monitor", {"CRM_meta_interval": "0", **parameters}
+        action = "monitor"
+        parameters = {"CRM_meta_interval": "0", **parameters}
     outcome = sandbox.agent(name, action, timeout=timeout, depth=0, **parameters)
     assert outcome.rc == rc, f"{outcome.output}\n{logs(sandbox)}"
     return outcome.output

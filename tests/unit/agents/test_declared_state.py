@@ -18,7 +18,8 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def test_every_declaration_is_found_and_used() -> None:
-    written, used = set(), set()
+    written = set()
+    used = set()
     for path in (*ROOT.glob("agents/**/*.py"), *ROOT.glob("lib/**/*.py")):
         module = ".".join(("quorate", *path.relative_to(ROOT).with_suffix("").parts))
         for node in ast.walk(ast.parse(path.read_text())):

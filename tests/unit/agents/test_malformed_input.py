@@ -13,10 +13,12 @@ from quorate.lib.ocf.dispatch import call
 from quorate.lib.ocf.log import Log
 from quorate.lib.rc import NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost
+from tests.support.agent_matrices import slow_if_alike
 from tests.support.fake_host import FakeHost
 
 VALUES = (" ", "9" * 5000, "$(true);\n`true`", "/etc/passwd/x", "\udcff\u00e9", "-1")
-INSTANCE, TIMEOUT = "OCF_RESOURCE_INSTANCE", "OCF_RESKEY_CRM_meta_timeout"
+INSTANCE = "OCF_RESOURCE_INSTANCE"
+TIMEOUT = "OCF_RESKEY_CRM_meta_timeout"
 VARIABLES = (INSTANCE, TIMEOUT, "OCF_CHECK_LEVEL", "OCF_RESKEY_CRM_meta_on_node")
 REQUIRED = {
     "OCF_RESKEY_peers": "n1=127.0.0.1",
@@ -47,7 +49,7 @@ def installed_host(name: str) -> FakeHost:
     return host
 
 
-@pytest.mark.parametrize("name", CLASSES)
+@pytest.mark.parametrize("name", slow_if_alike(CLASSES))
 def test_every_action_handles_malformed_values(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(syslog, "syslog", lambda *_: None)
     agent = load(name)

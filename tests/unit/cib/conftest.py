@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import cache, lru_cache
 from pathlib import Path
 
@@ -12,8 +12,7 @@ import pytest
 
 from quorate.cib.crmsh import reader
 from quorate.cib.scheduler.runner import _CrmSimulate
-
-Write = Callable[..., Path]
+from tests.support.cib.fixture_types import Write
 
 _simulate_once = lru_cache(maxsize=500)(_CrmSimulate.run)
 

@@ -5,21 +5,22 @@ from __future__ import annotations
 import io
 import json
 import subprocess
-from collections.abc import Callable
 from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
 import pytest
 
 from quorate.cli.main import main
+from tests.support.cib.fixture_types import Write
 from tests.support.cib.topologies import LAB, changed
-
-Write = Callable[..., Path]
 
 
 def quorate(*arguments: object) -> subprocess.CompletedProcess[str]:
     """Run the command in this process, which saves the imports."""
-    argv, stdout, stderr, code = ["cib", *map(str, arguments)], io.StringIO(), io.StringIO(), 0
+    argv = ["cib", *map(str, arguments)]
+    stdout = io.StringIO()
+    stderr = io.StringIO()
+    code = 0
     with redirect_stdout(stdout), redirect_stderr(stderr):
         try:
             main(argv)
@@ -33,14 +34,18 @@ def test_init_generate_verify(write: Write, tmp_path: Path) -> None:
     assert printed.returncode == 0
     topology = write(printed.stdout)
     generated = quorate("generate", topology)
-    assert (generated.returncode, generated.stderr) == (0, "")
+    assert generated.returncode == 0
+    assert generated.stderr == ""
     assert generated.stdout.startswith("<cib ")
     to_file = quorate("generate", topology, "-o", tmp_path / "cib.xml")
-    assert (to_file.returncode, to_file.stdout, to_file.stderr) == (0, "", "")
+    assert to_file.returncode == 0
+    assert to_file.stdout == ""
+    assert to_file.stderr == ""
     assert (tmp_path / "cib.xml").read_text() == generated.stdout
     for file in (topology, tmp_path / "cib.xml"):
         verified = quorate("verify", file)
-        assert (verified.returncode, verified.stdout) == (0, f"{file}: valid\n")
+        assert verified.returncode == 0
+        assert verified.stdout == f"{file}: valid\n"
         assert all("were not checked" in line for line in verified.stderr.splitlines())
 
 
@@ -52,20 +57,24 @@ def test_crm_text_and_services(write: Write) -> None:
     assert quorate("verify", text).stdout == f"{text}: valid\n"
     assert "keystone" not in result.stdout
     unknown = quorate("generate", write(LAB), "--services", "galera,keyston")
-    assert (unknown.returncode, unknown.stdout) == (2, "")
+    assert unknown.returncode == 2
+    assert unknown.stdout == ""
     assert unknown.stderr == "quorate: services: the topology has no service 'keyston'; did you mean 'keystone'?\n"
 
 
 def test_pcs_format_scope_and_overlay_options(write: Write) -> None:
-    topology, overlay = write(LAB), write("services: {keystone: {id: identity}}\n", "prod.yaml")
+    topology = write(LAB)
+    overlay = write("services: {keystone: {id: identity}}\n", "prod.yaml")
     script = quorate("generate", topology, "--format", "pcs", "--overlay", overlay)
     assert script.returncode == 0
     assert "pcs cluster cib-push" in script.stdout
     assert "resource create identity ocf:quorate:keystone" in script.stdout
     section = quorate("generate", topology, "--scope", "constraints")
-    assert (section.returncode, section.stdout.splitlines()[0]) == (0, "<constraints>")
+    assert section.returncode == 0
+    assert section.stdout.splitlines()[0] == "<constraints>"
     both = quorate("generate", topology, "--scope", "constraints", "--format", "crm")
-    assert (both.returncode, both.stdout) == (2, "")
+    assert both.returncode == 2
+    assert both.stdout == ""
 
 
 def test_schema_is_printed() -> None:
@@ -85,17 +94,20 @@ def test_warnings_go_to_standard_error(write: Write) -> None:
 def test_bad_input_prints_one_line_and_writes_nothing(write: Write, tmp_path: Path) -> None:
     kept = write("kept", "cib.xml")
     result = quorate("generate", write(LAB.replace("cluster:", "clutser:")), "-o", kept)
-    assert (result.returncode, result.stdout) == (2, "")
+    assert result.returncode == 2
+    assert result.stdout == ""
     assert result.stderr.count("\n") == 1
     assert ":1: clutser: unknown key 'clutser'; did you mean 'cluster'?" in result.stderr
     assert kept.read_text() == "kept"
     missing = quorate("generate", tmp_path / "none.yaml")
-    assert (missing.returncode, missing.stderr.count("\n")) == (2, 1)
+    assert missing.returncode == 2
+    assert missing.stderr.count("\n") == 1
 
 
 def test_unwritable_output(write: Write, tmp_path: Path) -> None:
     result = quorate("generate", write(LAB), "-o", tmp_path / "no" / "cib.xml")
-    assert (result.returncode, result.stdout) == (2, "")
+    assert result.returncode == 2
+    assert result.stdout == ""
     assert result.stderr == f"quorate: {tmp_path}/no/cib.xml: cannot be written: No such file or directory\n"
 
 
@@ -106,12 +118,13 @@ def test_unwritable_output(write: Write, tmp_path: Path) -> None:
         ("  name: quorate", "  name: quorate", 0, True, ""),
     ],
 )
-def test_verify_as_json(write: Write, old: str, new: str, code: int, valid: bool, expected: str) -> None:
+def test_verify_as_json(*, write: Write, old: str, new: str, code: int, valid: bool, expected: str) -> None:
     file = write(LAB.replace(old, new))
     result = quorate("verify", file, "--json")
     verdict = json.loads(result.stdout)
     assert result.returncode == code
-    assert (verdict["file"], verdict["valid"]) == (str(file), valid)
+    assert verdict["file"] == str(file)
+    assert verdict["valid"] == valid
     assert all("were not checked" in warning for warning in verdict["warnings"])
     assert expected in (verdict["problem"] or "")
 
@@ -119,7 +132,8 @@ def test_verify_as_json(write: Write, old: str, new: str, code: int, valid: bool
 def test_verify_a_bad_cib(write: Write) -> None:
     generated = quorate("generate", write(LAB)).stdout
     result = quorate("verify", write(generated.replace('first="galera-clone"', 'first="no-clone"'), "bad.xml"))
-    assert (result.returncode, result.stdout) == (1, "")
+    assert result.returncode == 1
+    assert result.stdout == ""
     assert "bad.xml: not valid under pacemaker-3.7: " in result.stderr
 
 

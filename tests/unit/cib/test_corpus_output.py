@@ -20,7 +20,8 @@ RAW = re.compile(
 
 def outputs(path: Path, folder: Path) -> Iterator[tuple[str, int, str]]:
     """Yield (command, exit code, output) for each command that can run the scheduler."""
-    cib, topology = read_cib(load_document(str(path)).root), folder / f"{path.stem}.yaml"
+    cib = read_cib(load_document(str(path)).root)
+    topology = folder / f"{path.stem}.yaml"
     addresses = [f"--address={name}=10.0.0.{number}" for number, name in enumerate(cib.members, start=1)]
     # A partition without quorum is where transitions stall most often.
     cases = "split*" if len(cib.members) > 1 else "*"

@@ -18,10 +18,10 @@ from quorate.cib.sources.document import document_of
 from quorate.cib.topology.reader import parse_topology, read_topology
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import CASES, run_cib
+from tests.support.cib.fixture_types import Write
 from tests.support.cib.lint_cases import FENCE, N3, A
-from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import changed
-from tests.unit.cib.conftest import Write
+from tests.support.matrix import slow_except
 
 IPMI = "  - {name: ipmi, template: ipmi, hosts: {n1: 192.0.2.111, n2: 192.0.2.112}, parameters: {username: fence}}\n"
 PGSQL = "primitive db ocf:heartbeat:pgsql op monitor interval=10s"
@@ -76,11 +76,12 @@ def prove(path: Path, only: str, *options: str) -> tuple[int, str]:
 def test_lint_fails_only_for_what_is_wrong(text: str, expected: list[str], write: Write) -> None:
     code, output = run_cib("lint", write(text), "--severity=warning", "--format=sarif")
     log, _ = json.JSONDecoder().raw_decode(output[output.index("{") :])
-    assert (code, [each["ruleId"] for each in log["runs"][0]["results"]]) == (int(bool(expected)), expected), output
+    assert code == int(bool(expected)), output
+    assert [each["ruleId"] for each in log["runs"][0]["results"]] == expected, output
 
 
 def test_the_state_of_an_agent_gets_no_finding_at_all() -> None:
-    assert "hana" not in run_cib("lint", CASES / "agent-property-set.crm")[1]
+    assert "hana" not in run_cib("lint", CASES / "agent-property-set.crm").output
 
 
 # -- addresses --
@@ -88,7 +89,8 @@ def test_the_state_of_an_agent_gets_no_finding_at_all() -> None:
 
 def test_a_bmc_at_the_nodes_own_address_is_an_error() -> None:
     code, output = run_cib("lint", CASES / "mistake-bmc-is-node.yaml")
-    assert (code, "yaml:5: fencing: the BMC of n1 cannot be at 192.0.2.11" in output) == (2, True), output
+    assert code == 2, output
+    assert "yaml:5: fencing: the BMC of n1 cannot be at 192.0.2.11" in output, output
 
 
 @pytest.mark.parametrize(
@@ -156,7 +158,8 @@ def test_an_ipv6_floating_address_does_not_become_the_source_address(tmp_path: P
     output = subprocess.run(
         ["unshare", "-n", "sh", "-ec", script], capture_output=True, text=True, timeout=60, check=True
     )
-    assert ("inet6 2001:db8::10/64" in output.stdout, "src 2001:db8::11" in output.stdout) == (True, True), output
+    assert "inet6 2001:db8::10/64" in output.stdout, output
+    assert "src 2001:db8::11" in output.stdout, output
 
 
 # -- quorum --
@@ -170,9 +173,10 @@ def test_prove_lint_and_render_agree_on_two_nodes(fencing: str, survives: bool, 
     topology = write(case("site-b-two-nodes-watchdog.yaml", WATCHDOG, fencing))
     render_to(read_topology(topology), tmp_path / "out")
     assert ("two_node" in next(tmp_path.glob("out/**/corosync.conf")).read_text()) == survives
-    assert ("quorum-needs-third-vote" not in run_cib("lint", topology)[1]) == survives
+    assert ("quorum-needs-third-vote" not in run_cib("lint", topology).output) == survives
     code, output = prove(topology, "loss of n1")
-    assert (code, "has no quorum" in output) == ((0, False) if survives else (1, True)), output
+    assert code == (0 if survives else 1), output
+    assert ("has no quorum" not in output) == survives, output
 
 
 def test_only_the_operator_knows_of_a_quorum_device() -> None:
@@ -195,7 +199,8 @@ def test_two_members_have_no_majority_after_a_loss(service: str, write: Write) -
 def test_a_broker_on_remote_nodes_is_not_imported(tmp_path: Path) -> None:
     addresses = [f"--address={name}=192.0.2.{number}" for number, name in enumerate("abc", start=11)]
     code, output = run_cib("import", CASES / "import-broker-on-remotes.crm", "-o", tmp_path / "t.yaml", *addresses)
-    assert (code, yaml.safe_load((tmp_path / "t.yaml").read_text())["services"]) == (0, {})
+    assert code == 0
+    assert yaml.safe_load((tmp_path / "t.yaml").read_text())["services"] == {}
     assert "rabbitmq: cannot become rabbitmq: it may run on the remote node mq1" in output
 
 
@@ -206,22 +211,25 @@ STALL = "the stop of api on a is blocked: it waits for the stop of volume on b, 
 
 def test_prove_names_the_blocked_action_and_the_order() -> None:
     code, output = prove(CASES / "clone-then-primitive.crm", "split*")
-    assert (code, f"violated: progress: without quorum, {STALL}" in output, "invalid" in output) == (1, True, False)
+    assert code == 1
+    assert f"violated: progress: without quorum, {STALL}" in output
+    assert "invalid" not in output
 
 
 def test_prove_names_the_orders_of_a_cycle(write: Write) -> None:
     code, output = prove(write(case("clone-then-primitive.crm") + "order p volume api-clone"), "loss of a")
-    assert (code, "cycle of actions" in output, "(orders o, p)" in output or "(orders p, o)" in output) == (
-        1,
-        True,
-        True,
-    )
+    assert code == 1
+    assert "cycle of actions" in output
+    assert "(orders o, p)" in output or "(orders p, o)" in output
 
 
 def test_plan_shows_a_stalled_cluster() -> None:
     stalled = CASES / "minority-stalled.xml"
     code, output = run_cib("plan", stalled, "--against", stalled)
-    assert (code, "No changes." in output, "The cluster is stalled" in output, STALL in output) == (0, True, True, True)
+    assert code == 0
+    assert "No changes." in output
+    assert "The cluster is stalled" in output
+    assert STALL in output
 
 
 # -- on-fail --
@@ -241,6 +249,8 @@ def test_prove_accepts_what_on_fail_asks_for(policy: str, only: str, write: Writ
 
 def test_prove_and_lint_agree_on_a_node_that_no_device_lists(write: Write) -> None:
     path = write(N3 + A + FENCE.replace("n1 n2 n3", "n1 n2"))
-    assert "no device can fence node n3" in run_cib("lint", "--no-agents", path)[1]
+    assert "no device can fence node n3" in run_cib("lint", "--no-agents", path).output
     code, output = prove(path, "loss of n?")
-    assert (code, "n3 cannot be fenced" in output, "n1 cannot" in output) == (1, True, False), output
+    assert code == 1, output
+    assert "n3 cannot be fenced" in output, output
+    assert "n1 cannot" not in output, output

@@ -13,7 +13,7 @@ from quorate.cib.plan.reloading import read_reloadable_parameters
 from quorate.cib.scheduler.verify import verify
 from quorate.cib.sources.document import parse_document
 from quorate.cib.topology.reader import parse_topology
-from quorate.cli.cib.generate import cib
+from quorate.cli.cib.group import cib
 from quorate.lib.errors import Problem
 
 NODES = "node 1: n1 attributes token=XYZ-node\nnode 2: n2\nnode 3: n3\nproperty stonith-enabled=false\n"
@@ -51,7 +51,7 @@ def test_reports_contain_no_secret(command: str, tmp_path: Path, monkeypatch: py
     "text",
     [
         "services: {galera: {parameters: {options: '--wsrep_sst_auth=u:XYZ'}}}",
-        "services: {galera: {}}\nalerts: [{name: a, path: /x, recipients: ['https://u:a/XYZ@h']}]",
+        "services: {galera: {}}\nconfig: {other-services: ['https://u:a/XYZ@h']}",
         """services: {galera: {}}\nextra: {resources: '<bundle id="b"><podman options="-e PASS=XYZ"/></bundle>'}""",
     ],
 )

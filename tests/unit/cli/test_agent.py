@@ -10,7 +10,9 @@ import uuid
 import pytest
 from lxml import etree
 
+from quorate.agents.galera.agent import Galera
 from quorate.agents.registry import AGENTS
+from quorate.cli.agent import _parse_parameters
 from quorate.cli.main import main
 
 Captured = pytest.CaptureFixture[str]
@@ -36,7 +38,8 @@ def unused_instance() -> str:
 
 def test_list(capsys: Captured) -> None:
     rc, out, err = quorate(capsys, "list")
-    assert (rc, err) == (0, "")
+    assert rc == 0
+    assert err == ""
     lines = out.splitlines()
     assert [line.split()[0] for line in lines] == [f"ocf:quorate:{a.name}" for a in AGENTS]
     assert all(a.shortdesc in line for a, line in zip(AGENTS, lines, strict=True))
@@ -80,7 +83,8 @@ def test_show(capsys: Captured, name: str) -> None:
 )
 def test_invalid_input_prints_one_error_line(capsys: Captured, argv: list[str], expected: str) -> None:
     rc, out, err = quorate(capsys, *argv)
-    assert (rc, out) == (2, "")
+    assert rc == 2
+    assert out == ""
     assert err.startswith(f"quorate: {expected}")
     assert err.count("\n") == 1
 
@@ -98,7 +102,8 @@ def test_invalid_input_prints_one_error_line(capsys: Captured, argv: list[str], 
 )
 def test_bad_options_are_exit_code_2(capsys: Captured, argv: list[str]) -> None:
     rc, out, err = quorate(capsys, *argv)
-    assert (rc, out) == (2, "")
+    assert rc == 2
+    assert out == ""
     assert "Error: " in err
     assert "Traceback" not in err
 
@@ -115,7 +120,8 @@ def test_run_prints_the_code_by_name(capsys: Captured) -> None:
 @pytest.mark.parametrize("flags", [["--port", "http"], ["--port=http"]])
 def test_run_explains_an_invalid_value(capsys: Captured, flags: list[str]) -> None:
     rc, out, err = quorate(capsys, "run", "keystone", "validate-all", unused_instance(), *flags)
-    assert (rc, err) == (6, "")
+    assert rc == 6
+    assert err == ""
     assert out == "OCF_ERR_CONFIGURED (6): parameter port must be an integer, not 'http'\n"
 
 
@@ -157,4 +163,12 @@ def test_entry_point_in_a_subprocess() -> None:
         text=True,
         check=False,
     )
-    assert (done.returncode, done.stdout, done.stderr) == (7, "OCF_NOT_RUNNING (7)\n", "")
+    assert done.returncode == 7
+    assert done.stdout == "OCF_NOT_RUNNING (7)\n"
+    assert done.stderr == ""
+
+
+def test_parameters_accept_both_spellings_and_values_with_dashes() -> None:
+    arguments = ("--options", "--skip-log-bin", "--group_port=1", "--check-timeout", "2", "--peers=")
+    expected = {"options": "--skip-log-bin", "group_port": "1", "check_timeout": "2", "peers": ""}
+    assert _parse_parameters(Galera, arguments) == expected

@@ -10,7 +10,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from quorate.cli import chaos
+from quorate.cli import chaos_lab
 from quorate.cli.main import quorate_command
 from quorate.lab import faults, paths, workloads
 from quorate.lab.chaos import runner, scenarios, suite
@@ -87,7 +87,7 @@ def test_the_page_is_written_once_however_the_run_ends(
     monkeypatch.setattr(write, "rebuild", rebuild)
     monkeypatch.setattr(suite, "run_all", fake)
     monkeypatch.setattr(suite, "skipped", lambda scenarios, lab: {})
-    monkeypatch.setattr(chaos, "_bring_up", lambda *_: fake_cluster(FakeRemote()))
+    monkeypatch.setattr(chaos_lab, "bring_up", lambda *_, **__: fake_cluster(FakeRemote()))
     monkeypatch.setattr(header, "header", lambda lab, outcomes: runs.HEADER)
     result = CliRunner().invoke(
         quorate_command,
@@ -95,7 +95,8 @@ def test_the_page_is_written_once_however_the_run_ends(
         standalone_mode=False,
     )
     if ending is None:
-        assert (result.exception, result.return_value) == (None, 0), result.output
+        assert result.exception is None, result.output
+        assert result.return_value == 0, result.output
         assert result.output.splitlines()[-1] == f"Report: {folder / 'index.html'}"
     elif isinstance(ending, Failed):
         assert result.exception is ending
@@ -116,7 +117,7 @@ def test_a_known_failure_fails_the_command_and_limits_reach_the_scenario(
 
     monkeypatch.setattr(runner, "KNOWN_FAILURES", {"hang-galera": "Every third request fails."})
     monkeypatch.setattr(suite, "run_all", fake)
-    monkeypatch.setattr(chaos, "_bring_up", lambda *_: fake_cluster(FakeRemote()))
+    monkeypatch.setattr(chaos_lab, "bring_up", lambda *_, **__: fake_cluster(FakeRemote()))
     monkeypatch.setattr(header, "header", lambda lab, outcomes: runs.HEADER)
     options = ["--report", str(tmp_path / "out"), "--max-failover", "12", "--deadline", "3"]
     result = CliRunner().invoke(quorate_command, ["chaos", "run", "hang-galera", *options], standalone_mode=False)
@@ -149,7 +150,7 @@ def test_existing_lab_settings_are_reused_unless_overridden(
         calls.append(("kept" if source == state.topology_file("mine") else str(source), release))
         raise Failed("far enough")
 
-    monkeypatch.setattr(chaos, "_bring_up", bring_up)
+    monkeypatch.setattr(chaos_lab, "bring_up", bring_up)
     arguments = ["chaos", "run", "kill-keystone", "--report", str(tmp_path / "out"), "--name", "mine", *options]
     CliRunner().invoke(quorate_command, arguments)
     assert calls == [(source, release)]
@@ -162,12 +163,14 @@ def test_groups_expand_without_duplicates() -> None:
 
 
 def test_estimate_includes_the_hold_time() -> None:
-    short, long = scenarios.find("kill-keystone"), scenarios.find("hang-keystone")
+    short = scenarios.find("kill-keystone")
+    long = scenarios.find("hang-keystone")
     assert suite.estimate([short, long]) == pytest.approx(2 * suite.estimate([short]) + long.hold)
 
 
 def test_estimate_includes_node_boot_time() -> None:
-    service, node = scenarios.find("kill-keystone"), scenarios.find("reset")
+    service = scenarios.find("kill-keystone")
+    node = scenarios.find("reset")
     assert suite.estimate([node]) - suite.estimate([service]) == suite.NODE_RECOVERY - suite.SERVICE_RECOVERY
 
 

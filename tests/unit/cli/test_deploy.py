@@ -9,14 +9,14 @@ import pytest
 
 from quorate.cli import deploy
 from quorate.cli.main import main
+from tests.support.deploy.sites import topology_text
 from tests.support.remote import Call, FakeRemote
-from tests.unit.admin.workstation.deploy.sites import topology_text
 
 FENCING = "[{name: ipmi, template: ipmi, hosts: {'n[1-3]': '198.51.100.[1-3]'}, parameters: {username: fence}}]"
 FILES = {
     "topology.yaml": topology_text(fencing=FENCING),
     "misspelt.yaml": topology_text(services="{galera: {}, keystoen: {}}"),
-    "removed.yaml": topology_text(services="{galera: {parameters: {absent_node_timeout: 60}}}"),
+    "removed.yaml": topology_text(tags="{db: [galera-clone]}"),
     "no-proxy.yaml": topology_text(frontend=""),
     "damaged/secrets/account-generation": "two\n",
     "damaged-cib/deployed-cib.xml": "<cib",
@@ -28,7 +28,8 @@ class Workstation:
     """A directory with FILES, and three unused machines that answer only the lock."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
-        self._directory, self._capsys = directory, capsys
+        self._directory = directory
+        self._capsys = capsys
         self.remote = FakeRemote(default=self._answer)
         for name, text in FILES.items():
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
@@ -68,7 +69,7 @@ def workstation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.
         ("deploy missing.yaml", 2, "missing.yaml"),
         ("restart missing.yaml keystone", 2, "missing.yaml"),
         ("deploy misspelt.yaml", 2, "keystoen"),
-        ("deploy removed.yaml", 2, "quorate-recover"),
+        ("deploy removed.yaml", 2, "crm configure tag"),
         ("deploy no-proxy.yaml --yes", 2, "without HAProxy"),
         ("deploy topology.yaml --site damaged --yes", 2, "damaged/secrets/account-generation"),
         ("deploy topology.yaml --site damaged-cib --yes", 2, "deployed-cib.xml"),
@@ -96,4 +97,6 @@ def test_bad_input_gets_one_message(workstation: Workstation, command: str, code
 )
 def test_wrong_usage_reaches_no_machine(workstation: Workstation, command: str) -> None:
     code, _, err = workstation.run(command)
-    assert (code, err.count("Error: "), workstation.remote.calls) == (2, 1, [])
+    assert code == 2
+    assert err.count("Error: ") == 1
+    assert workstation.remote.calls == []

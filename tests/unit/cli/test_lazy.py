@@ -11,11 +11,11 @@ import pytest
 import requests.exceptions
 
 from quorate.cli import main
-from quorate.cli.cib import generate
+from quorate.cli.cib.group import cib
 from quorate.cli.lab import cluster
 from quorate.cli.lazy import LazyGroup
 
-GROUPS = [main.quorate_command, generate.cib, cluster.lab]
+GROUPS = [main.quorate_command, cib, cluster.lab]
 
 
 @pytest.mark.parametrize("group", GROUPS, ids=lambda group: group.name)
@@ -41,7 +41,8 @@ def test_cib_init_does_not_import_lab_libraries() -> None:
         "sys.exit(str([m for m in ('docker', 'pika', 'pymysql', 'lxml', 'quorate.lab') if m in sys.modules] or ''))"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
-    assert (done.stderr.strip(), "services:" in done.stdout) == ("", True)
+    assert done.stderr.strip() == ""
+    assert "services:" in done.stdout
 
 
 @pytest.mark.parametrize(

@@ -45,7 +45,8 @@ def test_check_prints_findings_summary_and_differences(write: Write) -> None:
     assert result.return_value == 1
     first, verdict, _, heading, *rest = result.stdout.splitlines()
     assert first == f"{file}: t.k: error: column 'a' of this index is TEXT [key-blob, MySQL error 1073]"
-    assert (verdict, heading) == (f"{file}: 1 table: 1 error", "Runtime differences from InnoDB:")
+    assert verdict == f"{file}: 1 table: 1 error"
+    assert heading == "Runtime differences from InnoDB:"
     assert rest[0].startswith("  savepoint (1178): ")
     clean = ndb("check", write(CLEAN))
     assert clean.return_value == 0
@@ -55,7 +56,9 @@ def test_check_prints_findings_summary_and_differences(write: Write) -> None:
 def test_check_as_json(write: Write) -> None:
     result = ndb("check", write(FIXABLE), "--json", "--differences")
     data = json.loads(result.stdout)
-    assert (result.return_value, data["compatible"], data["tables"]) == (1, False, 1)
+    assert result.return_value == 1
+    assert data["compatible"] is False
+    assert data["tables"] == 1
     assert data["findings"] == [
         {
             "rule": "key-blob",
@@ -76,7 +79,8 @@ def test_convert_output_formats(write: Write, tmp_path: Path) -> None:
     expected = ndb("convert", file).stdout
     assert "CREATE TABLE `t` (\n  `a` text NULL\n) ENGINE=NDB " in expected
     to_file = ndb("convert", file, "-o", tmp_path / "out.sql")
-    assert (to_file.stdout, (tmp_path / "out.sql").read_bytes()) == ("", expected.encode())
+    assert to_file.stdout == ""
+    assert (tmp_path / "out.sql").read_bytes() == expected.encode()
     assert "+) ENGINE=NDB " in ndb("convert", file, "--diff").stdout
     assert [change["kind"] for change in json.loads(ndb("convert", file, "--json").stdout)["changes"]] == [
         "key-blob",
@@ -113,11 +117,13 @@ def test_charset_option_affects_key_size(write: Write) -> None:
     assert "KEY `k` (`a`)" in ndb("convert", file, "--charset", "utf8mb3").stdout
 
 
+@pytest.mark.slow
 def test_unquoted_tables_named_like_keywords_are_checked() -> None:
     file = SQL_FILES / "table-named-user.sql"
     result = ndb("check", file, "--json")
     data = json.loads(result.stdout)
-    assert (result.return_value, data["tables"]) == (1, 5)
+    assert result.return_value == 1
+    assert data["tables"] == 5
     assert [(finding["table"], finding["rule"]) for finding in data["findings"]] == [("user", "fulltext")]
     assert isinstance(ndb("convert", file).exception, Failed)
 
@@ -131,6 +137,7 @@ def test_each_narrowed_column_is_reported(tmp_path: Path) -> None:
     assert [each["column"] for each in json.loads(ndb("convert", file, "--json").stdout)["warnings"]] == list("abcd")
 
 
+@pytest.mark.slow
 def test_trigger_is_passed_over_with_a_warning() -> None:
     file = SQL_FILES / "trigger.sql"
     result = ndb("check", file)
@@ -147,7 +154,8 @@ def test_statement_that_was_not_checked_makes_the_verdict_unknown(write: Write) 
     assert result.stdout.endswith(": 1 table: 1 statement not checked\n")
     assert json.loads(ndb("check", file, "--json").stdout)["compatible"] is None
     refused = ndb("convert", file)
-    assert (type(refused.exception), refused.stdout) == (Inconclusive, "")
+    assert type(refused.exception) is Inconclusive
+    assert refused.stdout == ""
     assert ndb("check", write(f"{UNFIXABLE}CALL p();")).return_value == 1
 
 

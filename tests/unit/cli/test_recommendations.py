@@ -83,7 +83,8 @@ def texts(node: ast.AST, *, docstrings: bool) -> Iterator[tuple[int, str]]:
 
 def command_mistakes(text: str) -> Iterator[str]:
     for match in INVOCATION.finditer(text):
-        name, words = match[1], match[2].rstrip(".").split()
+        name = match[1]
+        words = match[2].rstrip(".").split()
         while words and f"{name} {words[0]}" in commands():
             name += f" {words.pop(0)}"
         options = OPTION.findall(match[2])
@@ -102,6 +103,8 @@ def command_mistakes(text: str) -> Iterator[str]:
 
 def mistakes(text: str, path: str) -> Iterator[str]:
     yield from command_mistakes(text)
+    if not OPTION.search(text):
+        return
     named = tuple(name for name in commands() if name != "quorate" and name in text)
     shown_by = next(names for prefix, names in SHOWN_BY.items() if path.startswith(prefix))
     known = {option for name, options in commands().items() if name.startswith(shown_by + named) for option in options}
@@ -137,7 +140,7 @@ def test_recommended_commands_and_options_exist(package: str) -> None:
     ],
 )
 def test_a_wrong_recommendation_is_found(text: str, mistake: str) -> None:
-    assert list(mistakes(text, "admin/workstation/deploy/plan.py")) == [mistake]
+    assert list(mistakes(text, "admin/workstation/deploy/steps.py")) == [mistake]
 
 
 def test_deploy_has_the_options_that_the_installer_recommends() -> None:

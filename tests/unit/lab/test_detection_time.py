@@ -27,7 +27,7 @@ from tests.support.remote import FakeRemote
 def test_recovery_requires_both_start_and_response() -> None:
     times = RecoveryTimes(100.02, 100.07, 103.0, 100.2)
     assert detection_time.relative_times("keystone", "n1", times, 100.0, 102.5) == Detection(
-        "keystone", "n1", 0.02, 0.07, 3.0, 0.2
+        service="keystone", node="n1", reported_s=0.02, detected_s=0.07, recovered_s=3.0, start_s=0.2
     )
     assert detection_time.relative_times("keystone", "n1", times, 100.0, 103.25).recovered_s == 3.25
     assert detection_time.relative_times("haproxy", "n1", times, 100.0, None).recovered_s == 3.0
@@ -35,7 +35,7 @@ def test_recovery_requires_both_start_and_response() -> None:
 
 def test_detection_before_the_last_process_exits_counts_as_zero() -> None:
     assert detection_time.relative_times("galera", "n1", RecoveryTimes(99.9, 99.95, 104.0), 100.0, 104.0) == Detection(
-        "galera", "n1", 0.0, 0.0, 4.0
+        service="galera", node="n1", reported_s=0.0, detected_s=0.0, recovered_s=4.0
     )
 
 
@@ -73,7 +73,7 @@ def listening_service() -> Iterator[Service]:
 
     thread = threading.Thread(target=serve)
     thread.start()
-    yield Service("keystone", ("uwsgi",), "keystone", listener.getsockname()[1], b"")
+    yield Service("keystone", commands=("uwsgi",), user="keystone", port=listener.getsockname()[1], hello=b"")
     ended.set()
     thread.join()
     listener.close()
@@ -102,10 +102,17 @@ def fake_node(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 
 
 RECOVERED = (
-    Event(0.03, "failed", "", "asyncmon of keystone: error (Simulated failure)", "keystone", "asyncmon"),
-    Event(0.12, "stop", "", "stop of keystone", "keystone"),
-    Event(0.30, "start", "", "start of keystone", "keystone"),
-    Event(0.90, "started", "", "keystone", "keystone"),
+    Event(
+        0.03,
+        "failed",
+        "",
+        text="asyncmon of keystone: error (Simulated failure)",
+        subject="keystone",
+        operation="asyncmon",
+    ),
+    Event(0.12, "stop", "", text="stop of keystone", subject="keystone"),
+    Event(0.30, "start", "", text="start of keystone", subject="keystone"),
+    Event(0.90, "started", "", text="keystone", subject="keystone"),
 )
 
 
@@ -113,8 +120,10 @@ def test_kill_is_timed_until_recovery(fake_node: dict[str, Any], listening_servi
     fake_node["plan"] = RECOVERED
     target = Target("keystone", "keystone", ("uwsgi",), listening_service)
     detection = detection_time.measure_detection(healthy(), target, "n2")
-    assert (detection.service, detection.node) == ("keystone", "n2")
-    assert (detection.reported_s, detection.detected_s) == (pytest.approx(0.0), pytest.approx(0.07, abs=0.002))
+    assert detection.service == "keystone"
+    assert detection.node == "n2"
+    assert detection.reported_s == pytest.approx(0.0)
+    assert detection.detected_s == pytest.approx(0.07, abs=0.002)
     assert 0.84 <= detection.recovered_s < 5
     assert fake_node["done"] == ["KILL"]
 
@@ -132,7 +141,7 @@ def test_hang_is_timed_from_the_signal_and_the_process_is_resumed(
 def test_undetected_failure_raises(
     fake_node: dict[str, Any], listening_service: Service, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    fake_node["plan"] = (Event(0.03, "stop", "", "stop of galera", "galera"),)
+    fake_node["plan"] = (Event(0.03, "stop", "", text="stop of galera", subject="galera"),)
     monkeypatch.setattr(detection_time, "DETECTION_TIMEOUT", 0.1)
     target = Target("keystone", "keystone", ("uwsgi",), listening_service)
     with pytest.raises(Failed, match=r"keystone on n3: Pacemaker did not react to SIGKILL"):
@@ -159,7 +168,8 @@ def test_availability_counts_from_the_end_of_the_last_outage(monkeypatch: pytest
     availability.record("n1", True)
     availability.record("n2", True)
     availability.record("n2", True)
-    assert (availability.unresponsive_nodes(), availability.available_since()) == ([], 11.0)
+    assert availability.unresponsive_nodes() == []
+    assert availability.available_since() == 11.0
     availability.record("n1", False)
     assert availability.unresponsive_nodes() == ["n1"]
     availability.record("n1", True)

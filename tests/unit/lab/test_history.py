@@ -46,16 +46,18 @@ def test_writer_round_trip(tmp_path: Path) -> None:
         log.mark(AUDIT, at=0.0, message="early")
     history = read_history(path)
     first, second = history.ops
-    assert (first.workload, first.worker, first.f, first.value, first.outcome, first.error) == (
-        "a",
-        1,
-        "put",
-        [1, "ü"],
-        INFO,
-        "reset",
-    )
-    assert (second.node, second.result, second.final, first.final) == ("n1", {"x": 1}, True, False)
-    assert (first.direct_to, second.direct_to) == ("", "n2")
+    assert first.workload == "a"
+    assert first.worker == 1
+    assert first.f == "put"
+    assert first.value == [1, "ü"]
+    assert first.outcome == INFO
+    assert first.error == "reset"
+    assert second.node == "n1"
+    assert second.result == {"x": 1}
+    assert second.final is True
+    assert first.final is False
+    assert first.direct_to == ""
+    assert second.direct_to == "n2"
     assert first.began <= second.began <= second.ended <= first.ended
     assert [mark.name for mark in history.marks] == [AUDIT, FAULT]
     fault = history.mark(FAULT)
@@ -112,7 +114,9 @@ def test_operation_without_a_completion_is_indeterminate(tmp_path: Path) -> None
     path.write_text("".join(json.dumps(line) + "\n" for line in lines))
     history = read_history(path)
     (op,) = [op for op in history.ops if op.index == completion["i"]]
-    assert (op.outcome, op.ended, op.error) == (INFO, builder.ops[-1].ended, "did not complete before the run ended")
+    assert op.outcome == INFO
+    assert op.ended == builder.ops[-1].ended
+    assert op.error == "did not complete before the run ended"
     # The indeterminate insert took effect, so it is neither lost nor unexpected.
     assert SetChecker(LOAD, "insert", "read").check(history).metrics["recovered"] == 1
 

@@ -33,7 +33,9 @@ def test_only_regular_files_are_downloaded(tmp_path: Path) -> None:
             ("good.log", tarfile.REGTYPE),
         ):
             entry = tarfile.TarInfo(name)
-            entry.type, entry.linkname, entry.mode = kind, str(victim), 0o4755
+            entry.type = kind
+            entry.linkname = str(victim)
+            entry.mode = 0o4755
             archive.addfile(entry)
     client = MagicMock()
     client.containers.get().get_archive.return_value = [packed.getvalue()], {}

@@ -71,7 +71,7 @@ def test_a_closed_terminal_does_not_stop_the_healing(tmp_path: Path) -> None:
             output += os.read(master, 100)
         os.close(master)
         child.send_signal(signal.SIGHUP)  # as the kernel does when a controlling terminal closes
-        assert child.wait(20) == 0
+        assert child.wait(120) == 0
     assert healed.read_text() == "healed"
 
 

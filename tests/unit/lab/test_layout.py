@@ -15,7 +15,9 @@ NODES = (Node("n1", "10.1.2.11"), Node("n2", "10.1.2.12"))
 
 def test_everything_is_named_after_the_lab() -> None:
     result = layout.make_layout("alpha", NODES)
-    assert (result.subnet, result.bridge, result.gateway) == ("10.1.2.0/24", "10.1.2.1", "10.1.2.2")
+    assert result.subnet == "10.1.2.0/24"
+    assert result.bridge == "10.1.2.1"
+    assert result.gateway == "10.1.2.2"
     assert result.container("n1") == "alpha-n1"
     assert result.gateway_container == "alpha-gateway"
     assert result.hosts == {"n1": "10.1.2.11", "n2": "10.1.2.12", "gateway": "10.1.2.2"}

@@ -14,7 +14,8 @@ from quorate.lab.audits.evidence import gather
 from quorate.lab.chaos import scenarios
 from quorate.lab.cluster.power import OFF, RUNNING
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
-from quorate.lab.faults.power import PowerFault
+from quorate.lab.faults.power import PowerAction, PowerFault
+from quorate.lab.faults.selection import NodesAt
 from quorate.lab.logs import files
 from quorate.lab.services import SERVICES
 from tests.support.lab.fake_cluster import answer_healthy, fake_cluster, run_here
@@ -39,8 +40,9 @@ def test_faults_that_need_docker_say_so() -> None:
 
 def test_power_off_is_healed() -> None:
     cluster = fake_cluster()
-    with PowerFault("power-off", (2,)).inject(cluster, random.Random(1)):
-        assert (cluster.power.state("n2").status, cluster.running()) == (OFF, ("n1", "n3"))
+    with PowerFault(PowerAction.POWER_OFF, NodesAt(2)).inject(cluster, random.Random(1)):
+        assert cluster.power.state("n2").status == OFF
+        assert cluster.running() == ("n1", "n3")
         assert machine.power(gather(cluster, ())).problems == ("n2 is off",)
     assert machine.power(gather(cluster, ())).detail == "3 nodes are running"
 

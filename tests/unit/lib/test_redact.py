@@ -108,7 +108,8 @@ def test_unescaped_at_sign_is_reported_without_the_password(password: str) -> No
 
 @pytest.mark.parametrize("line", ["Can't connect to MySQL server on 'XYZ@127.0.0.1'", f"amqp://u:{'XYZ' * 99}@h"])
 def test_quoted_service_log_is_redacted(line: str) -> None:
-    host, keystone = host_with_password("a@XYZ"), BY_NAME["keystone"]
+    host = host_with_password("a@XYZ")
+    keystone = BY_NAME["keystone"]
     agent = keystone(context_from(keystone, "start", {}, host), Params(keystone.parameters, {}))
     host.files.put(f"{LOG_DIR}/{agent.context.instance}.out", line)
     assert REDACTED in agent.startup.log_excerpt()

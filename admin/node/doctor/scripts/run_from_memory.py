@@ -41,6 +41,7 @@ def main() -> None:
         sys.exit("Python 3.11 or later is required")
     message = json.loads(sys.stdin.readline())
     sys.meta_path.insert(0, MemoryImporter(message["sources"]))
+    importlib.import_module("quorate.lib.system").enable_site_packages()
     importlib.import_module(message["module"]).serve()
 
 

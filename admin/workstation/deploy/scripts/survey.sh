@@ -34,8 +34,6 @@ answer() {
         file=*) [ -f "$subject" ] && echo "$(digest "$subject") $(stat -c '%U %G %a' "$subject")" ;;
         options=*)
             roots_content "$subject" | grep -aE '^(\[|rabbit_\w*(queue|fanout) |expiration|allow_expired_window)'
-            # The URL itself has a password.
-            roots_content "$subject" | sed -n 's/^transport_url *=.*,.*/lists_brokers = true/p'
             ;;
         keys=*) keys "${subject%%:*}" "${subject#*:}" ;;
     esac
@@ -49,6 +47,15 @@ data() {
     find /var/lib/rabbitmq/mnesia/ -maxdepth 7 -type d \
         \( -path '*/queues/*' -o -path '*/quorum/*/*' -o -path '*/stream/*' \) -print -quit
     content /var/lib/pacemaker/cib/cib.xml | grep -q '<primitive ' && echo /var/lib/pacemaker/cib/cib.xml
+}
+
+# Prints what Galera's rendered options encrypt, as a value of the topology's key tls.
+galera_tls() {
+    case $(roots_content /etc/mysql/mariadb.conf.d/60-quorate.cnf | grep -av '^#') in
+        *socket.ssl_cert=*) echo all ;;
+        *'tca = '*) echo sst ;;
+        *wsrep_provider*) echo none ;;
+    esac
 }
 
 # A container sees its own limits at the root of the cgroup tree, of version 2 or 1. Services run in system.slice.
@@ -88,6 +95,7 @@ sha256sum </etc/corosync/authkey | cut -c -64 | field corosync_key
     roots_content /etc/rabbitmq/rabbitmq-env.conf | grep -e '-proto_dist inet6\?_tls'
     roots_content /etc/quorate/accounts.sql | grep 'REQUIRE SSL;$'
 } | flag tls_everywhere
+galera_tls | field galera_tls
 installed_version rabbitmq-server | field broker_version
 (cd $agents && find . -type f ! -path '*__pycache__*' -print0 | sort -z | xargs -0 sha256sum | sha256sum) |
     cut -c -64 | field agents

@@ -16,7 +16,9 @@ class Pacemaker:
     """A cluster in which *resource* has the operation history :attr:`history` on n3."""
 
     def __init__(self, resource: str = "rabbitmq") -> None:
-        self.host, self.resource, self.history = FakeHost(), resource, ""
+        self.host = FakeHost()
+        self.resource = resource
+        self.history = ""
         self.host.commands["cibadmin"] = lambda argv: Result(0, self._cib(), "")
         self.host.commands["crm_resource"] = Result(0, "", "")
 

@@ -79,7 +79,8 @@ def nodes(root: Path, files: dict[str, str | bytes]) -> FakeRemote:
         (root / name).write_bytes(content.encode() if isinstance(content, str) else content)
 
     def read(call: Call) -> str:
-        request, prefix = json.loads(call.argv[-1]), str(root / call.node)
+        request = json.loads(call.argv[-1])
+        prefix = str(root / call.node)
         request["paths"] = [prefix + path for path in request["paths"]]
         return run_here(replace(call, argv=(*call.argv[:-1], json.dumps(request)))).out.replace(prefix, "")
 
@@ -133,7 +134,8 @@ def test_password_in_the_cib_is_removed_from_the_logs(tmp_path: Path) -> None:
 def test_unreachable_node_is_reported_and_the_rest_is_collected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    remote, target = nodes(tmp_path, {"n1/var/log/mysql/error.log": "text"}), tmp_path / "out.tar.gz"
+    remote = nodes(tmp_path, {"n1/var/log/mysql/error.log": "text"})
+    target = tmp_path / "out.tar.gz"
     remote.unreachable.add("n2")
     remote.on(("sh", "-c", "ss -tanp 2>&1"), TimedOut("it hangs"))
     monkeypatch.setattr(Access, "remote", lambda _: remote)

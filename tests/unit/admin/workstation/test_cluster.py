@@ -18,7 +18,8 @@ from tests.support.remote import FakeRemote
 
 
 def test_environment_is_on_no_command_line_and_leaves_the_input_intact() -> None:
-    remote, secret = FakeRemote(default=run_here), "s3cret 'a' \"b\" $(c)\nä"
+    remote = FakeRemote(default=run_here)
+    secret = "s3cret 'a' \"b\" $(c)\nä"
     result = fake_cluster(remote).exec("n1", ["sh", "-c", 'printf %s "$X"; cat'], env={"X": secret}, stdin="|input")
     assert result.out == f"{secret}|input"
     assert "s3cret" not in remote.lines()[0]
@@ -34,11 +35,14 @@ def test_exit_code_raises_unless_it_is_not_checked() -> None:
 
 
 def test_put_creates_directories_and_does_not_follow_a_link(tmp_path: Path) -> None:
-    victim, link, new = tmp_path / "victim", tmp_path / "link", tmp_path / "a b" / "new"
+    victim = tmp_path / "victim"
+    link = tmp_path / "link"
+    new = tmp_path / "a b" / "new"
     victim.write_text("kept")
     link.symlink_to(victim)
-    owner, group = pwd.getpwuid(os.getuid()).pw_name, grp.getgrgid(os.getgid()).gr_name
-    files = [File(str(path), b"\0\xff", owner, group, 0o640) for path in (link, new)]
+    owner = pwd.getpwuid(os.getuid()).pw_name
+    group = grp.getgrgid(os.getgid()).gr_name
+    files = [File(str(path), b"\0\xff", owner=owner, group=group, mode=0o640) for path in (link, new)]
     fake_cluster(FakeRemote(default=run_here)).put("n1", files)
     assert [(path.read_bytes(), path.lstat().st_mode) for path in (link, new)] == [(b"\0\xff", 0o100640)] * 2
     assert victim.read_text() == "kept"
@@ -49,7 +53,8 @@ def test_an_unreachable_node_delays_only_the_first_command() -> None:
     remote.unreachable.add("n1")
     cluster = fake_cluster(remote)
     assert [cluster.clones(), cluster.clones()] == [{"galera-clone": 0}] * 2
-    assert (remote.lines("n1"), remote.lines("n3")) == (["true"], [])
+    assert remote.lines("n1") == ["true"]
+    assert remote.lines("n3") == []
     assert cluster.running() == ("n2", "n3")
     remote.unreachable.clear()
     assert cluster.running() == ("n1", "n2", "n3")

@@ -26,6 +26,7 @@ SECOND = '<resource id="keystone" role="{}" failed="{}" blocked="{}"{}>{}</resou
 
 
 def crm_mon_xml(
+    *,
     online: str = "true",
     unclean: str = "false",
     role: str = "Started",

@@ -13,7 +13,8 @@ from quorate.lib.errors import Failed
 
 
 def test_all_steps_are_logged_and_only_the_failed_one_is_printed(tmp_path: Path) -> None:
-    output, log = io.StringIO(), tmp_path / "steps.log"
+    output = io.StringIO()
+    log = tmp_path / "steps.log"
     progress = ConsoleProgress(Console(file=output), step_log=log)
     with progress.step("first"):
         pass

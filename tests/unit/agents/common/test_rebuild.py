@@ -107,11 +107,14 @@ def test_without_room_or_a_majority_nothing_changes(stopped: Server) -> None:
 
 
 def test_an_interrupted_rebuild_blocks_starts_until_it_is_repeated(stopped: Server) -> None:
-    move, stopped.host.commands["mv"] = stopped.host.commands["mv"], Result(1, "", "Input/output error")
+    move = stopped.host.commands["mv"]
+    stopped.host.commands["mv"] = Result(1, "", "Input/output error")
     with pytest.raises(OcfError, match="Input/output error"):
         run_rebuild(stopped)
     rc, reason = stopped.act("start")
-    assert (rc, reason.endswith("--rebuild n3"), stopped.process) == (ERR_GENERIC, True, None)
+    assert rc == ERR_GENERIC
+    assert reason.endswith("--rebuild n3")
+    assert stopped.process is None
     stopped.host.commands["mv"] = move
     run_rebuild(stopped)
     assert stopped.act("monitor") == (SUCCESS, "")
@@ -120,7 +123,8 @@ def test_an_interrupted_rebuild_blocks_starts_until_it_is_repeated(stopped: Serv
 def test_a_slow_answer_does_not_cost_the_files_outside_the_datadir(
     stopped: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    host, run = stopped.host, stopped.host.run
+    host = stopped.host
+    run = stopped.host.run
     host.files.put("/srv/redo/ib_logfile0")
 
     def slow_server(argv: list[str], *, timeout: float, **options: str) -> Result:

@@ -61,12 +61,16 @@ def test_a_damaged_timeline_shares_no_data_with_an_intact_one(damage: str) -> No
 
 def test_the_latest_timeline_wins_over_a_higher_position() -> None:
     survey = Survey(3, {"n1": WITHOUT_N3, "n2": WITHOUT_N3, "n3": ()}, {"n1": 43, "n2": 42, "n3": 900})
-    assert (survey.position, survey.diverged, survey.is_current) == (43, {"n3"}, True)
+    assert survey.position == 43
+    assert survey.diverged == {"n3"}
+    assert survey.is_current
 
 
 def test_a_fork_without_writes_costs_no_data_but_voids_proofs() -> None:
     survey = Survey(3, {"n1": WITHOUT_N3, "n3": ()}, {"n1": 42, "n3": 900})
-    assert (survey.position, survey.diverged, survey.is_current) == (900, set(), False)
+    assert survey.position == 900
+    assert survey.diverged == set()
+    assert not survey.is_current
 
 
 @pytest.mark.parametrize("recorded", [(), ("n1",), ("n2",), ("n1", "n2")])
@@ -200,5 +204,5 @@ def test_the_warning_covers_everything_that_a_diverged_node_has_alone(cluster: F
         cluster.write(
             name, "quorate-galera-data", Report(NODES, own, DataState(Condition.USABLE, U, position)).encode()
         )
-    _, _, warning = recover_command.Situation(GaleraNode(cluster).host, "galera").plan_start()
+    warning = recover_command.Situation(GaleraNode(cluster).host, "galera").plan_start().warning
     assert "after position 42" in warning

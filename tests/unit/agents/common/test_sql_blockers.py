@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from quorate.agents.common.sql_blockers import APPLIER, Lock, RowWait, Session, find_blocker
 
 TABLE_WAIT = "Waiting for table metadata lock"
-IDLE = Session(1, "backup", 41)
-INSERT = Session(2, "nova", 5, TABLE_WAIT, "INSERT INTO flavors VALUES ('sesame')", "api")
-COMMIT = Session(2, "nova", 5, "Waiting for certification", "COMMIT")
+IDLE = Session(id=1, user="backup", seconds=41)
+INSERT = Session(
+    id=2, user="nova", seconds=5, state=TABLE_WAIT, statement="INSERT INTO flavors VALUES ('sesame')", database="api"
+)
+COMMIT = Session(id=2, user="nova", seconds=5, state="Waiting for certification", statement="COMMIT")
 ALTER = Session(
-    3, "root", 9, "copy to tmp table", "/* sesame */ alter table flavors ADD v TEXT DEFAULT 'sesame'", "api"
+    id=3,
+    user="root",
+    seconds=9,
+    state="copy to tmp table",
+    statement="/* sesame */ alter table flavors ADD v TEXT DEFAULT 'sesame'",
+    database="api",
 )
 READ_LOCK = Lock(1, "SHARED_READ_ONLY", "api", "flavors")
 
@@ -25,10 +34,10 @@ def named(sessions: list[Session], locks: list[Lock], *row_waits: RowWait) -> st
     ("waiter", "lock", "action"),
     [
         (INSERT, READ_LOCK, "LOCK TABLES READ on api.flavors"),
-        (Session(2, APPLIER, 5, TABLE_WAIT), READ_LOCK, "LOCK TABLES READ on api.flavors"),
+        (Session(id=2, user=APPLIER, seconds=5, state=TABLE_WAIT), READ_LOCK, "LOCK TABLES READ on api.flavors"),
         (COMMIT, Lock(1, "BACKUP_FTWRL2"), "FLUSH TABLES WITH READ LOCK"),
         (COMMIT, Lock(1, "BACKUP_WAIT_COMMIT"), "BACKUP STAGE"),
-        (ALTER._replace(state=TABLE_WAIT), READ_LOCK._replace(mode="SHARED_READ"), "metadata lock on api.flavors"),
+        (replace(ALTER, state=TABLE_WAIT), replace(READ_LOCK, mode="SHARED_READ"), "metadata lock on api.flavors"),
     ],
 )
 def test_idle_holder_is_named(waiter: Session, lock: Lock, action: str) -> None:
@@ -37,7 +46,7 @@ def test_idle_holder_is_named(waiter: Session, lock: Lock, action: str) -> None:
 
 @pytest.mark.parametrize(
     "lock",
-    [READ_LOCK._replace(table="other"), READ_LOCK._replace(database="other"), READ_LOCK._replace(mode="SHARED_WRITE")],
+    [replace(READ_LOCK, table="other"), replace(READ_LOCK, database="other"), replace(READ_LOCK, mode="SHARED_WRITE")],
 )
 def test_unrelated_lock_is_not_blamed(lock: Lock) -> None:
     assert named([INSERT, IDLE], [lock]) == ""
@@ -49,16 +58,22 @@ def test_schema_change_is_named_without_its_text() -> None:
 
 
 def test_head_of_a_queue_for_rows_is_named() -> None:
-    sessions = [IDLE, Session(2, "a", 50), Session(3, "b", 60)]
+    sessions = [IDLE, Session(id=2, user="a", seconds=50), Session(id=3, user="b", seconds=60)]
     assert named(sessions, [], RowWait(3, 2, "a.b"), RowWait(2, 1, "a.c")).startswith("session 1 ")
 
 
 def test_names_from_the_server_are_printable_and_short() -> None:
-    text = named([Session(1, "\x1b[2J\n" * 99, 1, "", "sesame")], [], RowWait(2, 1, "\u202e" * 999))
-    assert (text.isprintable(), len(text) < 200, "sesame" in text) == (True, True, False)
+    text = named(
+        [Session(id=1, user="\x1b[2J\n" * 99, seconds=1, state="", statement="sesame")],
+        [],
+        RowWait(2, 1, "\u202e" * 999),
+    )
+    assert text.isprintable() is True
+    assert len(text) < 200
+    assert "sesame" not in text
 
 
 def test_only_a_schema_change_that_galera_orders_is_blamed() -> None:
-    assert "CREATE INDEX" in named([COMMIT, ALTER._replace(statement="create unique index a on b (c)")], [])
-    assert named([COMMIT, ALTER._replace(statement="CREATE TEMPORARY TABLE a SELECT 1")], []) == ""
-    assert named([COMMIT._replace(state="Waiting for commit lock"), ALTER], []) == ""
+    assert "CREATE INDEX" in named([COMMIT, replace(ALTER, statement="create unique index a on b (c)")], [])
+    assert named([COMMIT, replace(ALTER, statement="CREATE TEMPORARY TABLE a SELECT 1")], []) == ""
+    assert named([replace(COMMIT, state="Waiting for commit lock"), ALTER], []) == ""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 from quorate.agents.galera.agent import Galera
@@ -11,13 +13,14 @@ from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION, Unverified
-from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
+from quorate.lib.probes import mysql
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from quorate.lib.system.disk import DiskProblem
 from tests.support.calling import context, run_action
 from tests.support.fake_host import FakeCluster
 from tests.support.fake_sql import READINESS_FILE, Answer, FakeSqlServer
 from tests.support.galera_node import PEERS, U, started
-from tests.unit.agents.ndb.test_agents import Site, set_ready_data_nodes
+from tests.support.ndb_site import Site, set_ready_data_nodes
 
 
 class Database:
@@ -34,7 +37,8 @@ class Database:
             assert site.act(NdbSql, "start") == (SUCCESS, "")
         self.login: Answer = []
         self.write: Answer = []
-        self.replicates, self.replicated = True, 0
+        self.replicates = True
+        self.replicated = 0
         self.status = {
             "wsrep_cluster_state_uuid": U,
             "wsrep_cluster_status": "Primary",
@@ -87,8 +91,10 @@ def test_unprivileged_account_writes_its_nodes_row_with_limited_waits(database: 
     limits, write, _ = (statement for user, statement in database.server.ran if user == "checker")
     assert " lock_wait_timeout = 1," in limits
     assert write.startswith(f"INSERT INTO quorate_readiness.writes (node, checks) VALUES (X'{b'n1'.hex()}', 1)")
-    assert (database.monitor(0), len(database.server.writes())) == ((SUCCESS, ""), 1)
-    assert (database.monitor(10), len(database.server.writes())) == ((SUCCESS, ""), 2)
+    assert database.monitor(0) == (SUCCESS, "")
+    assert len(database.server.writes()) == 1
+    assert database.monitor(10) == (SUCCESS, "")
+    assert len(database.server.writes()) == 2
 
 
 def test_write_that_is_not_replicated_is_not_enough(database: Database) -> None:
@@ -116,7 +122,8 @@ def test_failed_write_is_not_ready_but_restarts_nothing(
     assert verdict.state == NOT_READY
     assert not verdict.is_broken
     assert reason in verdict.reason
-    assert (database.monitor(0)[0], database.monitor(10)[0]) == (SUCCESS, DEGRADED)
+    assert database.monitor(0)[0] == SUCCESS
+    assert database.monitor(10)[0] == DEGRADED
 
 
 @pytest.mark.parametrize("missing", ["file", "private file", "account", "table", "privilege"])
@@ -133,21 +140,46 @@ def test_cluster_without_the_account_works_but_is_unverified(database: Database,
         database.create("monitor").inspect()
 
 
+def test_broken_pymysql_fails_neither_a_monitor_nor_a_stop(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "pymysql", None)
+    for module in ("lib.probes.mysql_client", "agents.common.sql_readiness", "agents.galera.readiness"):
+        monkeypatch.delitem(sys.modules, f"quorate.{module}", raising=False)
+    monkeypatch.delattr("quorate.lib.probes.mysql_client")
+    assert database.monitor(0) == (SUCCESS, "")
+    rc, reason = database.monitor(10)
+    assert rc == DEGRADED
+    assert "python3-pymysql" in reason
+    assert assess(database.agent).state == UNKNOWN
+    for action, expected in (("stop", SUCCESS), ("start", ERR_INSTALLED), ("monitor", NOT_RUNNING)):
+        rc, _ = run_action(database.kind, database.host, action, PEERS, instance=database.kind.name, node="n1")
+        assert rc == expected, action
+
+
+def test_readiness_check_does_not_use_the_depth_0_probe(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(mysql, "query")
+    assert assess(database.agent).state == READY
+
+
 def test_nothing_is_written_while_unmanaged(database: Database) -> None:
     database.host.attributes.unmanaged = "the cluster is in maintenance mode"
-    assert (database.monitor(), database.server.writes()) == ((SUCCESS, ""), [])
+    assert database.monitor() == (SUCCESS, "")
+    assert database.server.writes() == []
 
 
 def test_server_outside_its_cluster_is_not_written_to(database: Database) -> None:
-    database.status["wsrep_cluster_status"], database.data_nodes = "non-Primary", "0"
-    assert (assess(database.agent).state, database.server.writes()) == (NOT_READY, [])
+    database.status["wsrep_cluster_status"] = "non-Primary"
+    database.data_nodes = "0"
+    assert assess(database.agent).state == NOT_READY
+    assert database.server.writes() == []
 
 
 def test_galera_server_with_replication_off_is_not_written_to(galera: Database) -> None:
     """The write would make it diverge."""
     del galera.status["wsrep_local_state_comment"]
     verdict = assess(galera.agent)
-    assert (verdict.state, "wsrep_on=OFF" in verdict.reason, galera.server.writes()) == (NOT_READY, True, [])
+    assert verdict.state == NOT_READY
+    assert "wsrep_on=OFF" in verdict.reason
+    assert galera.server.writes() == []
 
 
 def test_galera_stays_diverged_if_only_the_readiness_check_saw_replication_off(galera: Database) -> None:
@@ -155,7 +187,8 @@ def test_galera_stays_diverged_if_only_the_readiness_check_saw_replication_off(g
     assess(galera.agent)
     galera.status["wsrep_local_state_comment"] = "Synced"
     rc, reason = galera.monitor(0)
-    assert (rc, "wsrep_on=OFF" in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert "wsrep_on=OFF" in reason
 
 
 def test_galera_blames_its_disk_only_after_a_timeout(galera: Database, disk_problems: list[DiskProblem]) -> None:
@@ -191,7 +224,8 @@ def test_galera_gauges_keep_their_values_during_a_check(galera: Database) -> Non
 def test_unusable_account_is_named_and_restarts_nothing(database: Database, account: str, code: int) -> None:
     database.server.answer = lambda user, statement: code if user == account else database.answer(user, statement)
     verdict = assess(database.agent)
-    assert (verdict.state, f"{account}@localhost" in verdict.reason) == (UNKNOWN, True)
+    assert verdict.state == UNKNOWN
+    assert f"{account}@localhost" in verdict.reason
     assert database.monitor()[0] in (SUCCESS, DEGRADED)
 
 
@@ -215,5 +249,6 @@ def test_lock_on_another_table_explains_only_the_clients_waits(database: Databas
 
 
 def test_member_that_causes_flow_control_names_itself(galera: Database) -> None:
-    galera.write, galera.reports = None, {"flow_control": [("wsrep_flow_control_requested", "true")]}
+    galera.write = None
+    galera.reports = {"flow_control": [("wsrep_flow_control_requested", "true")]}
     assert assess(galera.agent).reason == "Flow control from n1 pauses all members"

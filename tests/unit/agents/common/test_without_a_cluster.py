@@ -29,4 +29,6 @@ def test_standalone_attributes_store_values_and_have_quorum() -> None:
     assert cluster.all("state") == {"n1": "run"}
     cluster.clear("state")
     assert cluster.all("state") == {}
-    assert (cluster.members(), cluster.quorate(), cluster.node()) == ({"n1"}, True, "n1")
+    assert cluster.members() == {"n1"}
+    assert cluster.quorate() is True
+    assert cluster.node() == "n1"

@@ -12,7 +12,8 @@ from quorate.lib.system.host import TIMED_OUT, Result
 from tests.support.calling import run_action
 from tests.support.fake_host import FakeHost
 
-NET, MAC = "/sys/class/net", "52:54:00:00:00:01"
+NET = "/sys/class/net"
+MAC = "52:54:00:00:00:01"
 GIVEN = {"bridges": "br-guests", "address": "192.0.2.1"}
 BRIDGE = GIVEN["bridges"]
 
@@ -64,22 +65,28 @@ class Hypervisor:
     [(GIVEN, "dnat to 192.0.2.1:8775"), ({"bridges": "lo", "port": "9697"}, "redirect to :9697")],
 )
 def test_start_loads_the_rules_and_stop_removes_them(given: dict[str, str], translation: str) -> None:
-    node, bridge = Hypervisor(), given["bridges"]
-    assert (node.call("validate-all", given), node.tables) == ((SUCCESS, ""), {})
+    node = Hypervisor()
+    bridge = given["bridges"]
+    assert node.call("validate-all", given) == (SUCCESS, "")
+    assert node.tables == {}
     assert node.call("start", given) == node.call("monitor", given) == (SUCCESS, "")
     assert node.tables == {
         "bridge": [f'meta ibrname "{bridge}" {REQUEST} meta pkttype set host ether daddr set {MAC}'],
         "ip": [f'iifname "{bridge}" {REQUEST} {translation}'],
     }
-    assert (node.call("stop", given)[0], node.call("monitor", given)[0], node.tables) == (SUCCESS, NOT_RUNNING, {})
+    assert node.call("stop", given)[0] == SUCCESS
+    assert node.call("monitor", given)[0] == NOT_RUNNING
+    assert node.tables == {}
 
 
 def test_a_firewall_reload_is_repaired_only_by_a_recurring_monitor() -> None:
     node = Hypervisor()
     node.call("start")
     started, node.tables = node.tables, {}
-    assert (node.call("monitor")[0], node.tables) == (ERR_GENERIC, {})
-    assert (node.call("monitor", recurring=True), node.tables) == ((SUCCESS, ""), started)
+    assert node.call("monitor")[0] == ERR_GENERIC
+    assert node.tables == {}
+    assert node.call("monitor", recurring=True) == (SUCCESS, "")
+    assert node.tables == started
 
 
 def test_without_bridge_meta_the_rule_follows_the_ports() -> None:
@@ -92,11 +99,13 @@ def test_without_bridge_meta_the_rule_follows_the_ports() -> None:
 
 
 def test_the_other_bridges_keep_their_rules_when_one_disappears() -> None:
-    node, given = Hypervisor(), GIVEN | {"bridges": f"lo {BRIDGE}"}
+    node = Hypervisor()
+    given = GIVEN | {"bridges": f"lo {BRIDGE}"}
     node.call("start", given)
     node.host.files.remove(f"{NET}/{BRIDGE}/bridge/stp_state")
     code, reason = node.call("monitor", given, recurring=True)
-    assert (code, BRIDGE in reason) == (DEGRADED, True)
+    assert code == DEGRADED
+    assert BRIDGE in reason
     assert [rule.split()[1] for rule in node.tables["ip"]] == ['"lo"']
 
 
@@ -111,7 +120,9 @@ def test_the_other_bridges_keep_their_rules_when_one_disappears() -> None:
 def test_a_refused_start_changes_nothing(given: dict[str, str], unsupported: str, rc: Rc, named: str) -> None:
     node = Hypervisor(unsupported)
     code, reason = node.call("start", given)
-    assert (code, named in reason, node.tables) == (rc, True, {})
+    assert code == rc
+    assert named in reason
+    assert node.tables == {}
     assert node.call("monitor", given)[0] == NOT_RUNNING
 
 
@@ -119,7 +130,8 @@ def test_rules_that_another_program_flushes_at_once_fail_the_start() -> None:
     node = Hypervisor()
     node.keeps_rules = False
     code, reason = node.call("start")
-    assert (code, "Another program" in reason) == (ERR_GENERIC, True)
+    assert code == ERR_GENERIC
+    assert "Another program" in reason
 
 
 @pytest.mark.parametrize(("status", "rc"), [(TIMED_OUT, DEGRADED), (127, ERR_INSTALLED)])

@@ -13,7 +13,8 @@ from quorate.lib.system.host import Result
 from tests.support.calling import run_action
 from tests.support.fake_host import FakeHost
 
-GATEWAY, FAST = "52:54:00:00:00:01", "52:54:00:00:00:02"
+GATEWAY = "52:54:00:00:00:01"
+FAST = "52:54:00:00:00:02"
 GIVEN = {
     "bridge": "br-data",
     "destinations": "198.51.100.7 2001:db8::/64",
@@ -87,7 +88,8 @@ def test_a_resource_adds_and_removes_only_its_own_rules() -> None:
     ]
     assert f"type=ff,bucket=watch_port:2,actions=set_field:{FAST}->eth_dst,output:2," in switch.groups[-1]
     assert switch.call("stop") == (SUCCESS, "")
-    assert (switch.call("monitor")[0], switch.rules()) == (NOT_RUNNING, foreign)
+    assert switch.call("monitor")[0] == NOT_RUNNING
+    assert switch.rules() == foreign
 
 
 @pytest.mark.parametrize("lost", ["flows", "groups"])
@@ -97,7 +99,8 @@ def test_only_a_recurring_monitor_restores_lost_rules(lost: str) -> None:
     started = switch.rules()
     getattr(switch, lost).pop()
     assert switch.call("monitor")[0] == ERR_GENERIC
-    assert (switch.call("monitor", recurring=True), switch.rules()) == ((SUCCESS, ""), started)
+    assert switch.call("monitor", recurring=True) == (SUCCESS, "")
+    assert switch.rules() == started
 
 
 @pytest.mark.parametrize(
@@ -113,7 +116,9 @@ def test_the_fast_port_changes(ports: dict[str, tuple[int, str]], rc: Rc, named:
     switch.call("start")
     switch.ports = ports
     code, reason = switch.call("monitor", recurring=True)
-    assert (code, named in reason, re.findall(r"output:(\d+)", "".join(switch.groups))) == (rc, True, outputs)
+    assert code == rc
+    assert named in reason
+    assert re.findall(r"output:(\d+)", "".join(switch.groups)) == outputs
 
 
 @pytest.mark.parametrize(
@@ -130,14 +135,17 @@ def test_a_refused_start_changes_nothing(changed: dict[str, str], flow: str, rc:
     switch.flows += [flow] if flow else []
     before = switch.rules()
     code, reason = switch.call("start", recurring=False, **changed)
-    assert (code, named in reason, switch.rules()) == (rc, True, before)
+    assert code == rc
+    assert named in reason
+    assert switch.rules() == before
 
 
 def test_flows_that_a_controller_removes_at_once_fail_the_start() -> None:
     switch = Switch()
     switch.keeps_flows = False
     code, reason = switch.call("start")
-    assert (code, "Another program" in reason) == (ERR_GENERIC, True)
+    assert code == ERR_GENERIC
+    assert "Another program" in reason
 
 
 @pytest.mark.parametrize(

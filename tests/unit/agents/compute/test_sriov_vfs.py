@@ -14,7 +14,8 @@ from quorate.lib.system import sriov
 from quorate.lib.system.host import RealHost
 from tests.support.calling import RecordingLog, run_action
 
-PF, VF = "0000:03:00.0", "0000:03:10.0"
+PF = "0000:03:00.0"
+VF = "0000:03:10.0"
 
 
 @pytest.fixture(autouse=True)
@@ -43,8 +44,11 @@ def enabled(devices: Path) -> int:
 
 
 def test_stop_removes_idle_vfs_only_after_a_start(devices: Path) -> None:
-    assert (call("stop")[0], enabled(devices)) == (SUCCESS, 1)
-    assert (call("start")[0], call("stop")[0], enabled(devices)) == (SUCCESS, SUCCESS, 0)
+    assert call("stop")[0] == SUCCESS
+    assert enabled(devices) == 1
+    assert call("start")[0] == SUCCESS
+    assert call("stop")[0] == SUCCESS
+    assert enabled(devices) == 0
 
 
 @pytest.mark.parametrize("use", ["up", "enslaved", "namespace", "no interface", "rdma", "vdpa"])
@@ -62,14 +66,17 @@ def test_vf_in_use_survives_a_change_and_a_stop(devices: Path, use: str) -> None
     else:
         (interface if use == "namespace" else interface.parent).rename(devices / "gone")
     rc, reason = call("start", 2)
-    assert (rc, VF in reason) == (ERR_GENERIC, True)
-    assert (call("stop")[0], enabled(devices)) == (SUCCESS, 1)
+    assert rc == ERR_GENERIC
+    assert VF in reason
+    assert call("stop")[0] == SUCCESS
+    assert enabled(devices) == 1
 
 
 def test_vf_that_an_instance_takes_after_the_check_is_not_unbound(
     devices: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    drivers, link = devices.parent / "drivers", devices / VF / "driver"
+    drivers = devices.parent / "drivers"
+    link = devices / VF / "driver"
     for name in ("igbvf", "vfio-pci"):
         (drivers / name).mkdir(parents=True)
         (drivers / name / "unbind").touch()
@@ -93,6 +100,7 @@ def test_mlx4_vfs_are_only_verified(devices: Path) -> None:
     (devices / PF / "driver").unlink()
     (devices / PF / "driver").symlink_to("../mlx4_core")
     rc, reason = call("start", 4)
-    assert (rc, "num_vfs=4" in reason) == (ERR_INSTALLED, True)
+    assert rc == ERR_INSTALLED
+    assert "num_vfs=4" in reason
     assert [call(action)[0] for action in ("start", "monitor", "stop")] == [SUCCESS] * 3
     assert enabled(devices) == 1

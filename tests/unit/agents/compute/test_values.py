@@ -33,7 +33,8 @@ def test_invalid_value_is_named(check: Callable[[str], str], text: str) -> None:
 def test_values_become_canonical() -> None:
     assert pci_address("AF:1f.7") == "0000:af:1f.7"
     assert mac_address("52:54:00:AB:00:01") == "52:54:00:ab:00:01"
-    assert (prefix("192.0.2.1"), prefix("2001:DB8:0::/032")) == ("192.0.2.1/32", "2001:db8::/32")
+    assert prefix("192.0.2.1") == "192.0.2.1/32"
+    assert prefix("2001:DB8:0::/032") == "2001:db8::/32"
 
 
 @given(st.ip_addresses(network="10.0.0.0/8") | st.ip_addresses(network="2001:db8::/32"), st.integers(1, 32))

@@ -23,7 +23,8 @@ from tests.support.galera_node import PEERS, GaleraNode, U, gvwstate, others_pro
 from tests.support.rabbit_node import RabbitNode
 
 NAMES = ("n1", "n2", "n3")
-A, B = "aaaaaaaa-aaaa-11f1-8a87-1ad28211fd64", "bbbbbbbb-bbbb-11f1-8a87-1ad28211fd64"
+A = "aaaaaaaa-aaaa-11f1-8a87-1ad28211fd64"
+B = "bbbbbbbb-bbbb-11f1-8a87-1ad28211fd64"
 
 
 @pytest.fixture
@@ -180,10 +181,8 @@ def test_foreign_listener_on_a_peer_group_port_prevents_bootstrap(cluster: FakeC
     node.host.serve(("10.0.0.3", 4567))
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=300)
-    assert (rc, reason) == (
-        ERR_GENERIC,
-        "Could not join or bootstrap in 15 s: n3 is already listening on Galera port 4567",
-    )
+    assert rc == ERR_GENERIC
+    assert reason == "Could not join or bootstrap in 15 s: n3 is already listening on Galera port 4567"
     assert cluster.clock.now - before < 17
     assert node.host.spawned == []
 
@@ -331,10 +330,8 @@ def test_disconnected_server_fails_at_once_unless_the_disk_is_full(cluster: Fake
     node.set_status(component="Disconnected", ready="OFF")
     node.host.files.free_bytes = 1024
     rc, reason = node.act("monitor")
-    assert (rc, reason) == (
-        DEGRADED,
-        "Node is outside the primary component (Disconnected) and its disk is full: free some space",
-    )
+    assert rc == DEGRADED
+    assert reason == "Node is outside the primary component (Disconnected) and its disk is full: free some space"
     node.host.files.put("/var/lib/mysql/ibtmp1", " " * 17 * 2**20)
     rc, reason = node.act("monitor")
     assert rc == ERR_GENERIC, "stopping the server frees ibtmp1"
@@ -526,7 +523,8 @@ def test_crashed_server_rejoins_only_after_the_suspect_timeout(cluster: FakeClus
 DEAD = "4d238d00-fdf9-11f1-b791-27a4b4e3f567"
 
 
-ALIVE, THIRD = "5ec2324f-fdf9-11f1-b546-8f2270db2c39", "640b61ed-fdf9-11f1-83ab-e77c0708d5bd"
+ALIVE = "5ec2324f-fdf9-11f1-b546-8f2270db2c39"
+THIRD = "640b61ed-fdf9-11f1-83ab-e77c0708d5bd"
 
 
 def member(cluster: FakeCluster, name: str, *view: str) -> GaleraNode:
@@ -711,7 +709,8 @@ def test_suspect_timeout_falls_back_to_separate_variables(cluster: FakeCluster) 
 
 def test_failed_start_clears_the_node_state(cluster: FakeCluster) -> None:
     """Peers must not wait for it: Pacemaker retries it only after their starts have returned."""
-    database, broker = GaleraNode(cluster), RabbitNode(cluster)
+    database = GaleraNode(cluster)
+    broker = RabbitNode(cluster)
     database.grastate(10, 1)
     others_probed(cluster)
     database.host.on_spawn = lambda process: process.end(1)  # type: ignore[attr-defined]

@@ -82,7 +82,8 @@ def test_crash_during_ddl_is_not_an_empty_datadir(host: FakeHost, datadir: Datad
     datadir.prepare_bootstrap(position.uuid, position.seqno)
     written = datadir.grastate()
     assert written is not None
-    assert (written.uuid, written.safe) == (U, True)
+    assert written.uuid == U
+    assert written.safe is True
 
 
 def test_incomplete_sst_has_no_position(host: FakeHost, datadir: Datadir) -> None:
@@ -111,13 +112,15 @@ def test_no_truncation_of_a_state_file_changes_its_meaning(host: FakeHost, datad
         assert agent(host).start_procedure().position().encode() == f"wait:{U}:42:recovered"
     for length in range(len(VIEW) - 1):
         host.files.put(f"{DATADIR}/gvwstate.dat", VIEW[:length])
-        assert (datadir.view(), datadir.member()) == ((), "")
+        assert datadir.view() == ()
+        assert datadir.member() == ""
 
 
 @pytest.mark.parametrize("member", ["12\0\0", "x';DROP/**/DATABASE/**/nova;'"])
 def test_member_ids_must_be_uuids(host: FakeHost, datadir: Datadir, member: str) -> None:
     host.files.put(f"{DATADIR}/gvwstate.dat", VIEW.replace("d9ebe839-faf5-11f1-8a87-1ad28211fd64", member))
-    assert (datadir.member(), datadir.members()) == ("", ())
+    assert datadir.member() == ""
+    assert datadir.members() == ()
 
 
 @pytest.mark.parametrize("grastate", [None, "", "\0" * 100, grastate(NO_UUID, -1, 1)])

@@ -263,14 +263,16 @@ def test_the_operator_can_give_up_a_manual_bootstrap() -> None:
     machine = Histories()
     manual_bootstrap_of_an_outdated_node(machine)
     machine.start(ALL)
-    kept, server = list(machine.servers["n2"].history), machine.servers["n1"]
+    kept = list(machine.servers["n2"].history)
+    server = machine.servers["n1"]
     assert "--without-majority" not in recover_command.Situation(server.host, "galera").advise_running_cluster()
     machine.stop(["n1"])
     agent = Galera(context(server.host, "validate-all", instance="galera"), Params(Galera.parameters, PEERS))
     argv = ["galera", "--rebuild", "n1", "--yes", "--without-majority"]
     recover_command.rebuild_node(agent, recover_command.argument_parser().parse_args(argv))
     machine.start(ALL)
-    assert (machine.running(), server.history[: len(kept)]) == (list(ALL), kept)
+    assert machine.running() == list(ALL)
+    assert server.history[: len(kept)] == kept
 
 
 def test_the_flag_of_a_bootstrap_that_never_ran_is_no_split_brain() -> None:

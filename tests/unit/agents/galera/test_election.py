@@ -40,7 +40,8 @@ from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.galera_node import gvwstate
 
 PEERS = ("n1", "n2", "n3")
-U, V = "6b1e0000-0000-0000-0000-000000000001", "6b1e0000-0000-0000-0000-000000000002"
+U = "6b1e0000-0000-0000-0000-000000000001"
+V = "6b1e0000-0000-0000-0000-000000000002"
 
 
 def wait(seqno: int, safe: bool = False, uuid: str = U) -> NodeState:
@@ -153,7 +154,8 @@ def test_join_order(states: dict[str, NodeState], expected: tuple[str, ...]) -> 
 
 def test_node_that_crashed_while_starting_joins_last() -> None:
     states = {"n1": NodeState(WAIT, U, 3, failures=1), "n2": RUNS, "n3": wait(3)}
-    assert (earlier_joiners("n1", PEERS, states), earlier_joiners("n3", PEERS, states)) == (("n3",), ())
+    assert earlier_joiners("n1", PEERS, states) == ("n3",)
+    assert earlier_joiners("n3", PEERS, states) == ()
 
 
 @pytest.mark.parametrize(
@@ -236,14 +238,15 @@ def test_same_states_never_elect_two_nodes(states: dict[str, NodeState], quorate
 def all_states(me: int) -> list[NodeState | None]:
     """Return the possible states of node index *me*, given two seqnos and two clusters. None means absent."""
     ids = ("a", "b", "c")
-    mine, others = ids[me], [each for each in ids if each != ids[me]]
+    mine = ids[me]
+    others = [each for each in ids if each != ids[me]]
     views = [(), (mine,), *((mine, other) for other in others), (mine, *others)]
     data = [
         NodeState(WAIT, U, seqno, state)
         for seqno in (1, 2)
         for state in (SAFE_TO_BOOTSTRAP, DISK_FULL, INTERRUPTED_DDL)
     ]
-    data += [NodeState(WAIT, U, seqno, NORMAL, view) for seqno in (1, 2) for view in views]
+    data += [NodeState(WAIT, U, seqno, NORMAL, view=view) for seqno in (1, 2) for view in views]
     data += [FRESH, NodeState(WAIT, condition=INCOMPLETE_SST), wait(2, uuid=V)]
     return [None, *data, *(NodeState(phase, U, 2) for phase in (BOOT, JOIN, SYNC, RUN, NON_PRIMARY, UNREACHABLE))]
 
@@ -281,7 +284,8 @@ def test_state_encoding_round_trips(position: NodeState) -> None:
     decoded = NodeState.decode(position.encode())
     assert decoded is not None
     assert decoded.encode() == position.encode()
-    assert (decoded.phase, decoded.uuid) == (position.phase, position.uuid)
+    assert decoded.phase == position.phase
+    assert decoded.uuid == position.uuid
 
 
 @pytest.mark.parametrize("text", ["", "run", "wait", "wait:U", "wait:U:x:1", "wait:U::1", "dance:U:1:1", "run:U:1"])
@@ -293,7 +297,8 @@ def test_unrecognised_condition_is_neither_empty_nor_comparable() -> None:
     for uuid in (U, NO_UUID):
         decoded = NodeState.decode(f"wait:{uuid}:5:other")
         assert decoded is not None
-        assert (decoded.empty, decoded.comparable) == (False, False)
+        assert decoded.empty is False
+        assert decoded.comparable is False
 
 
 @pytest.mark.parametrize("text", ["wait:U:--5:1", "wait:U:²:1", "boot:U:-:0"])
@@ -373,7 +378,12 @@ class Election(RuleBasedStateMachine):
     def begin(self, up: bool, seqnos: tuple[int, ...], last: str, fresh: bool) -> None:
         for name, seqno in zip(PEERS, seqnos, strict=True):
             # The last node to shut down cleanly has every commit.
-            held = -1 if fresh else max(seqnos) if name == last else seqno
+            if fresh:
+                held = -1
+            elif name == last:
+                held = max(seqnos)
+            else:
+                held = seqno
             self.nodes[name] = Node(held, name == last and not fresh)
         if up:
             for _ in range(10):
@@ -399,7 +409,7 @@ class Election(RuleBasedStateMachine):
 
     def position(self, name: str, phase: str = WAIT) -> str:
         found = self.nodes[name].read_position()
-        return NodeState(phase, found.uuid, found.seqno, found.condition, found.view).encode()
+        return NodeState(phase, found.uuid, found.seqno, found.condition, view=found.view).encode()
 
     @rule(
         names=st.sets(st.sampled_from(PEERS), min_size=1),
@@ -714,7 +724,10 @@ def agent_on(host: FakeHost, timeout: float = 60) -> Galera:
 def test_the_agent_reads_its_position() -> None:
     cluster = FakeCluster(PEERS)
     position = agent_on(FakeHost("n1", cluster)).start_procedure().position()
-    assert (position.phase, position.uuid, position.seqno, position.condition) == (WAIT, U, 10, NORMAL)
+    assert position.phase == WAIT
+    assert position.uuid == U
+    assert position.seqno == 10
+    assert position.condition == NORMAL
 
 
 def test_agent_does_not_bootstrap_if_a_peer_published_boot_first() -> None:
@@ -780,7 +793,7 @@ def test_node_with_data_of_another_cluster_refuses_to_join() -> None:
 
 
 def killed(seqno: int, *view: str, condition: str = NORMAL) -> NodeState:
-    return NodeState(WAIT, U, seqno, condition, view)
+    return NodeState(WAIT, U, seqno, condition, view=view)
 
 
 LOST = frozenset({"n3"})
@@ -834,7 +847,8 @@ def test_a_diverged_node_is_not_elected() -> None:
     assert actions == ["bootstrap", "wait", "wait"]
 
 
-PLAIN_MARIADB, UNREADABLE = NodeState(WAIT, condition=STANDALONE), NodeState(WAIT, U, condition=UNKNOWN)
+PLAIN_MARIADB = NodeState(WAIT, condition=STANDALONE)
+UNREADABLE = NodeState(WAIT, U, condition=UNKNOWN)
 
 
 @pytest.mark.parametrize(

@@ -124,7 +124,8 @@ def test_joiner_fails_if_it_blocks_an_election() -> None:
 )
 def test_no_second_transfer_until_a_rejected_option_is_corrected(error: str) -> None:
     node = joining("Primary")
-    host, line = node.host, f"0 [ERROR] mariadbd: {error}\n"
+    host = node.host
+    line = f"0 [ERROR] mariadbd: {error}\n"
     start_normally = host.on_spawn
 
     def exit_at_once(process: FakeProcess) -> None:
@@ -135,7 +136,10 @@ def test_no_second_transfer_until_a_rejected_option_is_corrected(error: str) -> 
     host.commands["/usr/sbin/mariadbd"] = Result(7, "", line)
     assert node.act("start")[0] == ERR_GENERIC
     rc, reason = node.act("start")
-    assert (rc, "bad_name" in reason, "secret" in reason, len(host.spawned)) == (ERR_GENERIC, True, False, 1)
+    assert rc == ERR_GENERIC
+    assert "bad_name" in reason
+    assert "secret" not in reason
+    assert len(host.spawned) == 1
     # The dry run does not load the plugins in mysql.plugin, so it rejects their options too.
     host.commands["/usr/sbin/mariadbd"] = Result(7, "", "0 [ERROR] mariadbd: unknown variable 'server_audit_events=x'")
     host.on_spawn = start_normally
@@ -147,13 +151,15 @@ def test_node_with_a_rejected_option_loses_a_tie() -> None:
     node.grastate(12, 0)
     others_wait_at(node.host.cluster, 12)
     node.host.commands["/usr/sbin/mariadbd"] = Result(7, "", "0 [ERROR] mariadbd: unknown option '--x'")
-    assert (node.act("start")[0], node.host.spawned) == (ERR_GENERIC, [])
+    assert node.act("start")[0] == ERR_GENERIC
+    assert node.host.spawned == []
     del node.host.commands["/usr/sbin/mariadbd"]
     assert node.act("start") == (SUCCESS, "")
 
 
 def test_option_that_the_server_has_accepted_since_does_not_prevent_a_join() -> None:
-    node, line = joining("Primary"), "0 [ERROR] mariadbd: unknown variable 'server_audit_events=x'\n"
+    node = joining("Primary")
+    line = "0 [ERROR] mariadbd: unknown variable 'server_audit_events=x'\n"
     node.host.files.put("/var/log/mysql/error.log", f"{line}0 [Note] /usr/sbin/mariadbd: ready for connections.\n")
     node.host.commands["/usr/sbin/mariadbd"] = Result(7, "", line)
     assert node.act("start") == (SUCCESS, "")
@@ -202,7 +208,8 @@ def is_untouched(node: GaleraNode) -> bool:
 def test_a_server_that_cannot_read_its_data_keeps_it_and_names_the_command(cause: str) -> None:
     node = damaged(f"0 [ERROR] {cause}\n{CORRUPT}")
     rc, reason = node.act("start")
-    assert (rc, is_untouched(node)) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert is_untouched(node)
     assert reason.startswith(cause[:60])
     assert reason[:127].endswith("quorate-recover galera --rebuild n1")
 
@@ -217,7 +224,8 @@ def test_a_refusal_to_start_is_not_explained_by_the_log_of_an_earlier_run(peers:
     node.host.files.put("/var/log/mysql/error.log", CORRUPT)
     node.host.commands["/usr/sbin/mariadbd"] = Result(0, "mariadbd --wsrep_data_home_dir=/tmp", "")
     rc, reason = node.act("start")
-    assert (rc, is_untouched(node)) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert is_untouched(node)
     assert reason == "Remove the option wsrep_data_home_dir: the agent needs grastate.dat in /var/lib/mysql"
 
 
@@ -247,7 +255,8 @@ def test_retry_is_not_delayed_during_an_election(peers: NodeState, delayed: bool
 def test_a_join_that_fails_before_an_sst_begins_keeps_the_position(sst_began: bool) -> None:
     """Galera erases the UUID in grastate.dat when it requests an IST, before MariaDB finds a mistake in its options."""
     node = joining("Primary")
-    host, start_normally = node.host, node.host.on_spawn
+    host = node.host
+    start_normally = node.host.on_spawn
     host.files.put("/var/lib/mysql/shop/orders.ibd")
     host.commands["/usr/sbin/mariadbd"] = Result(
         0, "mariadbd --wsrep_sst_method=mariabackup", f"Recovered position: {U}:12\n"
@@ -271,7 +280,8 @@ def test_the_sst_script_is_ended_before_the_joiner() -> None:
     (server,) = node.host.processes.values()
     script = node.host.add("bash", session=server.pid)
     receiver = node.host.add("socat", session=server.pid)
-    script.parent, receiver.parent = server.pid, script.pid
+    script.parent = server.pid
+    receiver.parent = script.pid
     shut_down = server.signalled
     # MariaDB's shutdown waits for the SST.
     server.signalled = lambda signal: shut_down(signal) if receiver.gone or signal == SIGKILL else None
@@ -287,7 +297,8 @@ WSREP_SST: [ERROR] xtrabackup_checkpoints missing, failed mariadb-backup/SST on 
 
 
 def test_a_failing_sst_is_explained_and_its_retry_delayed() -> None:
-    node, expected = joining("SST", "SST", "Primary"), "SST from n2 failed 2 times: Access denied."
+    node = joining("SST", "SST", "Primary")
+    expected = "SST from n2 failed 2 times: Access denied."
     node.host.files.put("/proc/uptime", "1000000 0")
     donor = GaleraNode(node.host.cluster, "n2")
     donor.host.files.put("/var/lib/mysql/mariabackup.backup.log", "[00] 2026-12-26 19:56:13 Access denied.\n")
@@ -318,4 +329,6 @@ def test_the_command_that_failed_in_the_sst_script_is_quoted() -> None:
         "mkdir: cannot create directory",
         "WSREP_SST: [ERROR] Cleanup after exit with status: 1 (20261226 21:28:48.045)",
     ]
-    assert find_failure(log) == ("", log[0])
+    failure = find_failure(log)
+    assert failure.donor == ""
+    assert failure.cause == log[0]

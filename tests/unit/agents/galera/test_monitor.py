@@ -48,6 +48,7 @@ def test_flow_control_caused_by_this_node_is_degraded(node: GaleraNode) -> None:
 
 def test_failed_status_query_is_degraded(node: GaleraNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """An older server may lack the information_schema table."""
-    monkeypatch.setattr(Galera, "require_ready", lambda agent: node.reject_queries())
+    monkeypatch.setattr(Galera, "check_readiness", lambda agent, deadline: node.reject_queries())
     rc, reason = node.act("monitor", depth=10)
-    assert (rc, reason.partition(":")[0]) == (DEGRADED, "Cannot query the wsrep status")
+    assert rc == DEGRADED
+    assert reason.partition(":")[0] == "Cannot query the wsrep status"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from quorate.agents.common.clustered import Diverged, Joining
@@ -10,113 +12,22 @@ from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataSta
 from quorate.agents.ndb.client import ManagementClient
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
+from quorate.agents.ndb.monitor import SECONDS_PER_DAY
 from quorate.agents.ndb.sql import NdbSql
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Verdict
 from quorate.agents.sentinel.observe.readiness_checks import assess
-from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION
 from quorate.lib.ocf.symptoms import Examination
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, OcfError, Rc
+from quorate.lib.system.certificates import expiry_times
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.disk import DiskProblem
-from quorate.lib.system.host import Result
-from tests.support.calling import RecordingLog, context, run_action
-from tests.support.fake_host import FakeCluster, FakeHost, FakeProcess, FakeSocket
-from tests.support.galera_node import packet
-from tests.support.ndb_files import sysfile
-
-NAMES = ("n1", "n2", "n3")
-ADDRESSES = dict(zip(NAMES, ("10.0.0.1", "10.0.0.2", "10.0.0.3"), strict=True))
-PEERS = {"peers": " ".join(f"{name}={address}" for name, address in ADDRESSES.items())}
-BIN = "/opt/mysql-cluster/bin"
-DATA = "/var/lib/mysql-cluster/data"
-
-
-class Site:
-    """Three fake hosts, whose management nodes report the data node statuses in *states*."""
-
-    def __init__(self) -> None:
-        self.cluster = FakeCluster(NAMES)
-        self.states = dict.fromkeys((11, 12, 13), "NO_CONTACT")
-        self.config = "DataMemory=1"
-        self.api_slots: list[str] = []
-        self.requests: list[bytes] = []
-        self.hosts = {name: self.make_host(name) for name in NAMES}
-
-    def make_host(self, name: str) -> FakeHost:
-        host = FakeHost(name, self.cluster)
-        for program in ("ndb_mgmd", "ndbmtd", "mysqld"):
-            host.files.put(f"{BIN}/{program}", mode=0o755)
-        host.files.put("/var/lib/mysql-cluster/sql/mysql.ibd")
-        host.files.directories.add("/var/lib/mysql-cluster")
-        for address in ADDRESSES.values():
-            host.sockets[address, 1186] = lambda: Management(self)
-        host.on_spawn = lambda process: self.start_data_node(name, process)
-        return host
-
-    def start_data_node(self, name: str, process: FakeProcess) -> None:
-        if process.comm == "ndbmtd":
-            number = 11 + NAMES.index(name)
-            self.states[number] = "STARTING"
-            self.cluster.clock.at(20, lambda: self.states.update({number: "STARTED"}))
-
-    def write_sysfile(self, name: str, gci: int, **down: int) -> None:
-        number = 11 + NAMES.index(name)
-        gone = {11 + NAMES.index(node): last for node, last in down.items()}
-        path = f"{DATA}/ndb_{number}_fs/D1/DBDIH/P0.sysfile"
-        self.hosts[name].files.content[path] = sysfile(gci, down=gone)
-
-    def act(
-        self, agent: type[Agent], action: str, name: str = "n1", *, depth: int = 0, timeout: float = 100, **given: str
-    ) -> tuple[Rc, str]:
-        self.log = RecordingLog()
-        return run_action(
-            agent,
-            self.hosts[name],
-            action,
-            {**PEERS, **given},
-            instance=agent.name,
-            timeout=timeout,
-            depth=depth,
-            node=name,
-            log=self.log,
-        )
-
-    def data_node(self, name: str = "n1", peers: dict[str, str] = PEERS) -> NdbData:
-        """Return the agent as ``quorate status`` and ``quorate-recover`` use it."""
-        host = self.hosts[name]
-        return NdbData(context(host, action="monitor", instance="ndb-data"), Params(NdbData.parameters, peers))
-
-    def publish(self, name: str, value: str | None) -> None:
-        self.cluster.write(name, "quorate-ndb-data", value)
-
-
-class Management(FakeSocket):
-    """One connection to a management node."""
-
-    def __init__(self, site: Site) -> None:
-        super().__init__(site.cluster.clock, [])
-        self._site = site
-
-    def sendall(self, data: bytes, /) -> None:
-        self._site.requests.append(data)
-        if data.startswith(b"get status"):
-            lines = ["node status", f"nodes: {len(self._site.states)}"]
-            for node, status in self._site.states.items():
-                lines += [f"node.{node}.type: NDB", f"node.{node}.status: {status}", f"node.{node}.startphase: 0"]
-        elif data.startswith(b"show config\nName: HostName"):
-            lines = ["show config reply", *self._site.api_slots]
-        elif data.startswith(b"show config"):
-            # Each node's configuration contains its own id.
-            lines = ["show config reply", data.decode().splitlines()[1].replace(": ", "="), self._site.config]
-        else:
-            lines = ["stop reply", "result: Ok", "stopped: 1"]
-            for node in self._site.states:
-                if f"node: {node}\n".encode() in data or data.startswith(b"stop all"):
-                    self._site.states[node] = "NO_CONTACT"
-        self._pending += ("\n".join(lines) + "\n\n").encode()
+from tests.support.calling import context, run_action
+from tests.support.fake_host import FakeHost
+from tests.support.fake_tls import issue
+from tests.support.ndb_site import ADDRESSES, DATA, NAMES, PEERS, Management, Site, set_ready_data_nodes
 
 
 @pytest.fixture
@@ -160,14 +71,16 @@ def test_invalid_configuration_is_refused(site: Site, given: dict[str, str], rea
     assert reason in message
 
 
-def test_missing_client_certificate_is_degraded(site: Site) -> None:
-    host, own = site.hosts["n1"], (ADDRESSES["n1"], 1186)
+def test_missing_client_certificate_is_degraded(site: Site, tmp_path: Path) -> None:
+    host = site.hosts["n1"]
+    own = (ADDRESSES["n1"], 1186)
     management = host.sockets.pop(own)
     host.on_spawn = lambda process: host.sockets.update({own: management})
     assert site.act(NdbMgmd, "start") == (SUCCESS, "")
     host.serve(own, b"Authorization failed\nError: Requires TLS\n\n")
     rc, reason = site.act(NdbMgmd, "monitor")
-    assert (rc, "has no certificate" in reason) == (DEGRADED, True)
+    assert rc == DEGRADED
+    assert "has no certificate" in reason
 
 
 # --- the data node
@@ -182,17 +95,19 @@ def test_tls_search_path_is_passed_only_if_it_exists(site: Site) -> None:
     assert "--ndb-tls-search-path=/tls" in host.spawned[-1]
 
 
-def test_expiring_certificate_is_degraded(site: Site) -> None:
+def test_expiring_certificate_is_degraded(site: Site, tmp_path: Path) -> None:
     host = running_node(site)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
-    for kind in ("ndb-data-node", "ndb-api"):
-        host.files.put(f"/etc/mysql/ndb-tls/{kind}-cert", kind)
-    # openssl exits with 1 for both an expiring and an invalid certificate. Only its output differs.
-    host.commands["openssl"] = lambda argv: Result(int(b"ndb-api" in host.last_stdin), "Certificate will expire\n", "")
-    rc, reason = site.act(NdbData, "monitor", depth=10)
-    assert (rc, reason.partition(" will expire")[0]) == (DEGRADED, "/etc/mysql/ndb-tls/ndb-api-cert")
-    host.commands["openssl"] = Result(1, "", "unable to load certificate")
+    certificate = Path(f"{issue(tmp_path, 'node')}-cert").read_text()
+    host.files.put("/etc/mysql/ndb-tls/ndb-api-cert", certificate)
+    host.files.put("/etc/mysql/ndb-tls/ndb-data-node-cert", "not a certificate")
+    (expiry,) = expiry_times(certificate.encode())
+    host.clock.sleep(expiry - host.clock.time() - 15 * SECONDS_PER_DAY)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
+    host.clock.sleep(2 * SECONDS_PER_DAY)
+    rc, reason = site.act(NdbData, "monitor", depth=10)
+    assert rc == DEGRADED
+    assert reason.partition(" will expire")[0] == "/etc/mysql/ndb-tls/ndb-api-cert"
 
 
 def test_start_with_all_nodes_present_excludes_none(site: Site) -> None:
@@ -241,7 +156,8 @@ def test_start_fails_early_if_a_peer_needs_recovery(site: Site) -> None:
     site.publish("n3", "run:1")
     began = site.cluster.clock.now
     rc, reason = site.act(NdbData, "start")
-    assert (rc, reason.partition(":")[0]) == (ERR_GENERIC, "Could not join or bootstrap in 3 s")
+    assert rc == ERR_GENERIC
+    assert reason.partition(":")[0] == "Could not join or bootstrap in 3 s"
     assert site.cluster.clock.now - began < 5
     assert site.hosts["n1"].spawned == []
 
@@ -252,7 +168,8 @@ def test_data_of_another_node_id_is_not_treated_as_empty(site: Site) -> None:
     path = f"{DATA}/ndb_12_fs/D1/DBDIH/P0.sysfile"
     site.hosts["n1"].files.content[path] = site.hosts["n2"].files.content[path]
     rc, reason = site.act(NdbData, "start")
-    assert (rc, "contains ndb_12_fs, but this is data node 11" in reason) == (ERR_ARGS, True)
+    assert rc == ERR_ARGS
+    assert "contains ndb_12_fs, but this is data node 11" in reason
     assert site.hosts["n1"].spawned == []
 
 
@@ -260,7 +177,8 @@ def test_no_start_without_quorum(site: Site) -> None:
     site.write_sysfile("n1", 90, n2=20, n3=20)
     site.cluster.partition(["n1"], ["n2", "n3"])
     rc, reason = site.act(NdbData, "start")
-    assert (rc, "no quorum" in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert "no quorum" in reason
     assert site.hosts["n1"].spawned == []
 
 
@@ -272,7 +190,8 @@ def test_data_node_is_stopped_if_an_awaited_peer_disappears(site: Site) -> None:
     host.on_spawn = lambda process: None
     site.cluster.clock.at(3, lambda: site.publish("n3", None))
     rc, reason = site.act(NdbData, "start")
-    assert (rc, "n3 may have newer data" in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert "n3 may have newer data" in reason
     assert all(process.gone for process in host.processes.values())
 
 
@@ -316,7 +235,8 @@ def test_data_node_is_degraded_without_management_nodes(site: Site) -> None:
     for address in ("10.0.0.2", "10.0.0.3"):
         del host.sockets[address, 1186]
     rc, reason = site.act(NdbData, "monitor")
-    assert (rc, "No management node responds" in reason) == (DEGRADED, True)
+    assert rc == DEGRADED
+    assert "No management node responds" in reason
 
 
 def test_stop_is_graceful_and_the_last_node_requests_a_system_shutdown(site: Site) -> None:
@@ -357,7 +277,8 @@ def test_rolling_restart_waits_until_all_nodes_are_started(site: Site) -> None:
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     site.states[13] = "STARTED"
     rc, reason = site.act(NdbData, "monitor", depth=10)
-    assert (rc, "Rolling restart" in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert "Rolling restart" in reason
 
 
 @pytest.mark.parametrize("published", [True, False])
@@ -377,7 +298,8 @@ def test_rolling_restart_proceeds_once_the_first_node_is_up_to_date(site: Site, 
         assert site.act(NdbData, "monitor", "n2", depth=10) == (SUCCESS, "")
     assert site.act(NdbData, "monitor", "n1") == (SUCCESS, "")
     rc, reason = site.act(NdbData, "monitor", "n2", depth=10)
-    assert (rc, "Rolling restart" in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert "Rolling restart" in reason
 
 
 def test_unmanaged_data_node_is_not_failed_for_a_new_configuration(site: Site) -> None:
@@ -391,14 +313,16 @@ def test_changed_options_cause_a_rolling_restart(site: Site) -> None:
     site.publish("n2", None)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     rc, reason = site.act(NdbData, "monitor", depth=10, options="--core-file")
-    assert (rc, "Rolling restart" in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert "Rolling restart" in reason
 
 
 def test_the_end_of_the_checkpoint_numbers_is_announced(site: Site) -> None:
     running_node(site)
     site.write_sysfile("n1", 2_000_000_000)
     rc, reason = site.act(NdbData, "monitor", depth=10)
-    assert (rc, "93% of its checkpoint numbers" in reason) == (DEGRADED, True)
+    assert rc == DEGRADED
+    assert "93% of its checkpoint numbers" in reason
 
 
 def test_only_the_sentinel_checks_the_disk_of_a_data_node(site: Site, disk_problems: list[DiskProblem]) -> None:
@@ -449,28 +373,16 @@ def test_a_diverged_data_node_neither_starts_nor_joins(site: Site) -> None:
     assert host.spawned == []
 
 
-def test_data_nodes_wait_for_an_absent_node_despite_the_timeout_of_version_0_2(site: Site) -> None:
+def test_data_nodes_wait_for_an_absent_node_without_a_time_limit(site: Site) -> None:
     site.write_sysfile("n1", 90)
     site.publish("n2", "wait:1:90::")
     for _ in range(10):
-        assert site.act(NdbData, "start", absent_node_timeout="60s")[1].endswith("Run: quorate-recover ndb-data")
+        assert site.act(NdbData, "start")[1].endswith("Run: quorate-recover ndb-data")
         site.cluster.clock.sleep(200)
     assert site.hosts["n1"].spawned == []
 
 
 # --- the SQL node
-
-
-def set_ready_data_nodes(host: FakeHost, ready: str) -> None:
-    column = b"\x03def" + b"\0" * 20
-    row = b"".join(bytes([len(w)]) + w for w in (b"Ndb_number_of_ready_data_nodes", ready.encode()))
-    parts = [b"\x02", column, column, b"\xfe\0\0\2\0", *([row] if ready else []), b"\xfe\0\0\2\0"]
-    host.serve(
-        "/run/mysqld/mysqld.sock",
-        packet(2, b"\0\0\0\2\0\0\0"),
-        b"".join(packet(n + 1, part) for n, part in enumerate(parts)),
-        greeting=packet(0, b"\x0a9.7.4\0" + b"\0" * 40),
-    )
 
 
 def test_a_server_that_lost_its_cluster_is_failed_only_when_a_restart_can_help(site: Site) -> None:
@@ -488,7 +400,8 @@ def test_a_server_that_lost_its_cluster_is_failed_only_when_a_restart_can_help(s
     assert site.act(NdbSql, "monitor")[0] == DEGRADED
     host.clock.sleep(31)
     rc, reason = site.act(NdbSql, "monitor")
-    assert (rc, "although data nodes are running" in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert "although data nodes are running" in reason
     set_ready_data_nodes(host, "1")
     assert site.act(NdbSql, "monitor") == (SUCCESS, "")
 
@@ -506,14 +419,16 @@ def test_sentinel_check_leaves_lost_data_nodes_to_the_monitor(site: Site) -> Non
 
 def test_uninitialised_datadir_is_refused(site: Site) -> None:
     rc, reason = site.act(NdbSql, "start", datadir="/srv/empty")
-    assert (rc, "mysqld --initialize-insecure" in reason) == (ERR_ARGS, True)
+    assert rc == ERR_ARGS
+    assert "mysqld --initialize-insecure" in reason
 
 
 def test_start_fails_without_the_ndbcluster_engine(site: Site) -> None:
     host = site.hosts["n1"]
     host.on_spawn = lambda process: set_ready_data_nodes(host, "")
     rc, reason = site.act(NdbSql, "start", timeout=10)
-    assert (rc, "storage engine is not enabled" in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert "storage engine is not enabled" in reason
 
 
 # --- long node restarts and damaged data
@@ -576,8 +491,11 @@ def test_no_error_message_moves_the_data(
     before = data_files(host)
     host.on_spawn = lambda process: exit_with(host, process.pid, message, code)
     rc, reason = site.act(NdbData, "start")
-    assert (rc, message[:30] in reason, reason.endswith(REBUILD)) == (ERR_GENERIC, True, names_command)
-    assert (len(host.spawned), data_files(host)) == (1, before)
+    assert rc == ERR_GENERIC
+    assert message[:30] in reason
+    assert reason.endswith(REBUILD) == names_command
+    assert len(host.spawned) == 1
+    assert data_files(host) == before
 
 
 @pytest.mark.parametrize("content", [None, b"", bytes(100)])
@@ -623,7 +541,8 @@ def test_node_without_its_checkpoint_is_not_started_with_empty_tables(
         if content is not None:
             host.files.content[f"{DATA}/ndb_11_fs/LCP/{name}"] = content
     reason = site.act(NdbData, "start")[1]
-    assert (bool(host.spawned), reason.endswith(REBUILD)) == (starts, not starts)
+    assert bool(host.spawned) == starts
+    assert reason.endswith(REBUILD) == (not starts)
 
 
 def test_node_restart_that_fails_after_its_start_is_reported(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -632,7 +551,9 @@ def test_node_restart_that_fails_after_its_start_is_reported(site: Site, monkeyp
     exit_with(host, *host.processes, "Invalid LCP")
     assert site.act(NdbData, "stop") == (SUCCESS, "")
     rc, reason = site.act(NdbData, "start")
-    assert (rc, "Invalid LCP" in reason, reason.endswith(REBUILD)) == (ERR_GENERIC, True, True)
+    assert rc == ERR_GENERIC
+    assert "Invalid LCP" in reason
+    assert reason.endswith(REBUILD)
     host.clock.sleep(20)
     assert site.act(NdbData, "start") == (SUCCESS, "")
     with pytest.raises(OcfError, match="Invalid LCP") as raised:
@@ -652,7 +573,8 @@ def test_node_restart_that_was_stopped_has_not_failed(site: Site, monkeypatch: p
 
 @pytest.mark.parametrize("setting", ["Diskless=1", "FileSystemPath=/srv/other"])
 def test_data_node_that_would_use_other_files_is_not_started(site: Site, setting: str) -> None:
-    site.states[12], site.config = "STARTED", setting
+    site.states[12] = "STARTED"
+    site.config = setting
     assert site.act(NdbData, "start")[0] == ERR_GENERIC
     assert site.hosts["n1"].spawned == []
     site.config = f"FileSystemPath={DATA}"

@@ -22,12 +22,13 @@ from tests.support.ndb_files import sysfile
 
 NODES = ("n1", "n2", "n3")
 ONE_GROUP = (NODES,)
-RUNS, DIED = NodeState(RUN), NodeState(UNREACHABLE)
+RUNS = NodeState(RUN)
+DIED = NodeState(UNREACHABLE)
 
 
 def at(newest: int, given_up: str = "", **down: int) -> NodeState:
     """Return the state of a stopped node at GCI *newest*, which was completed without the nodes in *down*."""
-    return NodeState(WAIT, newest, down, frozenset(given_up.split()))
+    return NodeState(WAIT, newest, down, given_up=frozenset(given_up.split()))
 
 
 def decision(me: str, states: dict[str, NodeState], quorate: bool = True, **timelines: Any) -> Decision:
@@ -74,7 +75,8 @@ def decision(me: str, states: dict[str, NodeState], quorate: bool = True, **time
 )
 def test_decisions(states: dict[str, NodeState], action: str, without: tuple[str, ...]) -> None:
     result = decision("n1", states)
-    assert (result.action, result.without) == (action, without)
+    assert result.action == action
+    assert result.without == without
 
 
 def test_only_a_forced_start_is_unproven() -> None:
@@ -102,7 +104,8 @@ def test_each_node_group_needs_a_node_with_data() -> None:
     groups = (("n1", "n2"), ("n3", "n4"))
     states = {"n1": at(9, n3=5, n4=5), "n2": at(9, n3=5, n4=5)}
     result = decide("n1", groups, states, quorate=True)
-    assert (result.action, result.reason) == ("wait", "none of n3, n4 is available with data")
+    assert result.action == "wait"
+    assert result.reason == "none of n3, n4 is available with data"
     states["n3"] = at(9, n4=5)
     states["n1"] = states["n2"] = at(9, n4=5)
     assert decide("n1", groups, states, quorate=True).without == ("n4",)
@@ -120,7 +123,9 @@ names = st.sampled_from(NODES)
 node_states = st.one_of(
     st.just(RUNS),
     st.builds(
-        lambda newest, down, given_up, attempt: NodeState(WAIT, newest, down, frozenset(given_up), attempt),
+        lambda newest, down, given_up, attempt: NodeState(
+            WAIT, newest, down, given_up=frozenset(given_up), attempt=attempt
+        ),
         st.integers(-1, 9),
         st.dictionaries(names, st.integers(0, 9)),
         st.sets(names),
@@ -134,12 +139,10 @@ def test_state_encoding_round_trips(state: NodeState) -> None:
     decoded = NodeState.decode(state.encode())
     assert decoded is not None
     assert decoded.encode() == state.encode()
-    assert (decoded.phase, decoded.down, decoded.given_up, decoded.attempt) == (
-        state.phase,
-        state.down,
-        state.given_up,
-        state.attempt,
-    )
+    assert decoded.phase == state.phase
+    assert decoded.down == state.down
+    assert decoded.given_up == state.given_up
+    assert decoded.attempt == state.attempt
 
 
 @pytest.mark.parametrize(
@@ -277,7 +280,8 @@ class Restarts(RuleBasedStateMachine):
     def publish(self, name: str) -> None:
         node = self.nodes[name]
         self.next += 1
-        node.attempt, node.given_up = self.next, frozenset()
+        node.attempt = self.next
+        node.given_up = frozenset()
         node.stage = "published"
         self.write(name, NodeState(WAIT, node.read_checkpoint(), node.down, attempt=node.attempt))
 
@@ -288,7 +292,9 @@ class Restarts(RuleBasedStateMachine):
         silent = frozenset(NODES) - self.view(name).keys() - {name}
         if node.stage == "published" and len(silent) == 1:
             node.given_up = silent
-            self.write(name, NodeState(WAIT, node.read_checkpoint(), node.down, node.given_up, node.attempt))
+            self.write(
+                name, NodeState(WAIT, node.read_checkpoint(), node.down, given_up=node.given_up, attempt=node.attempt)
+            )
 
     def decide(self, name: str) -> None:
         node = self.nodes[name]
@@ -299,7 +305,8 @@ class Restarts(RuleBasedStateMachine):
         if result.action == "join":
             target = newest_timeline(timelines[other] for other in states if states[other].phase == RUN)
             if not node.checkpoint or can_follow(node.timeline, None if node.damage else node.checkpoint, target):
-                node.stage, node.timeline = "joining", target
+                node.stage = "joining"
+                node.timeline = target
         elif result.action == "bootstrap":
             node.stage = "waiting"
             node.without = frozenset(result.without)
@@ -352,7 +359,10 @@ class Restarts(RuleBasedStateMachine):
             self.publish(name)
             return
         # The node cannot be restored until the copy has finished.
-        node.checkpoint, node.down, node.commits, node.damage = 0, {}, frozenset(), ""
+        node.checkpoint = 0
+        node.down = {}
+        node.commits = frozenset()
+        node.damage = ""
         node.stage = "copying"
 
     @rule(name=names, published=st.booleans())
@@ -384,7 +394,8 @@ class Restarts(RuleBasedStateMachine):
                 cluster.last |= dict.fromkeys(cluster.members, cluster.checkpoint)
             for name in cluster.members:
                 node = self.nodes[name]
-                node.checkpoint, node.commits = cluster.checkpoint, cluster.commits
+                node.checkpoint = cluster.checkpoint
+                node.commits = cluster.commits
                 node.down = {other: last for other, last in cluster.last.items() if other not in cluster.members}
 
     @rule(dying=st.lists(names, min_size=1, max_size=3, unique=True), power_loss=st.booleans())

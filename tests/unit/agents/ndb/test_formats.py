@@ -80,7 +80,8 @@ def test_tls_modes(tls: str, expected: list[str]) -> None:
 def test_output_is_deterministic_and_options_override_defaults() -> None:
     assert render(PEERS, Settings()) == render(dict(PEERS), Settings())
     defaults = sections(render(PEERS, Settings(options=["MaxNoOfTables=7", "ODirect=1"])))[0][1]
-    assert (defaults["MaxNoOfTables"], defaults["ODirect"]) == ("7", "1")
+    assert defaults["MaxNoOfTables"] == "7"
+    assert defaults["ODirect"] == "1"
 
 
 @pytest.mark.parametrize(("nodes", "replicas", "expected"), [(1, 0, 1), (2, 0, 2), (3, 0, 3), (4, 2, 2), (6, 0, 3)])
@@ -128,7 +129,8 @@ TLS_ACCEPTED = b"start tls reply\nresult: Ok\n\n"
     [("own", ""), ("untrusted", "TLS connection to"), ("lost", "Cannot load certificate"), ("", "has no certificate")],
 )
 def test_client_uses_tls_if_the_server_requires_it(tmp_path: Path, certificate: str, reason: str) -> None:
-    own, untrusted = issue(tmp_path, "own"), issue(tmp_path, "untrusted")
+    own = issue(tmp_path, "own")
+    untrusted = issue(tmp_path, "untrusted")
     other_end = TlsSocket(server(own, clients=own), STATUS, clear=(TLS_REQUIRED, TLS_ACCEPTED))
     host = FakeHost()
     host.sockets["h", 1186] = lambda: other_end
@@ -156,7 +158,8 @@ def test_tls_shutdown_without_a_reply_is_an_error(tmp_path: Path) -> None:
 def test_sysfile_lists_down_nodes_and_their_last_gci() -> None:
     system = ndb_sysfile.decode(sysfile(90, down={13: 20}))
     assert system is not None
-    assert (system.last, system.down) == ({11: 90, 12: 90, 13: 20}, {13})
+    assert system.last == {11: 90, 12: 90, 13: 20}
+    assert system.down == {13}
 
 
 def test_node_that_missed_checkpoints_is_down_before_its_status_says_so() -> None:

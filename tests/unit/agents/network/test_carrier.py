@@ -20,7 +20,8 @@ eth0 0000000A 010200C0 0003 0 0 0 000000FF 0 0 0
 """
 IPV6_ROUTES = f"{'20010db8':0<32} 40 {0:032} 00 {0:032} 00000100 00000001 00000000 00000001 eth1\n"
 PUBLIC = "quorate-no-carrier-203.0.113.10"
-MARK, UNMARK = f"{PUBLIC} --update-both 1 --delay 5", f"{PUBLIC} --delete"
+MARK = f"{PUBLIC} --update-both 1 --delay 5"
+UNMARK = f"{PUBLIC} --delete"
 
 
 def updates(host: FakeHost, action: str, addresses: str = "192.0.2.10 203.0.113.10@eth1") -> list[str]:

@@ -35,7 +35,8 @@ ANSWER = b"\0\0\x84\0\0\1\0\1\0\0\0\0" + QUESTION + b"\xc0\x0c\0\1\0\1\0\0\0\5\0
 def test_invalid_parameter_is_named_and_nothing_starts(key: str, value: str) -> None:
     host = FakeHost()
     rc, reason = run_action(DnsAlias, host, "start", GIVEN | {key: value})
-    assert (rc, reason.split()[1]) == (ERR_CONFIGURED, key)
+    assert rc == ERR_CONFIGURED
+    assert reason.split()[1] == key
     assert not host.files.content
 
 
@@ -49,7 +50,8 @@ def test_broken_or_silent_server_only_degrades_the_monitor(response: bytes | Non
     host.serve(("192.0.2.53", 53), *([] if response is None else [len(response).to_bytes(2, "big") + response]))
     assert run_action(DnsAlias, host, "start", GIVEN)[0] == SUCCESS
     rc, reason = run_action(DnsAlias, host, "monitor", GIVEN)
-    assert (rc, reason.startswith("DNS server 192.0.2.53:53")) == (DEGRADED, True)
+    assert rc == DEGRADED
+    assert reason.startswith("DNS server 192.0.2.53:53")
     assert run_action(DnsAlias, host, "stop", GIVEN)[0] == SUCCESS
     assert host.ran == []
 
@@ -63,7 +65,9 @@ def test_only_one_recurring_monitor_reports_a_problem() -> None:
 
 def test_key_file_may_have_comments() -> None:
     key = parse_key(f'# key "old" {{\n// secret "b2xk";\n{KEY} // rotated'.encode())
-    assert (key.name, key.algorithm, key.secret) == ("k", "hmac-sha256", "c2Vj//V0")
+    assert key.name == "k"
+    assert key.algorithm == "hmac-sha256"
+    assert key.secret == "c2Vj//V0"
 
 
 @pytest.mark.parametrize("text", ["", "c2Vj//V0", KEY * 2, KEY.replace("V0", "V"), KEY.replace("V0", "V0\nsend")])
@@ -86,7 +90,8 @@ def serve_records(monkeypatch: pytest.MonkeyPatch, records: dict[str, int]) -> N
 
 
 def test_reload_replaces_this_nodes_old_address_and_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    host, records = FakeHost("n1", FakeCluster(("n1", "n2"))), {"192.0.2.99": 5}
+    host = FakeHost("n1", FakeCluster(("n1", "n2")))
+    records = {"192.0.2.99": 5}
     serve_records(monkeypatch, records)
     assert run_action(DnsAlias, host, "start", GIVEN | {"addresses": "n1=192.0.2.1"})[0] == SUCCESS
     assert run_action(DnsAlias, host, "reload-agent", GIVEN | {"addresses": "n1=192.0.2.7 n2=192.0.2.2"})[0] == SUCCESS
@@ -99,7 +104,8 @@ def test_reload_replaces_this_nodes_old_address_and_no_other(monkeypatch: pytest
 def test_only_the_sentinels_withdrawal_removes_an_address_that_accepts_connections(
     monkeypatch: pytest.MonkeyPatch, reply: bytes, published: bool
 ) -> None:
-    host, records = FakeHost("n1", FakeCluster(("n1", "n2"))), {"192.0.2.2": 5}
+    host = FakeHost("n1", FakeCluster(("n1", "n2")))
+    records = {"192.0.2.2": 5}
     given = GIVEN | {"addresses": "n1=192.0.2.1 n2=192.0.2.2", "service_port": "5000", "ttl": "5"}
     serve_records(monkeypatch, records)
     host.cluster.write("n2", "quorate-r1", "192.0.2.2")

@@ -25,7 +25,8 @@ from quorate.lib.system.host import RealHost
 from tests.support.calling import RecordingLog, context, run_action
 from tests.support.fake_host import FakeHost
 
-BINARY, ADMIN = "/usr/sbin/haproxy", "/run/haproxy/admin.sock"
+BINARY = "/usr/sbin/haproxy"
+ADMIN = "/run/haproxy/admin.sock"
 WITHDRAWN = b"# pxname,svname,status,weight,scur,check_status\ngalera,n1,UP,0,0,L7OK\n\n"
 NODES = ("n1", "n2", "n3")
 
@@ -76,7 +77,9 @@ class Proxy:
     """An HAProxy with the rendered layout of a database's backends. Each of its servers answers with its own name."""
 
     def __init__(self, directory: str) -> None:
-        self.directory, self.host, self.log = directory, RealHost(), RecordingLog()
+        self.directory = directory
+        self.host = RealHost()
+        self.log = RecordingLog()
         self.master = 0
         params = Params(Haproxy.parameters, {"socket": f"{directory}/admin"})
         self.agent = Haproxy(context(self.host, "readiness", log=self.log), params)
@@ -108,7 +111,8 @@ class Proxy:
 
     def reload(self) -> None:
         """Send SIGUSR2 once the master catches it. It ignores the signal for a moment after its worker has started."""
-        deadline, status = self.deadline(), Path(f"/proc/{self.master}/status")
+        deadline = self.deadline()
+        status = Path(f"/proc/{self.master}/status")
         mask = 1 << (signal.SIGUSR2 - 1)
         while not int(status.read_text().partition("SigCgt:")[2].split()[0], 16) & mask:
             assert not deadline.passed()
@@ -153,7 +157,8 @@ def proxy() -> Iterator[Proxy]:
         pytest.skip("haproxy is not installed")
     # The path of a UNIX socket is limited to about 100 characters, which pytest's directories can exceed.
     with tempfile.TemporaryDirectory() as directory:
-        result, config = Proxy(directory), Path(directory, "haproxy.cfg")
+        result = Proxy(directory)
+        config = Path(directory, "haproxy.cfg")
         config.write_text(result.configuration())
         with subprocess.Popen([BINARY, "-W", "-db", "-f", config]) as process:
             try:
@@ -182,13 +187,17 @@ def test_replies_of_the_admin_socket(proxy: Proxy) -> None:
 
 
 def test_backups_take_over_in_order_and_the_first_server_returns(proxy: Proxy) -> None:
-    assert (proxy.withdraw(), proxy.answer()) == ([], "n1")
+    assert proxy.withdraw() == []
+    assert proxy.answer() == "n1"
     proxy.withdraw("n1")
     assert proxy.view()["n1"] == ("UP", 0, True)
-    assert (proxy.answer(), proxy.answer(), proxy.answer("count")) == ("n2", "n2", "1")
+    assert proxy.answer() == "n2"
+    assert proxy.answer() == "n2"
+    assert proxy.answer("count") == "1"
     assert proxy.withdraw("n1") == []
     proxy.withdraw("n1", "n2")
-    assert (proxy.answer(), proxy.answer("count")) == ("n3", "1")
+    assert proxy.answer() == "n3"
+    assert proxy.answer("count") == "1"
     proxy.withdraw()
     assert proxy.view() == dict.fromkeys(NODES, ("UP", 1, True))
     assert proxy.answer() == "n1"
@@ -204,7 +213,8 @@ def test_sessions_of_a_withdrawn_server_are_closed(proxy: Proxy) -> None:
 def test_a_majority_backend_with_only_weights_of_0_has_no_server(proxy: Proxy) -> None:
     for node in NODES:
         proxy.ask(f"set server galera-majority/{node} weight 0")
-    assert (proxy.answer("count"), proxy.answer()) == ("0", "n1")
+    assert proxy.answer("count") == "0"
+    assert proxy.answer() == "n1"
 
 
 def test_routing_continues_if_all_are_withdrawn(proxy: Proxy) -> None:
@@ -216,7 +226,8 @@ def test_routing_continues_if_all_are_withdrawn(proxy: Proxy) -> None:
 def test_a_server_that_is_down_is_withdrawn_only_once(proxy: Proxy) -> None:
     proxy.ask("set server galera/n1 health down")
     proxy.withdraw("n1")
-    assert (proxy.view()["n1"], proxy.withdraw("n1")) == (("DOWN", 0, False), [])
+    assert proxy.view()["n1"] == ("DOWN", 0, False)
+    assert proxy.withdraw("n1") == []
 
 
 def test_other_backends_are_left_alone(proxy: Proxy) -> None:
@@ -240,7 +251,8 @@ def test_the_last_server_that_the_operator_has_left_keeps_its_traffic(proxy: Pro
     for backend in ("galera", "galera-majority"):
         for node in ("n2", "n3"):
             proxy.ask(f"set server {backend}/{node} state {state}")
-    assert (proxy.withdraw("n1"), proxy.answer()) == ([], "n1")
+    assert proxy.withdraw("n1") == []
+    assert proxy.answer() == "n1"
 
 
 def test_writer_stays_after_a_return_and_a_reload(proxy: Proxy, monkeypatch: pytest.MonkeyPatch) -> None:

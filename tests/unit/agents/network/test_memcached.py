@@ -19,7 +19,8 @@ from quorate.lib.system.host import RealHost
 from tests.support.calling import context, run_action
 from tests.support.fake_host import FakeHost
 
-WRAPPER, ADDRESS = "/usr/share/memcached/scripts/systemd-memcached-wrapper", ("127.0.0.1", 11211)
+WRAPPER = "/usr/share/memcached/scripts/systemd-memcached-wrapper"
+ADDRESS = ("127.0.0.1", 11211)
 
 
 @pytest.fixture
@@ -57,7 +58,8 @@ def test_the_connection_limit_causes_no_restart(host: FakeHost) -> None:
 
 @pytest.mark.skipif(not Path(WRAPPER).exists(), reason="memcached is not installed")
 def test_the_check_finds_the_address_of_a_real_memcached(monkeypatch: pytest.MonkeyPatch) -> None:
-    host, address = RealHost(), "127.0.0.77"
+    host = RealHost()
+    address = "127.0.0.77"
     with socket.create_server((address, 0)) as unused:
         port = unused.getsockname()[1]
     agent = Memcached(context(host, "monitor"), Params(Memcached.parameters, {"port": str(port)}))

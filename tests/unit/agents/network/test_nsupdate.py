@@ -24,7 +24,8 @@ def host_with(status: int = 0, stderr: str = "") -> FakeHost:
 
 
 def update(host: FakeHost) -> None:
-    change, key = Update(["fd00::2"], ["192.0.2.1"], ["192.0.2.1"]), read_key(host, "/key")
+    change = Update(["fd00::2"], ["192.0.2.1"], ["192.0.2.1"])
+    key = read_key(host, "/key")
     send(host, change, server=("fd00::53", 53), zone="test", name="api.test", ttl=5, key=key, timeout=3)
 
 
@@ -74,4 +75,6 @@ def test_an_unusable_file_is_named_and_nothing_is_sent(path: str, text: str, mod
     host.files.put(path, text, mode)
     with pytest.raises(OcfError, match=path) as raised:
         update(host)
-    assert (raised.value.rc, SECRET in raised.value.reason, host.ran) == (rc, False, [])
+    assert raised.value.rc == rc
+    assert SECRET not in raised.value.reason
+    assert host.ran == []

@@ -48,7 +48,8 @@ class Zone(RuleBasedStateMachine):
 
     @rule(records=subsets(OURS | FOREIGN))
     def edit_zone(self, records: set[str]) -> None:
-        self.records, self.foreign = set(records), records & FOREIGN
+        self.records = set(records)
+        self.foreign = records & FOREIGN
         self.populated = [family for family in FAMILIES if family & records]
 
     @rule(usable=subsets(OURS))
@@ -110,4 +111,5 @@ def test_decisions_of_node_2(records: dict[int, int], usable: list[int], add: li
 
     observed = dict(zip(addresses(records), records.values(), strict=True))
     update = decide(observed, ours=OURS, local=LOCAL[2], usable=set(addresses(usable)), ttl=TTL)
-    assert (update.add, update.remove) == (addresses(add), addresses(remove))
+    assert update.add == addresses(add)
+    assert update.remove == addresses(remove)

@@ -7,14 +7,9 @@ from hypothesis import strategies as st
 
 from quorate.agents.network.steering import commands
 from quorate.lib.probes.haproxy import Server
+from tests.support.haproxy_stats import NODES, server
 
-NODES = ("n1", "n2", "n3")
 STATES = st.tuples(st.sampled_from(["UP", "UP 1/2", "DOWN", "MAINT"]), st.integers(0, 1), st.integers(0, 1))
-
-
-def server(backend: str, name: str, status: str = "UP", weight: int = 1, sessions: int = 0) -> Server:
-    row = {"# pxname": backend, "svname": name, "status": status, "weight": weight, "scur": sessions}
-    return Server({"check_status": "", **{column: str(value) for column, value in row.items()}})
 
 
 def test_withdrawn_server_loses_its_weight_and_sessions_in_both_backends_of_its_service() -> None:

@@ -7,7 +7,7 @@ from itertools import permutations, product
 import pytest
 
 from quorate.agents.network.writer import choose, usable_nodes
-from tests.unit.agents.network.test_steering import NODES, server
+from tests.support.haproxy_stats import NODES, server
 
 
 @pytest.mark.parametrize("usable", [NODES, NODES[1:], NODES[::2], NODES[2:]])

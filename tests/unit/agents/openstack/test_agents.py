@@ -4,37 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
 from tests.support.calling import run_action
 from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeHost, FakeProcess
-
-DATABASE = ("127.0.0.1", 3306)
-CONF = (
-    "[database]\nconnection = mysql+pymysql://u:sesame@127.0.0.1/main\n"
-    "[api_database]\nconnection = mysql+pymysql://u:sesame@127.0.0.1/api\n"
-)
-
-
-class Machine:
-    """A node with one of the APIs installed."""
-
-    def __init__(self, agent: type[ApiService], host: FakeHost | None = None) -> None:
-        self.agent = agent
-        self.host = host or FakeHost()
-        default = {p.name: p.default or "" for p in agent.parameters}
-        self.port = ("127.0.0.1", int(default["port"]))
-        self.config = default["config"]
-        self.host.files.put("/usr/bin/uwsgi_python3", mode=0o755)
-        self.host.files.put(default["ini"])
-        self.host.files.put(self.config, CONF, 0o640)
-        self.host.on_spawn = lambda process: self.host.serve(self.port, HTTP_OK)
-
-    def act(self, action: str, depth: int = 0, **given: str):  # type: ignore[no-untyped-def]
-        return run_action(self.agent, self.host, action, given, depth=depth, timeout=30)
+from tests.support.openstack_node import CONF, DATABASE, Machine, mysql_handshake
 
 
 @pytest.fixture(params=[Keystone, NovaApi], ids=lambda a: a.name)
@@ -73,14 +49,6 @@ def test_timeout_fails_only_after_the_grace_period(machine: Machine) -> None:
     assert machine.act("monitor")[0] == DEGRADED
     machine.host.clock.sleep(300)
     assert machine.act("monitor")[0] == ERR_GENERIC
-
-
-def mysql_handshake(host: FakeHost):  # type: ignore[no-untyped-def]
-    from tests.support.fake_host import FakeSocket
-
-    sock = FakeSocket(host.clock, [b"J\0\0\0\x0a10.11"])
-    sock.sendall(b"")
-    return sock
 
 
 def test_a_refused_connection_is_failed_whatever_the_database_does(machine: Machine) -> None:
@@ -142,7 +110,8 @@ def test_start_succeeds_while_the_database_is_down() -> None:
 
 def test_start_fails_early_and_quotes_the_log_of_an_application_that_cannot_load() -> None:
     machine = Machine(NovaApi)
-    host, log = machine.host, "/var/log/nova/nova-api-wsgi.log"
+    host = machine.host
+    log = "/var/log/nova/nova-api-wsgi.log"
     host.sockets[DATABASE] = lambda: mysql_handshake(host)
     host.files.put(log, "1 CRITICAL nova [-] an earlier start\n")
 
@@ -157,7 +126,8 @@ def test_start_fails_early_and_quotes_the_log_of_an_application_that_cannot_load
     host.on_spawn = on_spawn
     began = host.clock.monotonic()
     rc, reason = machine.act("start")
-    assert (rc, reason.partition(";")[0]) == (ERR_GENERIC, "Application error: the cause")
+    assert rc == ERR_GENERIC
+    assert reason.partition(";")[0] == "Application error: the cause"
     assert host.clock.monotonic() - began < 10
 
 

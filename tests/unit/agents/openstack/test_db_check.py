@@ -6,7 +6,7 @@ import pytest
 
 from quorate.agents.openstack.db_check import connections, database_problem
 from quorate.lib.system.host import Result
-from tests.support.fake_host import FakeHost
+from tests.support.fake_host import FakeHost, FakeSocket
 
 SECTIONS = ("api_database", "database")
 SECRET = "sesame"
@@ -22,20 +22,21 @@ def test_connections_are_returned_in_section_order() -> None:
         "[api_database]\nconnection=mysql+pymysql://nova_api:p2@db.example:3307/nova_api\n"
     )
     first, second = connections(text, SECTIONS)
-    assert (first.section, first.user, first.password, first.host, first.port, first.database) == (
-        "api_database",
-        "nova_api",
-        "p2",
-        "db.example",
-        3307,
-        "nova_api",
-    )
-    assert (second.host, second.port, second.database) == ("10.0.0.1", 3306, "nova")
+    assert first.section == "api_database"
+    assert first.user == "nova_api"
+    assert first.password == "p2"
+    assert first.host == "db.example"
+    assert first.port == 3307
+    assert first.database == "nova_api"
+    assert second.host == "10.0.0.1"
+    assert second.port == 3306
+    assert second.database == "nova"
 
 
 def test_a_percent_encoded_password() -> None:
     (found,) = connections(conf("mysql+pymysql://us%40er:p%40ss%2F%25w%3A@h/d"), SECTIONS)
-    assert (found.user, found.password) == ("us@er", "p@ss/%w:")
+    assert found.user == "us@er"
+    assert found.password == "p@ss/%w:"
 
 
 @pytest.mark.parametrize(
@@ -65,14 +66,14 @@ def test_last_setting_wins_and_comments_are_ignored() -> None:
 def problem(text: str, *, deep: bool, mode: int = 0o640) -> str:
     host = FakeHost()
     host.files.put("/etc/keystone/keystone.conf", text, mode)
-    return database_problem(host, "/etc/keystone/keystone.conf", SECTIONS, 1.0, deep)
+    return database_problem(host, "/etc/keystone/keystone.conf", SECTIONS, 1.0, deep=deep)
 
 
 def test_handshake_passes_the_shallow_check() -> None:
     host = FakeHost()
     host.files.put("/c", conf(f"mysql://u:{SECRET}@127.0.0.1/d"), 0o640)
     host.sockets["127.0.0.1", 3306] = lambda: _greeting(host)
-    assert database_problem(host, "/c", SECTIONS, 1.0, False) == ""
+    assert database_problem(host, "/c", SECTIONS, 1.0, deep=False) == ""
 
 
 @pytest.mark.parametrize(
@@ -87,15 +88,14 @@ def test_host_name_is_resolved_with_a_timeout(found: str, address: str) -> None:
     host.files.put("/c", conf(f"mysql://u:{SECRET}@db.example/d"), 0o640)
     host.commands["getent"] = Result(0, found, "")
     host.sockets[address, 3306] = lambda: _greeting(host)
-    assert database_problem(host, "/c", SECTIONS, 1.0, False) == ""
+    assert database_problem(host, "/c", SECTIONS, 1.0, deep=False) == ""
     # Exit code 124 is a timeout.
     host.commands["getent"] = Result(124, "", "")
     where = "the database d at db.example:3306 ([database])"
-    assert database_problem(host, "/c", SECTIONS, 1.0, False) == f"{where} has a host name that cannot be resolved"
+    assert database_problem(host, "/c", SECTIONS, 1.0, deep=False) == f"{where} has a host name that cannot be resolved"
 
 
 def _greeting(host: FakeHost):  # type: ignore[no-untyped-def]
-    from tests.support.fake_host import FakeSocket
 
     sock = FakeSocket(host.clock, [b"J\0\0\0\x0a10.11"])
     sock.sendall(b"")
@@ -108,11 +108,11 @@ def test_closed_connection_and_hung_database_are_reported() -> None:
     where = "the database d at 127.0.0.1:3306 ([database])"
     host.serve(("127.0.0.1", 3306), closes=True)
     assert (
-        database_problem(host, "/c", SECTIONS, 1.0, False)
+        database_problem(host, "/c", SECTIONS, 1.0, deep=False)
         == f"{where} closed the connection before the MySQL handshake"
     )
     host.serve(("127.0.0.1", 3306))
-    assert database_problem(host, "/c", SECTIONS, 1.0, False) == f"{where} sent no MySQL handshake within 1 s"
+    assert database_problem(host, "/c", SECTIONS, 1.0, deep=False) == f"{where} sent no MySQL handshake within 1 s"
 
 
 @pytest.mark.parametrize("deep", [False, True])
@@ -157,15 +157,16 @@ def test_numbers_of_a_password_are_not_quoted_as_a_port() -> None:
 
 def test_deep_check_reports_an_unusable_config_file() -> None:
     assert "its mode is 0644" in problem(conf("mysql://u:p@127.0.0.1:9/d"), deep=True, mode=0o644)
-    reason = database_problem(FakeHost(), "/none", SECTIONS, 1.0, True)
+    reason = database_problem(FakeHost(), "/none", SECTIONS, 1.0, deep=True)
     assert reason == "its configuration /none cannot be read: no such file or directory"
 
 
 def test_shallow_check_ignores_an_unusable_config_file() -> None:
     assert problem(conf("mysql://u:p@127.0.0.1:9/d"), deep=False, mode=0o644) == ""
-    assert database_problem(FakeHost(), "/none", SECTIONS, 1.0, False) == ""
+    assert database_problem(FakeHost(), "/none", SECTIONS, 1.0, deep=False) == ""
 
 
 def test_url_without_a_complete_scheme_is_reported() -> None:
     reason = problem(conf(f"mysql+pymysql//u:{SECRET}@h/d"), deep=True)
-    assert ("[database]" in reason, SECRET in reason) == (True, False)
+    assert "[database]" in reason
+    assert SECRET not in reason

@@ -34,4 +34,6 @@ def test_digests_begin_with_the_primary_key_and_reveal_none() -> None:
     for name in ("0", "9", "0.tmp"):
         files.put(f"/keys/{name}", f"secret{name}")
     digests = fernet.key_digests(files, "/etc/keystone/keystone.conf")
-    assert (digests[0], len(set(digests)), "secret" in str(digests)) == (primary, 3, False)
+    assert digests[0] == primary
+    assert len(set(digests)) == 3
+    assert "secret" not in str(digests)

@@ -104,7 +104,9 @@ def test_apache_includes_conditions_and_variables() -> None:
     )
     config = Config(files, "/a/conf/httpd.conf", {"PORT": "5000"})
     (mount,) = config.mounts
-    assert (mount.prefix, mount.script, mount.virtual_host.names) == ("/identity", "/srv/my app", ["id.test"])
+    assert mount.prefix == "/identity"
+    assert mount.script == "/srv/my app"
+    assert mount.virtual_host.names == ["id.test"]
     assert config.listens == [("fd00::1", 5000)]
     assert config.sockets(mount) == [("fd00::1", 5000, True)]
     assert config.process_group(mount) == "two"
@@ -131,4 +133,6 @@ def test_an_ipv6_database_url_in_the_configuration_directory_wins() -> None:
     files.put("/a.conf", "[database]\nconnection = sqlite:///a")
     files.put("/a.conf.d/60.conf", '[database]\nconnection = "mysql+pymysql://u:p@[fd00::1]:3307/a"')
     (connection,) = db_check.connections(oslo_config.read(files, "/a.conf"), ("database",))
-    assert (connection.host, connection.port, connection.database) == ("fd00::1", 3307, "a")
+    assert connection.host == "fd00::1"
+    assert connection.port == 3307
+    assert connection.database == "a"

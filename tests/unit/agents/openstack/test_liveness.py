@@ -14,7 +14,7 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.calling import context, run_action
 from tests.support.fake_host import HTTP_OK, FakeCluster, FakeHost
-from tests.unit.agents.openstack.test_agents import DATABASE, Machine, mysql_handshake
+from tests.support.openstack_node import DATABASE, Machine, mysql_handshake
 
 
 def test_restart_needs_a_whole_grace_period_without_an_excuse() -> None:
@@ -22,8 +22,9 @@ def test_restart_needs_a_whole_grace_period_without_an_excuse() -> None:
     for history in product((alone, ("", {"n2": False}), ("the database is down", {"n2": True})), repeat=6):
         since = None
         for now, (obstacle, peers) in enumerate(history):
-            restart, since, _ = decide(since, now, 2, obstacle, peers)
-            assert restart == (history[: now + 1][-3:] == (alone,) * 3)
+            decision = decide(since, now, grace=2, obstacle=obstacle, peers=peers)
+            since = decision.since
+            assert decision.restart == (history[: now + 1][-3:] == (alone,) * 3)
 
 
 class Node(Machine):
@@ -39,7 +40,8 @@ class Node(Machine):
 
     def monitors(self, count: int, **given: str) -> list[int]:
         """Run monitors 200 s apart, each of which must end well before its timeout."""
-        codes, clock = [], self.host.clock
+        codes = []
+        clock = self.host.clock
         for _ in range(count):
             began = clock.monotonic()
             codes.append(run_action(Keystone, self.host, "monitor", given, timeout=20, node=self.name)[0])
@@ -55,7 +57,8 @@ def node() -> Node:
 
 def test_instances_that_fail_alike_are_not_restarted_until_one_answers() -> None:
     cluster = FakeCluster(("n1", "n2"))
-    first, second = Node("n1", cluster), Node("n2", cluster)
+    first = Node("n1", cluster)
+    second = Node("n2", cluster)
     assert second.monitors(1) + first.monitors(5) == [DEGRADED] * 6
     second.host.serve(second.port, HTTP_OK)
     assert second.monitors(1) + first.monitors(3) == [SUCCESS, DEGRADED, DEGRADED, ERR_GENERIC]
@@ -81,8 +84,10 @@ def test_outage_that_only_the_sentinel_sees_prevents_a_restart(node: Node) -> No
 
 
 def test_sentinel_reports_a_suspended_worker_but_no_timeout(node: Node) -> None:
-    host, agent = node.host, Keystone(context(node.host, "monitor"), Params(Keystone.parameters, {}))
-    assert (agent.sentinel_check(Deadline(host.clock, 10)), agent.is_healthy()) == ("", False)
+    host = node.host
+    agent = Keystone(context(node.host, "monitor"), Params(Keystone.parameters, {}))
+    assert agent.sentinel_check(Deadline(host.clock, 10)) == ""
+    assert not agent.is_healthy()
     main = agent.processes.pid()
     host.files.put(f"/proc/{main}/task/{main}/children", "9999 ")
     host.files.put("/proc/9999/stat", f"9999 (uwsgi) T {main} {main} {main}" + " 1" * 20)
@@ -91,6 +96,7 @@ def test_sentinel_reports_a_suspended_worker_but_no_timeout(node: Node) -> None:
 
 def test_server_error_restarts_neither_the_instance_nor_a_silent_peer() -> None:
     cluster = FakeCluster(("n1", "n2"))
-    first, second = Node("n1", cluster), Node("n2", cluster)
+    first = Node("n1", cluster)
+    second = Node("n2", cluster)
     first.host.serve(first.port, b"HTTP/1.0 503 Disabled by file\r\n\r\n", closes=True)
     assert first.monitors(4) + second.monitors(4) == [DEGRADED] * 8

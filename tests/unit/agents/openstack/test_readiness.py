@@ -22,7 +22,7 @@ from quorate.lib.system.host import Result
 from quorate.lib.system.listeners import Listener
 from tests.support.calling import context, run_action
 from tests.support.fake_host import HTTP_OK, FakeCluster, FakeHost, FakeSocket
-from tests.unit.agents.openstack.test_agents import Machine
+from tests.support.openstack_node import Machine
 
 KEYSTONE = ("192.0.2.10", 5000)
 ACCOUNT = (
@@ -60,7 +60,8 @@ class Api(FakeSocket):
         self._nova = nova
 
     def sendall(self, data: bytes, /) -> None:
-        nova, tokens = self._nova, re.findall(rb"X-Auth-Token: (\S+)", data)
+        nova = self._nova
+        tokens = re.findall(rb"X-Auth-Token: (\S+)", data)
         nova.tokens += tokens
         self._pending = nova.authenticated if tokens else HTTP_OK
         self._closes = bool(self._pending)
@@ -102,12 +103,15 @@ def test_keystone_validates_the_token_of_another_check_and_needs_its_keys(nova: 
     host.files.directories.add("/etc/keystone/fernet-keys")
     host.files.put("/etc/keystone/fernet-keys/0")
     host.sockets["127.0.0.1", 5000] = lambda: Api(nova)
-    assert (assess(keystone).state, nova.tokens) == (READY, [])
+    assert assess(keystone).state == READY
+    assert nova.tokens == []
     assess(nova.checked)
     nova.authenticated = UNAVAILABLE
     assert assess(keystone).state == NOT_READY
-    nova.authenticated, nova.tokens = REJECTED, []
-    assert ([assess(keystone).state for _ in range(2)], nova.tokens) == ([READY] * 2, [b"valid"])
+    nova.authenticated = REJECTED
+    nova.tokens = []
+    assert [assess(keystone).state for _ in range(2)] == [READY] * 2
+    assert nova.tokens == [b"valid"]
     host.files.remove("/etc/keystone/fernet-keys/0")
     assert "no Fernet keys" in assess(keystone).reason
 
@@ -124,14 +128,16 @@ def test_dashboard_needs_the_keystone_in_its_settings() -> None:
 
 def test_another_accounts_program_gets_no_request(nova: Nova) -> None:
     nova.host.listening[nova.port[1]] = [Listener(address="127.0.0.1", uid=1000, inode=1)]
-    assert (assess(nova.checked).state, nova.tokens) == (NOT_READY, [])
+    assert assess(nova.checked).state == NOT_READY
+    assert nova.tokens == []
 
 
 @pytest.mark.parametrize("peer", [REJECTED, b"HTTP/1.0 404 Not Found\r\n\r\n"], ids=["working", "404"])
 def test_no_peer_can_make_an_api_stop(nova: Nova, peer: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     """Regression: another web server on a peer made every instance fail while Keystone was down, and stay stopped."""
     monkeypatch.setattr(ApiService, "_backend_problem", lambda self, **options: "")
-    host, nova.authenticated = nova.host, UNAVAILABLE
+    host = nova.host
+    nova.authenticated = UNAVAILABLE
     host.commands["crm_resource"] = Result(0, "n1\nn2\n", "")
     host.serve(("n2", nova.port[1]), peer, closes=True)
     host.on_spawn = lambda process: host.sockets.update({nova.port: lambda: Api(nova)})
@@ -171,7 +177,8 @@ def test_token_is_requested_with_the_services_own_account(nova: Nova, config: st
 @pytest.mark.parametrize(("answer", "delay"), [(REJECTED, RETRY_AFTER_REFUSAL), (UNAVAILABLE, RETRY_AFTER_ERROR)])
 def test_failed_login_is_not_repeated_soon(nova: Nova, answer: bytes, delay: float) -> None:
     nova.host.serve(KEYSTONE, answer, closes=True)
-    token, clock = ServiceToken(nova.host, nova.config), nova.host.clock
+    token = ServiceToken(nova.host, nova.config)
+    clock = nova.host.clock
     for pause, logins in ((0, 1), (delay - 1, 1), (1, 2)):
         clock.sleep(pause)
         with pytest.raises(OcfError, match="fails for nova"):
@@ -208,3 +215,42 @@ def test_cached_token_is_no_evidence_against_a_failing_peer(nova: Nova) -> None:
     assert assess(nova.checked).state == READY
     nova.checked.expire_cached_readiness()
     assert assess(nova.checked).state == NOT_READY
+
+
+def test_password_goes_to_no_proxy_and_follows_no_redirect(nova: Nova, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("http_proxy", "http://192.0.2.66:3128")
+    nova.host.serve(KEYSTONE, b"HTTP/1.0 307 Moved\r\nLocation: http://192.0.2.66/\r\n\r\n", closes=True)
+    nova.host.connections.clear()
+    with pytest.raises(OcfError, match="HTTP status 307"):
+        ServiceToken(nova.host, nova.config).get(Deadline(nova.host.clock, 5))
+    assert nova.host.connections == [KEYSTONE]
+
+
+def test_trickling_keystone_cannot_extend_the_deadline(nova: Nova) -> None:
+    clock = nova.host.clock
+
+    class Trickle(FakeSocket):
+        def recv(self, size: int, /) -> bytes:
+            clock.sleep(0.5)
+            return super().recv(1)
+
+    nova.host.sockets[KEYSTONE] = lambda: Trickle(clock, [ISSUED])
+    deadline = Deadline(clock, 5)
+    with pytest.raises(OcfError, match="did not answer"):
+        ServiceToken(nova.host, nova.config).get(deadline)
+    assert clock.monotonic() == pytest.approx(deadline.end)
+
+
+def test_revoked_token_is_replaced_with_the_password(nova: Nova) -> None:
+    assess(nova.checked)
+    answers = [REJECTED, ISSUED]
+    nova.host.sockets[KEYSTONE] = lambda: FakeSocket(nova.host.clock, [answers.pop(0)], closes=True)
+    nova.host.clock.sleep(RENEW_AFTER)
+    assert assess(nova.checked).state == READY
+    assert not answers
+
+
+@pytest.mark.parametrize("body", [b"<html>", b"{}", b'{"token": {}}'])
+def test_response_without_a_token_is_unverified(nova: Nova, body: bytes) -> None:
+    nova.host.serve(KEYSTONE, b"HTTP/1.0 201 Created\r\n\r\n" + body, closes=True)
+    assert "cannot log in" in assess(nova.checked).reason

@@ -27,7 +27,7 @@ def check_with_answers(monkeypatch: pytest.MonkeyPatch, own: bool, *peers: bytes
         Keystone(called, Params(Keystone.parameters, {"port": "5000"})).on_running()
         host.serve((node, 5000), answer, closes=bool(answer))
     assert len(host.attributes.all(ADDRESS_ATTRIBUTE.name("r1"))) == len(peers)
-    monkeypatch.setattr("quorate.agents.openstack.service_token.tokens_in_use", lambda host: ["token"])
+    monkeypatch.setattr("quorate.agents.openstack.shared_tokens.tokens_in_use", lambda host: ["token"])
     monkeypatch.setattr(Keystone, "_accepts", lambda *arguments: own)
     keystone = Keystone(context(host, ACTION), Params(Keystone.parameters, {"port": "5000"}))
     keystone.check_readiness(Deadline(host.clock, 1))

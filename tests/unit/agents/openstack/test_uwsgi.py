@@ -14,10 +14,13 @@ from quorate.lib.system.host import Result
 from tests.support.calling import context
 from tests.support.fake_host import FakeHost
 
-BINARY, SCRIPT = "/usr/bin/uwsgi_python3", "/etc/init.d/placement-api"
-INI, SSL = "/etc/placement/placement-api-uwsgi.ini", "/etc/placement/ssl"
+BINARY = "/usr/bin/uwsgi_python3"
+SCRIPT = "/etc/init.d/placement-api"
+INI = "/etc/placement/placement-api-uwsgi.ini"
+SSL = "/etc/placement/ssl"
 IDENTITY = f"{SSL}/public/a.crt,{SSL}/private/a.pem"
-HTTP, HTTPS = f"--http-socket :8778 --ini {INI}", f"--https-socket :8778,{IDENTITY} --ini {INI}"
+HTTP = f"--http-socket :8778 --ini {INI}"
+HTTPS = f"--https-socket :8778,{IDENTITY} --ini {INI}"
 EXEC_START = "ExecStart={{ path={0} ; argv[]={0} systemd-start ; ignore_errors=no ; pid=0 ; code=(null) }}\n"
 
 
@@ -116,4 +119,5 @@ def test_the_init_script_says_nothing_about_a_customised_unit(shown: Result, is_
     host.commands["systemctl"] = shown
     server = uwsgi(host, {"port": "9"})
     server.validate()
-    assert (server.endpoint().tls, server.replaces_unit_command()) == (is_packaged, is_packaged)
+    assert server.endpoint().tls == is_packaged
+    assert server.replaces_unit_command() == is_packaged

@@ -13,7 +13,7 @@ from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from tests.support.calling import context, run_action
 from tests.support.fake_host import FakeHost, FakeSocket
-from tests.unit.agents.openstack.test_agents import Machine
+from tests.support.openstack_node import Machine
 
 
 class KeystoneSocket(FakeSocket):
@@ -89,11 +89,14 @@ def test_a_parameter_does_not_excuse_an_application_that_has_failed(node: Machin
     node.act("start")
     node.host.serve(node.port, b"HTTP/1.0 500 Error\r\n\r\n", closes=True)
     rc, reason = node.act("monitor", probe_path="/healthcheck")
-    assert (rc, "HTTP status 500" in reason, "Parameter" in reason) == (DEGRADED, True, False)
+    assert rc == DEGRADED
+    assert "HTTP status 500" in reason
+    assert "Parameter" not in reason
 
 
 def test_a_mistyped_socket_does_not_stop_haproxy() -> None:
-    host, given = FakeHost(), {"socket": "/run/haproxy/admn.sock"}
+    host = FakeHost()
+    given = {"socket": "/run/haproxy/admn.sock"}
     host.files.put("/usr/sbin/haproxy", mode=0o755)
     host.files.put("/etc/haproxy/haproxy.cfg", "global\n  stats socket /run/haproxy/admin.sock level admin\n")
     host.on_spawn = lambda _: host.serve("/run/haproxy/admin.sock", b"admin\n\n", closes=True)

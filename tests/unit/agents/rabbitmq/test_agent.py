@@ -158,12 +158,15 @@ def test_sentinel_leaves_a_paused_broker_to_the_monitor(cluster: FakeCluster) ->
 
     assert "refused" in check()
     node.host.serve(("127.0.0.1", 25672))
-    assert (check(), agent.is_healthy()) == ("", False)
+    assert check() == ""
+    assert not agent.is_healthy()
     node.host.serve(("127.0.0.1", 5672), AMQP_START)
-    assert (check(), agent.is_healthy()) == ("", True)
+    assert check() == ""
+    assert agent.is_healthy()
     # The monitor has yet to publish that the broker has resumed.
     node.host.files.put("/run/quorate/rabbitmq.disconnected", "1")
-    assert (check(), agent.is_healthy()) == ("", False)
+    assert check() == ""
+    assert not agent.is_healthy()
     # The broker accepts connections but does not respond.
     node.host.serve(("127.0.0.1", 5672))
     problems = [check() for _ in range(RabbitMQ.full_check_every)]
@@ -325,5 +328,6 @@ def test_alarm_is_reported_only_by_the_deep_monitor(cluster: FakeCluster) -> Non
     status = {"running_nodes": ["rabbit@n1"], "disk_nodes": ["rabbit@n1", "rabbit@n2"], "alarms": ["disk"]}
     node.host.commands["/usr/sbin/rabbitmqctl"] = Result(0, json.dumps(status), "")
     rc, reason = node.act("monitor", depth=10)
-    assert (rc, reason) == (DEGRADED, "alarms: ['disk']")
+    assert rc == DEGRADED
+    assert reason == "alarms: ['disk']"
     assert node.act("monitor") == (SUCCESS, "")

@@ -20,7 +20,8 @@ def stopped_with(connections: int, *, crashes: bool = True) -> RabbitNode:
     publish_states(cluster, n2="run", n3="run")
     for address in ("10.0.0.2", "10.0.0.3"):
         node.host.serve((address, 5672), AMQP_START)
-    incoming, outgoing = "0: 0100000A:1628 0900000A:9000 01\n", "0: 0100000A:9000 0200000A:1628 01\n"
+    incoming = "0: 0100000A:1628 0900000A:9000 01\n"
+    outgoing = "0: 0100000A:9000 0200000A:1628 01\n"
     node.host.files.put("/proc/net/tcp", "header\n" + (incoming + outgoing) * connections)
     node.act("monitor", depth=10)
     if crashes:

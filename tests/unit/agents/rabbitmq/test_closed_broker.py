@@ -94,7 +94,8 @@ def test_crashed_virtual_host_is_restarted_and_named(node: RabbitNode) -> None:
     node.down_vhosts = ["nova"]
     node.host.attributes.unmanaged = "rabbitmq is not managed"
     assert node.act("monitor", depth=10) == (DEGRADED, "Virtual host nova is down on this broker")
-    node.host.attributes.unmanaged, node.vhost_restart = "", Result(70, "", "Reason: eacces")
+    node.host.attributes.unmanaged = ""
+    node.vhost_restart = Result(70, "", "Reason: eacces")
     assert node.act("monitor", depth=10)[1].endswith("its restart failed: Reason: eacces")
     node.vhost_restart = Result(0, "", "")
     assert node.act("monitor", depth=10)[1] == "Virtual host nova was down on this broker, and has been restarted"

@@ -132,7 +132,9 @@ def test_cluster_status_problems() -> None:
     ]
     assert maintenance_problems(status) == ["rabbit@n2 is in RabbitMQ maintenance mode"]
     healthy = {"partitions": {}, "alarms": [], "disk_nodes": BROKERS, "running_nodes": BROKERS}
-    assert (service_problems(healthy), missing_members(healthy, BROKERS), maintenance_problems(healthy)) == ([], [], [])
+    assert service_problems(healthy) == []
+    assert missing_members(healthy, BROKERS) == []
+    assert maintenance_problems(healthy) == []
 
 
 def test_certificates_about_to_expire() -> None:

@@ -165,7 +165,8 @@ class Outages(RuleBasedStateMachine):
     @initialize(data=st.data())
     def begin(self, data: st.DataObject) -> None:
         all_nodes = frozenset(self.names)
-        self.now, self.message = 1000.0, 0
+        self.now = 1000.0
+        self.message = 0
         self.brokers = {name: Broker(data.draw(st.integers(-99, 99)), all_nodes) for name in self.names}
 
     def running(self) -> frozenset[str]:
@@ -182,7 +183,8 @@ class Outages(RuleBasedStateMachine):
             self.message += 1
             for name in self.running():
                 broker = self.brokers[name]
-                broker.stored, broker.last_write = self.message, self.now + broker.clock_offset
+                broker.stored = self.message
+                broker.last_write = self.now + broker.clock_offset
 
     @rule(together=st.data())
     def stop(self, together: st.DataObject) -> None:
@@ -200,7 +202,9 @@ class Outages(RuleBasedStateMachine):
             return
         if self.running():
             one = self.brokers[data.draw(st.sampled_from(stopped))]
-            one.runs, one.stored, one.last_write = True, self.message, self.now + one.clock_offset
+            one.runs = True
+            one.stored = self.message
+            one.last_write = self.now + one.clock_offset
             self.update_views()
             return
         present = data.draw(st.sets(st.sampled_from(stopped), min_size=len(self.names) // 2 + 1))
@@ -208,7 +212,8 @@ class Outages(RuleBasedStateMachine):
         self.check_elections(present, absent)
         self.message = 0
         for broker in self.brokers.values():
-            broker.runs, broker.stored = True, 0
+            broker.runs = True
+            broker.stored = 0
         self.update_views()
 
     def check_elections(self, present: set[str], absent: frozenset[str]) -> None:
@@ -263,7 +268,8 @@ class Unpausing(RuleBasedStateMachine):
 
     @rule(node=st.sampled_from(["n1", "n3"]), seconds=BOOT_TIMES)
     def break_or_repair(self, node: str, seconds: int) -> None:
-        self.boot_times[node], self.failed_rounds = seconds, 0
+        self.boot_times[node] = seconds
+        self.failed_rounds = 0
 
     @rule()
     def start_both(self) -> None:
@@ -284,10 +290,12 @@ class Unpausing(RuleBasedStateMachine):
         return [node for node in states if node != "n2" and elect_to_unpause(node, PEERS, states).action != "wait"]
 
     def run_starts(self) -> bool:
-        states, now = self.states(), 0
+        states = self.states()
+        now = 0
         while winners := self.winners(states):
             (node,) = winners
-            states[node], gave_way = FORM, node in self.gave_way
+            states[node] = FORM
+            gave_way = node in self.gave_way
             self.gave_way.discard(node)
             for elapsed in range(0, START_TIMEOUT - now, 10):
                 if elapsed >= self.boot_times[node]:

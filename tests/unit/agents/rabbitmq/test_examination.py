@@ -15,7 +15,7 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.rabbit_node import PEERS
-from tests.unit.agents.rabbitmq.test_readiness import Site
+from tests.support.rabbit_site import Site
 
 DISTRIBUTION = ("127.0.0.1", 25672)
 CURRENT = Result(0, "{ok, mirrors_current}", "")

@@ -15,7 +15,8 @@ from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.host import RealHost
 from tests.support.fake_host import FakeHost
 
-IPV4, IPV6 = "192.0.2.1", "fd00::1"
+IPV4 = "192.0.2.1"
+IPV6 = "fd00::1"
 HOST_NAMES = "uname() { echo n1; }; hostname() { echo n1.cloud.test; }\n"
 INET6 = "'-proto_dist inet6_tcp'"
 LOOPBACK = "listeners.tcp.1 = 127.0.0.1:5672\n"

@@ -11,7 +11,8 @@ from tests.support.fake_host import AMQP_START, FakeCluster, FakeSocket
 from tests.support.rabbit_node import PEERS, RabbitNode, publish_states
 
 ADDRESSES = parse_peers(PEERS["peers"])
-AMQP, DISTRIBUTION = 5672, 25672
+AMQP = 5672
+DISTRIBUTION = 25672
 
 
 def drop() -> FakeSocket:

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import errno
 import json
-import socket
 import ssl
-import sys
 from unittest.mock import patch
 
 import pytest
@@ -16,7 +14,7 @@ from quorate.admin.node.doctor.resources import Resource
 from quorate.admin.node.status.observation import Check
 from quorate.admin.node.status.observe import check
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.rabbitmq.checks import amqp_check
+from quorate.agents.rabbitmq.checks import tls_check
 from quorate.agents.rabbitmq.checks.status_cache import parse_links
 from quorate.agents.rabbitmq.state import DATA, RUN
 from quorate.lib.probes.amqp import Blocked, Closed, Login
@@ -26,10 +24,8 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeClock, FakeCluster, FakeHost
 from tests.support.fake_tls import TlsSocket, issue, server
+from tests.support.rabbit_connections import BROKERS, FROM_N3, LOGIN, TO_N2, at, connections
 from tests.support.rabbit_node import PEERS, RabbitNode, publish_states, started
-
-LOGIN = "/etc/quorate/probe.login"
-BROKERS = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
 
 
 @pytest.fixture
@@ -45,7 +41,7 @@ class FakeAmqp:
         self.error: Exception | None = None
         monkeypatch.setattr("quorate.lib.probes.amqp.Session", self.connect)
 
-    def connect(self, host: object, endpoint: tuple[str, int], login: Login, *_: object) -> FakeAmqp:
+    def connect(self, host: object, endpoint: tuple[str, int], login: Login, **_: object) -> FakeAmqp:
         self._account = endpoint[1], login.username
         return self
 
@@ -213,7 +209,7 @@ def test_failures_at_different_depths_are_not_consecutive(cluster: FakeCluster, 
     assert results == [DEGRADED, DEGRADED, DEGRADED, ERR_GENERIC]
 
 
-@pytest.mark.parametrize("error", [Closed(403, "Login refused", (0, 0)), Blocked("Publishers are blocked")])
+@pytest.mark.parametrize("error", [Closed(403, "Login refused"), Blocked("Publishers are blocked")])
 def test_problems_that_a_restart_cannot_fix_are_degraded(
     cluster: FakeCluster, amqp: FakeAmqp, error: Exception
 ) -> None:
@@ -233,24 +229,6 @@ def test_no_message_is_sent_during_an_alarm(cluster: FakeCluster, amqp: FakeAmqp
 
 
 # --- status cache
-
-HEADER = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"
-
-
-def connections(*ends: tuple[str, str], state: str = "01") -> str:
-    return HEADER + "".join(
-        f"{n:4}: {local} {remote} {state} 00000000:00000000 00:00000000 00000000 106 0 {n} 1 0 20 4 0 10 -1\n"
-        for n, (local, remote) in enumerate(ends)
-    )
-
-
-def at(address: str, port: int) -> str:
-    """Format an endpoint as in /proc/net/tcp on this architecture."""
-    return f"{int.from_bytes(socket.inet_aton(address), sys.byteorder):08X}:{port:04X}"
-
-
-TO_N2 = (at("10.0.0.1", 41000), at("10.0.0.2", 25672))
-FROM_N3 = (at("10.0.0.1", 25672), at("10.0.0.3", 41001))
 
 
 class MonitorRunner:
@@ -292,7 +270,8 @@ def test_a_brief_check_runs_no_tool_until_a_link_changes(monitor: MonitorRunner)
     monitor.connect(TO_N2, FROM_N3)
     monitor()
     monitor.node.host.ran.clear()
-    assert (brief_check().members, monitor.node.host.ran) == (["n1", "n2", "n3"], [])
+    assert brief_check().members == ["n1", "n2", "n3"]
+    assert monitor.node.host.ran == []
     monitor.connect(TO_N2)
     monitor.node.status = {"partitions": {"rabbit@n1": ["rabbit@n3"]}}
     assert "partitions" in brief_check().problem
@@ -313,12 +292,14 @@ def test_status_is_cached_while_the_links_are_unchanged(monitor: MonitorRunner, 
     monitor.node.status = {"partitions": {"rabbit@n3": ["rabbit@n2"]}}
     assert monitor(rc=DEGRADED) == monitor(rc=DEGRADED) == STATUS
     monitor.node.status = {}
-    assert (monitor(), monitor()) == (STATUS, [])
+    assert monitor() == STATUS
+    assert monitor() == []
 
 
 def test_blocked_message_reveals_an_alarm_despite_the_cache(monitor: MonitorRunner, amqp: FakeAmqp) -> None:
     monitor.connect(TO_N2, FROM_N3)
-    assert (monitor(), monitor()) == (STATUS, [])
+    assert monitor() == STATUS
+    assert monitor() == []
     amqp.error = Blocked("Publishers are blocked")
     monitor.node.status = {"alarms": ["disk"]}
     assert monitor(rc=DEGRADED) == STATUS
@@ -332,14 +313,17 @@ def test_status_is_not_cached_while_a_connected_peer_is_booting(monitor: Monitor
     monitor.node.running = BROKERS[:2]
     assert monitor() == monitor() == STATUS
     monitor.connect(TO_N2)
-    assert (monitor(), monitor()) == (STATUS, [])
+    assert monitor() == STATUS
+    assert monitor() == []
 
 
 def test_tool_timeout_discards_the_message_failure_of_the_same_monitor(monitor: MonitorRunner, amqp: FakeAmqp) -> None:
     monitor.connect(TO_N2, FROM_N3)
-    assert (monitor(), monitor()) == (STATUS, [])
+    assert monitor() == STATUS
+    assert monitor() == []
     amqp.error = HealthCheckError("Test message timed out after 10 s")
-    tools, monitor.node.host.commands["/usr/sbin/rabbitmqctl"] = monitor.node.ctl, lambda argv: Result(124, "", "")
+    tools = monitor.node.ctl
+    monitor.node.host.commands["/usr/sbin/rabbitmqctl"] = lambda argv: Result(124, "", "")
     assert monitor(rc=DEGRADED) == STATUS
     monitor.node.host.commands["/usr/sbin/rabbitmqctl"] = tools
     assert monitor(rc=DEGRADED) == STATUS
@@ -349,10 +333,12 @@ def test_tool_timeout_discards_the_message_failure_of_the_same_monitor(monitor: 
 def test_second_message_failure_counts_only_if_the_tools_work(monitor: MonitorRunner, amqp: FakeAmqp) -> None:
     """On an overloaded host the tools time out too, which is not a failure of the broker."""
     monitor.connect(TO_N2, FROM_N3)
-    assert (monitor(), monitor()) == (STATUS, [])
+    assert monitor() == STATUS
+    assert monitor() == []
     amqp.error = HealthCheckError("Test message timed out after 10 s")
     assert monitor(rc=DEGRADED) == STATUS
-    tools, monitor.node.host.commands["/usr/sbin/rabbitmqctl"] = monitor.node.ctl, lambda argv: Result(124, "", "")
+    tools = monitor.node.ctl
+    monitor.node.host.commands["/usr/sbin/rabbitmqctl"] = lambda argv: Result(124, "", "")
     assert monitor(rc=DEGRADED) == STATUS
     monitor.node.host.commands["/usr/sbin/rabbitmqctl"] = tools
     assert monitor(rc=ERR_GENERIC) == STATUS
@@ -435,7 +421,7 @@ def test_parse_links() -> None:
     ],
 )
 def test_unusable_credentials_are_reported_but_do_not_block_the_start(
-    cluster: FakeCluster, amqp: FakeAmqp, text: str | None, mode: int, rc: int, message: str
+    *, cluster: FakeCluster, amqp: FakeAmqp, text: str | None, mode: int, rc: int, message: str
 ) -> None:
     node = started(cluster)
     if text is not None:
@@ -464,16 +450,17 @@ def test_tls_handshake(
     monkeypatch.setattr(host, "connect", lambda address, timeout: TlsSocket(tls_context, answer))
     deadline = Deadline(FakeClock(), 5)
     if not message:
-        amqp_check.tls_handshake(host, ("127.0.0.1", 5671), deadline)
+        tls_check.tls_handshake(host, ("127.0.0.1", 5671), deadline)
         return
     with pytest.raises(HealthCheckError, match=message):
-        amqp_check.tls_handshake(host, ("127.0.0.1", 5671), deadline)
+        tls_check.tls_handshake(host, ("127.0.0.1", 5671), deadline)
 
 
 def test_tls_failure_is_degraded(cluster: FakeCluster) -> None:
     node = started(cluster)
     rc, reason = node.act("monitor", depth=10, tls_port="5671")
-    assert (rc, reason) == (DEGRADED, "127.0.0.1:5671: connection refused")
+    assert rc == DEGRADED
+    assert reason == "127.0.0.1:5671: connection refused"
     node.host.serve(("127.0.0.1", 5671), b"AMQP\0\0\x09\x01")
     rc, reason = node.act("monitor", depth=10, tls_port="5671")
     assert rc == DEGRADED
@@ -535,7 +522,8 @@ def test_queues_stuck_in_mirror_sync_are_unblocked(cluster: FakeCluster) -> None
     assert len(node.calls_to("eval")) == 1
     assert any("aborted 1 queue synchronisation" in line for line in node.log.lines)
     # A queue that is blocked for another reason is reported.
-    node.stuck, node.can_unblock = 1, False
+    node.stuck = 1
+    node.can_unblock = False
     rc, reason = node.act("monitor", depth=20)
     assert rc == DEGRADED
     assert "Cannot check queues in vhost /" in reason
@@ -565,9 +553,11 @@ def test_failed_local_member_is_replaced(cluster: FakeCluster) -> None:
         queue("s", online=BROKERS[:2]),
     ]
     rc, reason = node.act("monitor", depth=20)
-    assert (rc, reason) == (DEGRADED, "queues that lose quorum if one more node fails: r and 1 more")
+    assert rc == DEGRADED
+    assert reason == "queues that lose quorum if one more node fails: r and 1 more"
     member = ["--vhost", "/", "q", "rabbit@n1"]
-    assert (node.calls_to("delete_member"), node.calls_to("add_member")) == ([member], [member])
+    assert node.calls_to("delete_member") == [member]
+    assert node.calls_to("add_member") == [member]
 
 
 def interrupted_replacement(cluster: FakeCluster, release: str = "3.10.8") -> RabbitNode:
@@ -591,7 +581,8 @@ def test_interrupted_replacement_is_finished(cluster: FakeCluster, release: str)
     with patch.object(node, "ctl_add_member", return_value=Result(69, "", "Error: timeout")):
         assert node.act("monitor", depth=20) == (DEGRADED, "queues with too few members: q")
     assert node.act("monitor", depth=20, inject_code="false") == (SUCCESS, "")
-    assert (node.queues[0]["members"], node.calls_to("delete_member")) == (BROKERS, [])
+    assert node.queues[0]["members"] == BROKERS
+    assert node.calls_to("delete_member") == []
     # From now on, a missing member is the operator's decision.
     node.queues = [queue("q", members=BROKERS[1:], online=BROKERS[1:], leader=BROKERS[1])]
     assert node.act("monitor", depth=20) == (DEGRADED, "queues with too few members: q")
@@ -600,7 +591,9 @@ def test_interrupted_replacement_is_finished(cluster: FakeCluster, release: str)
 @pytest.mark.parametrize("all_run", [True, False])
 def test_unlisted_queue_counts_as_deleted_only_while_all_brokers_run(cluster: FakeCluster, all_run: bool) -> None:
     node = interrupted_replacement(cluster)
-    queues, node.queues, node.running = node.queues, [], BROKERS if all_run else BROKERS[:2]
+    queues = node.queues
+    node.queues = []
+    node.running = BROKERS if all_run else BROKERS[:2]
     node.act("monitor", depth=20)
     node.queues = queues
     node.act("monitor", depth=20)
@@ -617,7 +610,8 @@ def test_member_is_not_deleted_unless_that_can_be_recorded(cluster: FakeCluster)
 
 def test_queue_being_declared_keeps_its_members(cluster: FakeCluster) -> None:
     node = started(cluster)
-    starting, expected = queue("q", online=BROKERS[1:], leader=BROKERS[1]), queue("q")
+    starting = queue("q", online=BROKERS[1:], leader=BROKERS[1])
+    expected = queue("q")
     listings = iter([starting, expected])
     answer = node.ctl_list_queues
 
@@ -695,7 +689,8 @@ def test_unavailable_queue_listed_as_healthy_is_reported(cluster: FakeCluster) -
     """All members have lost their logs and wait for a leader, but list_queues still shows the last one."""
     node = started(cluster)
     node.queues = [queue("q"), queue("r")]
-    node.stale_leaders, node.raft = ["q"], FOLLOWERS
+    node.stale_leaders = ["q"]
+    node.raft = FOLLOWERS
     rc, reason = node.act("monitor", depth=20)
     assert rc == DEGRADED
     assert reason.startswith("queue q is unavailable: no leader and empty Raft logs on rabbit@n1, rabbit@n2, rabbit@n3")
@@ -706,7 +701,8 @@ def test_recent_leader_change_is_not_reported(cluster: FakeCluster) -> None:
     """list_queues shows the new leader only after a delay."""
     node = started(cluster)
     node.queues = [queue("q")]
-    node.stale_leaders, node.raft = ["q"], [{**FOLLOWERS[1], "Raft State": "leader"}, FOLLOWERS[0], FOLLOWERS[2]]
+    node.stale_leaders = ["q"]
+    node.raft = [{**FOLLOWERS[1], "Raft State": "leader"}, FOLLOWERS[0], FOLLOWERS[2]]
     assert node.act("monitor", depth=20) == (SUCCESS, "")
 
 
@@ -742,13 +738,14 @@ def test_unsupported_default_queue_type_is_reported(cluster: FakeCluster) -> Non
 
 
 def test_certificates_are_checked_only_with_a_tls_port(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(amqp_check, "tls_handshake", lambda host, port, deadline: None)
+    monkeypatch.setattr(tls_check, "tls_handshake", lambda host, port, deadline: None)
     node = started(cluster)
     listener = {"certfile": "/etc/c.pem", "certfile_expires_on": ["2026-12-03 18:34:02"]}
     node.certificates = Result(69, "", json.dumps({"expired": [listener], "result": "error"}))
     assert node.act("monitor", depth=20) == (SUCCESS, "")
     rc, reason = node.act("monitor", depth=20, tls_port="5671", certificate_days="30")
-    assert (rc, reason) == (DEGRADED, "the certificate /etc/c.pem expires on 2026-12-03 18:34:02")
+    assert rc == DEGRADED
+    assert reason == "the certificate /etc/c.pem expires on 2026-12-03 18:34:02"
     assert "30" in node.calls_to("check_certificate_expiration")[0]
 
 
@@ -848,7 +845,8 @@ def test_tool_timeout_never_fails_the_monitor(cluster: FakeCluster) -> None:
 def test_starved_monitor_ends_before_pacemakers_timeout(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """On a starved node, the agent's own start and exit took over 2 s, and a broker that served was restarted."""
     node = started(cluster)
-    clock, began = node.host.clock, node.host.clock.monotonic()
+    clock = node.host.clock
+    began = node.host.clock.monotonic()
 
     def starved(argv: list[str], *, timeout: float, **options: object) -> Result:
         clock.sleep(timeout + 4)

@@ -11,10 +11,11 @@ from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster
 from tests.support.rabbit_node import RabbitNode, publish_states, started
-from tests.unit.agents.rabbitmq.test_start import MEMBERSHIP_ATTRIBUTE, with_running_peers
+from tests.support.rabbit_starts import MEMBERSHIP_ATTRIBUTE, with_running_peers
 
 BROKERS = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
-ME, OTHERS = BROKERS[0], BROKERS[1:]
+ME = BROKERS[0]
+OTHERS = BROKERS[1:]
 
 
 @pytest.fixture
@@ -110,7 +111,8 @@ def test_minority_marker_is_cleared_after_manual_recovery(node: RabbitNode) -> N
     """The next stop must wait for replicas as usual."""
     assert node.act("monitor", depth=10)[0] == ERR_GENERIC
     assert node.host.files.exists("/run/quorate/rabbitmq.minority")
-    node.running, node.status = BROKERS, {}
+    node.running = BROKERS
+    node.status = {}
     assert node.act("monitor", depth=10) == (SUCCESS, "")
     assert not node.host.files.exists("/run/quorate/rabbitmq.minority")
 
@@ -157,7 +159,8 @@ def serving_alone(cluster: FakeCluster, members: list[str]) -> RabbitNode:
     assert node.act("start") == (SUCCESS, "")
     node.put_database(",".join(members))
     node.host.files.put(f"{node.data}/nodes_running_at_shutdown", f"[{ME}].")
-    node.running, node.members = [ME], members
+    node.running = [ME]
+    node.members = members
     node.views = {other: {"running_nodes": OTHERS, "disk_nodes": BROKERS} for other in OTHERS}
     return node
 
@@ -166,14 +169,17 @@ def serving_alone(cluster: FakeCluster, members: list[str]) -> RabbitNode:
 def test_second_cluster_is_stopped_and_keeps_its_data(cluster: FakeCluster, depth: int) -> None:
     node = serving_alone(cluster, [ME])
     rc, reason = node.act("monitor", depth=depth, recurring=True)
-    assert (rc, reason.endswith("--rebuild n1")) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert reason.endswith("--rebuild n1")
     assert node.act("stop") == (SUCCESS, "")
     del node.host.sockets["127.0.0.1", 5672]
     # A reset removes the node from its peers' cluster, and the schema can still mention former members.
     cluster.write("n2", MEMBERSHIP_ATTRIBUTE, "rabbit@n2/n1:1")
     node.host.files.content[f"{node.data}/schema.DAT"] += b"\x09rabbit@n2"
     rc, reason = node.act("start")
-    assert (rc, reason.endswith("--rebuild n1"), len(node.host.spawned)) == (ERR_GENERIC, True, 1)
+    assert rc == ERR_GENERIC
+    assert reason.endswith("--rebuild n1")
+    assert len(node.host.spawned) == 1
     assert node.host.files.exists(f"{node.data}/msg_stores/0.rdq")
 
 
@@ -200,7 +206,8 @@ def test_member_that_booted_alone_is_stopped(cluster: FakeCluster, handling: str
     node = serving_alone(cluster, BROKERS)
     node.partition_handling = handling
     rc, reason = node.act("monitor")
-    assert (rc, "--rebuild" in reason) == (expected, False)
+    assert rc == expected
+    assert "--rebuild" not in reason
 
 
 def test_forced_boot_needs_a_connection_to_the_running_peers(cluster: FakeCluster) -> None:
@@ -208,6 +215,7 @@ def test_forced_boot_needs_a_connection_to_the_running_peers(cluster: FakeCluste
     node.put_database()
     node.host.files.put(f"{node.data}/force_load")
     node.views = dict.fromkeys(OTHERS)
-    assert (node.act("start")[0], node.host.spawned) == (ERR_GENERIC, [])
+    assert node.act("start")[0] == ERR_GENERIC
+    assert node.host.spawned == []
     node.views = {}
     assert node.act("start") == (SUCCESS, "")

@@ -2,39 +2,22 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 from pika import spec
 
-from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks.amqp_check import QUEUE_LIFETIME, STUCK_TIME
 from quorate.agents.rabbitmq.stop import critical_queues
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN
 from quorate.agents.sentinel.observe.readiness_checks import assess
-from quorate.lib.ocf.params import Params
-from quorate.lib.ocf.readiness import ACTION, Unverified
+from quorate.lib.ocf.readiness import Unverified, check_timeout
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS, OcfError
 from quorate.lib.system.disk import DiskProblem
 from quorate.lib.system.host import Result
-from tests.support.calling import context
-from tests.support.fake_amqp import REPLIES, FakeAmqpBroker
-from tests.support.fake_host import FakeCluster
-from tests.support.rabbit_node import PEERS, started
-from tests.unit.agents.rabbitmq.test_monitor import BROKERS, FROM_N3, LOGIN, TO_N2, connections
-
-
-class Site:
-    def __init__(self) -> None:
-        self.node = started(FakeCluster(("n1", "n2", "n3")))
-        self.node.running = BROKERS
-        self.node.host.files.put(LOGIN, "username = probe\npassword = sesame\n", 0o600)
-        self.broker = FakeAmqpBroker(self.node.host)
-
-    def agent(self, action: str = ACTION, credentials_file: str = LOGIN) -> RabbitMQ:
-        params = Params(RabbitMQ.parameters, {**PEERS, "credentials_file": credentials_file})
-        return RabbitMQ(context(self.node.host, action, instance="rabbitmq"), params)
-
-    def monitor(self) -> tuple[int, str]:
-        return self.node.act("monitor", depth=10, recurring=True, credentials_file=LOGIN)
+from tests.support.fake_amqp import REPLIES
+from tests.support.rabbit_connections import FROM_N3, LOGIN, TO_N2, connections
+from tests.support.rabbit_site import Site
 
 
 @pytest.fixture
@@ -48,7 +31,8 @@ def test_checks_share_one_connection_and_count_the_members(site: Site) -> None:
     assert [assess(agent).state for _ in range(3)] == [READY] * 3
     assert agent.gauges == {"rabbitmq_alarm": 0, "rabbitmq_members": 3, "rabbitmq_connected_members": 2}
     agent.end_readiness_checks()
-    assert ([each.closed for each in site.broker.connections], len(site.broker.all(spec.Basic.Publish))) == ([True], 3)
+    assert [each.closed for each in site.broker.connections] == [True]
+    assert len(site.broker.all(spec.Basic.Publish)) == 3
 
 
 def test_overlapping_checks_have_their_own_queues(site: Site) -> None:
@@ -65,7 +49,8 @@ def test_alarm_is_no_reason_for_a_restart(site: Site) -> None:
     assert agent.gauges["rabbitmq_alarm"] == 1
     assert [site.monitor()[0] for _ in range(3)] == [DEGRADED] * 3
     site.broker.connections[0].reply(spec.Connection.Unblocked(), spec.Basic.Ack(1), *REPLIES[spec.Basic.Get])
-    assert (assess(agent).state, agent.gauges["rabbitmq_alarm"]) == (READY, 0)
+    assert assess(agent).state == READY
+    assert agent.gauges["rabbitmq_alarm"] == 0
 
 
 @pytest.mark.parametrize(
@@ -125,7 +110,8 @@ def test_unmanaged_broker_gets_no_message_and_its_alarm_is_still_reported(site: 
     site.node.host.attributes.unmanaged = "rabbitmq is not managed"
     assert site.monitor() == (SUCCESS, "")
     site.node.status = {"alarms": ["disk"]}
-    assert (site.monitor()[0], site.broker.received) == (DEGRADED, [])
+    assert site.monitor()[0] == DEGRADED
+    assert site.broker.received == []
 
 
 def test_a_monitor_leaves_the_disk_to_the_sentinel(site: Site, disk_problems: list[DiskProblem]) -> None:
@@ -160,7 +146,8 @@ def test_slow_declaration_is_not_repeated(site: Site) -> None:
 
 @pytest.mark.parametrize("event", ["peer leaves", "time passes", "queue expires"])
 def test_stuck_queue_is_replaced_within_one_check(site: Site, event: str) -> None:
-    host, agent = site.node.host, site.agent()
+    host = site.node.host
+    agent = site.agent()
     host.files.put("/proc/net/tcp", connections(TO_N2, FROM_N3))
     site.broker.instead[spec.Basic.Publish] = []
     assert assess(agent).state == NOT_READY
@@ -175,16 +162,18 @@ def test_stuck_queue_is_replaced_within_one_check(site: Site, event: str) -> Non
     assert assess(agent).state == READY
     assert host.clock.monotonic() - before < 2
     old, _ = site.broker.all(spec.Queue.Declare)
-    assert site.broker.all(spec.Queue.Delete) == [spec.Queue.Delete(queue=old.queue)]
+    if event != "queue expires":
+        assert site.broker.all(spec.Queue.Delete) == [spec.Queue.Delete(queue=old.queue, nowait=True)]
 
 
 def test_blocked_check_waits_for_its_deadline_and_keeps_its_connection(site: Site) -> None:
-    agent, clock = site.agent(), site.node.host.clock
+    agent = site.agent()
+    clock = site.node.host.clock
     site.broker.instead[spec.Basic.Publish] = [spec.Connection.Blocked("low on disk")]
     before = clock.monotonic()
     for _ in range(10):
         assess(agent)
-    assert clock.monotonic() - before == pytest.approx(10 * agent.readiness_timeout(), abs=0.5)
+    assert clock.monotonic() - before == pytest.approx(10 * check_timeout(agent.params), abs=0.5)
     assert len(site.broker.connections) == 1
 
 
@@ -201,3 +190,13 @@ def test_monitor_and_stop_ignore_test_queues(site: Site, name: str, matters: boo
     site.node.queues = [{"name": name, "type": "classic", "state": "down"}]
     assert site.node.act("monitor", depth=20)[0] == (DEGRADED if matters else SUCCESS)
     assert bool(critical_queues(Result(69, "", f'{{"queues": [{{"name": "{name}"}}]}}'))) == matters
+
+
+def test_missing_pika_restarts_no_broker(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "pika", None)
+    monkeypatch.delitem(sys.modules, site.agent().readiness_module())
+    assert assess(site.agent()).state == UNKNOWN
+    for _ in range(2):
+        rc, reason = site.monitor()
+        assert rc == DEGRADED
+        assert "python3-pika" in reason

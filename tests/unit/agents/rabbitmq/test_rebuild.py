@@ -8,9 +8,10 @@ import pytest
 
 from quorate.agents.rabbitmq.removal import forget_absent
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, SUCCESS, OcfError
-from tests.support.fake_host import FakeCluster, FakeProcess
+from tests.support.fake_host import FakeCluster
+from tests.support.rabbit_crashes import COMMAND, LOG, crashing
 from tests.support.rabbit_node import RabbitNode, publish_states
-from tests.unit.agents.rabbitmq.test_start import (
+from tests.support.rabbit_starts import (
     MEMBERSHIP_ATTRIBUTE,
     PEERS,
     given_up_state,
@@ -18,34 +19,6 @@ from tests.unit.agents.rabbitmq.test_start import (
     stopped_node,
     with_running_peers,
 )
-
-COMMAND = "quorate-recover rabbitmq --rebuild n1"
-LOG = "/var/log/rabbitmq/rabbit@n1.log"
-CRASH = """\
-[info] <0.1.0> Successfully synced tables from a peer
-[error] <0.305.0>   crasher:
-[error] <0.305.0>     exception exit: {unknown_wal_file_format,<<0,0,0,0>>,0}
-[error] <0.305.0>     initial call: ra_log_wal:init/1
-"""
-
-
-def crashing(outcome: str) -> RabbitNode:
-    """Return the member n1, whose broker logs a crash at every boot. It then exits, hangs or serves."""
-    node = with_running_peers(FakeCluster(PEERS))
-    node.peer_members = node.members
-    node.put_database()
-    files = node.host.files
-
-    def boot(process: FakeProcess) -> None:
-        files.content[LOG] = files.content.get(LOG, b"") + CRASH.encode()
-        if outcome == "exits":
-            node.host.kill(process.pid, 9)
-        elif outcome == "serves":
-            node.come_up(process)
-            node.put_database()
-
-    node.host.on_spawn = boot
-    return node
 
 
 def changed_data(node: RabbitNode) -> bool:
@@ -57,27 +30,33 @@ def changed_data(node: RabbitNode) -> bool:
 def test_crash_names_its_cause_and_the_command(outcome: str) -> None:
     node = crashing(outcome)
     rc, reason = node.act("start")
-    assert (rc, changed_data(node)) == (ERR_GENERIC, False)
+    assert rc == ERR_GENERIC
+    assert changed_data(node) is False
     assert "unknown_wal_file_format" in reason
     assert reason[:128].endswith(COMMAND)
 
 
 def test_log_text_does_not_affect_a_broker_that_serves() -> None:
     node = crashing("serves")
-    assert (node.act("start"), changed_data(node), len(node.host.spawned)) == ((SUCCESS, ""), False, 1)
+    assert node.act("start") == (SUCCESS, "")
+    assert changed_data(node) is False
+    assert len(node.host.spawned) == 1
 
 
 def test_broker_that_serves_without_its_quorum_queues_is_stopped() -> None:
     node = crashing("serves")
     node.raft_system_down = True
     rc, reason = node.act("start")
-    assert (rc, reason.endswith(COMMAND), changed_data(node)) == (ERR_GENERIC, True, False)
+    assert rc == ERR_GENERIC
+    assert reason.endswith(COMMAND)
+    assert changed_data(node) is False
 
 
 def test_crash_report_that_reaches_the_log_late_is_not_missed(monkeypatch: pytest.MonkeyPatch) -> None:
     node = crashing("serves")
     node.down_vhosts = ["/"]
-    clock, tail = node.host.clock, node.host.files.tail
+    clock = node.host.clock
+    tail = node.host.files.tail
     flushed_at: list[float] = []
 
     def buffered(path: str, lines: int, since: int = 0, **options: bool) -> list[str]:
@@ -89,7 +68,8 @@ def test_crash_report_that_reaches_the_log_late_is_not_missed(monkeypatch: pytes
 
     monkeypatch.setattr(node.host.files, "tail", buffered)
     rc, reason = node.act("start")
-    assert (rc, reason.startswith("Virtual host down")) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert reason.startswith("Virtual host down")
 
 
 def test_no_member_is_deleted_that_could_not_be_added_again() -> None:
@@ -99,7 +79,9 @@ def test_no_member_is_deleted_that_could_not_be_added_again() -> None:
     online = node.members[1:]
     node.queues = [{"name": "q", "type": "quorum", "members": node.members, "online": online, "leader": online[0]}]
     rc, reason = node.act("monitor", depth=20)
-    assert (rc, COMMAND in reason, node.calls_to("delete_member")) == (DEGRADED, True, [])
+    assert rc == DEGRADED
+    assert COMMAND in reason
+    assert node.calls_to("delete_member") == []
 
 
 @pytest.mark.parametrize(
@@ -110,7 +92,10 @@ def test_invalid_file_is_not_booted(suffix: str, content: str) -> None:
     node = crashing("serves")
     node.host.files.put(node.data + suffix, content)
     rc, reason = node.act("start")
-    assert (rc, reason.endswith(COMMAND), changed_data(node), node.host.spawned) == (ERR_GENERIC, True, False, [])
+    assert rc == ERR_GENERIC
+    assert reason.endswith(COMMAND)
+    assert changed_data(node) is False
+    assert node.host.spawned == []
 
 
 def after_first_run(directory: str = "") -> RabbitNode:
@@ -140,7 +125,8 @@ def test_unmounted_volume_does_not_give_up_its_queues(row: dict[str, object], jo
     node.queues = [{"name": "orders", **row}]
     node.host.files.rename(node.data, "/unmounted")
     rc, reason = node.act("start")
-    assert (rc == SUCCESS, bool(node.calls_to("forget_cluster_node"))) == (joins, joins)
+    assert (rc == SUCCESS) == joins
+    assert bool(node.calls_to("forget_cluster_node")) == joins
     assert joins or (reason.endswith(COMMAND) and not changed_data(node))
 
 
@@ -148,13 +134,17 @@ def test_mistyped_directory_finds_the_last_database() -> None:
     node = after_first_run("/srv/mq/db")
     node.env["MNESIA_DIR"] = "/srv/qm/db"
     rc, reason = node.act("start")
-    assert (rc, "/srv/mq/db" in reason, changed_data(node)) == (ERR_ARGS, True, False)
+    assert rc == ERR_ARGS
+    assert "/srv/mq/db" in reason
+    assert changed_data(node) is False
 
 
 def test_mistyped_name_does_not_boot_the_database() -> None:
     node = after_first_run("/srv/db")
     node.env["NODENAME"] = "rabit"
-    assert (node.act("start")[0], changed_data(node), len(node.host.spawned)) == (ERR_ARGS, False, 1)
+    assert node.act("start")[0] == ERR_ARGS
+    assert changed_data(node) is False
+    assert len(node.host.spawned) == 1
 
 
 def test_peers_do_not_wait_for_a_node_that_was_rebuilt_during_an_outage() -> None:

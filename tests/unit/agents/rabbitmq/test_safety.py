@@ -18,7 +18,7 @@ from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost
 from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.rabbit_node import RabbitNode, publish_states, started
-from tests.unit.agents.rabbitmq.test_start import (
+from tests.support.rabbit_starts import (
     MEMBERSHIP_ATTRIBUTE,
     PEERS,
     is_removed,
@@ -48,7 +48,9 @@ def test_env_file_is_evaluated_as_shell(tmp_path: Path) -> None:
     host = FakeHost()
     host.commands["/bin/sh"] = lambda argv: RealHost().run([*argv[:-1], str(file)], timeout=30, env={"HOME": "/"})
     env = environment.resolve(host, Params(PARAMETERS, {}, lenient=True), 30)
-    assert (env.name, env.base, env.directory) == ("mq@c2-int", "/a", "/a/mq@c2-int")
+    assert env.name == "mq@c2-int"
+    assert env.base == "/a"
+    assert env.directory == "/a/mq@c2-int"
 
 
 @pytest.mark.parametrize(
@@ -124,7 +126,8 @@ def test_damaged_state_files_never_make_a_node_empty(damage: dict[str, bytes | N
 def test_manual_removal_survives_a_cluster_restart_but_a_reset_is_no_removal(
     cluster: FakeCluster, members: str, expected: bool
 ) -> None:
-    survivor, returning = started(cluster), RabbitNode(cluster, "n3")
+    survivor = started(cluster)
+    returning = RabbitNode(cluster, "n3")
     survivor.put_database()
     survivor.act("monitor", depth=10)
     survivor.put_database(members)
@@ -170,7 +173,8 @@ def test_monitor_changes_nothing_while_unmanaged(cluster: FakeCluster) -> None:
         node.stuck = stuck
         node.act("monitor", depth=20, recurring=True, default_queue_type="quorum")
     assert {argv[4] for argv in node.host.ran if not argv[4].startswith("list_")} == {"cluster_status", "eval"}
-    assert (node.stale_log_names, node.stuck) == (1, 1)
+    assert node.stale_log_names == 1
+    assert node.stuck == 1
     node.host.attributes.unmanaged = ""
     node.act("monitor", depth=20, recurring=True)
     assert node.policies
@@ -240,7 +244,9 @@ def test_inject_code_controls_all_erlang_code(cluster: FakeCluster, inject: bool
 def test_feature_flags_that_a_boot_has_emptied_are_restored(cluster: FakeCluster) -> None:
     node = with_running_peers(cluster)
     node.put_database()
-    path, flags, boot = f"{DATA}-feature_flags", "[quorum_queue].", node.host.on_spawn
+    path = f"{DATA}-feature_flags"
+    flags = "[quorum_queue]."
+    boot = node.host.on_spawn
     node.host.files.directories.add(DATA.rpartition("/")[0])
     node.host.files.put(path, flags)
     node.host.on_spawn = lambda process: node.host.files.put(path, "")
@@ -252,13 +258,6 @@ def test_feature_flags_that_a_boot_has_emptied_are_restored(cluster: FakeCluster
     assert ["sync", "--", path] in map(list, node.host.ran)
     # A flag that an operator enables later would be missing in the copy.
     assert not node.host.files.exists(f"{STATE}.feature-flags")
-
-
-def test_parameters_of_version_0_2_are_ignored(cluster: FakeCluster) -> None:
-    removed = {"absent_node_timeout": "60s", "definitions": "/etc/missing.json"}
-    node = started(cluster, **removed)
-    for action in ("validate-all", "monitor", "reload-agent", "stop"):
-        assert node.act(action, **removed) == (SUCCESS, "")
 
 
 @pytest.mark.parametrize("inject", [True, False])

@@ -6,8 +6,8 @@ import pytest
 
 from quorate.agents.rabbitmq.parameters import BACKGROUND_BOOT_TIMEOUT
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
+from tests.support.rabbit_crashes import COMMAND, CRASH, LOG, crashing
 from tests.support.rabbit_node import RabbitNode
-from tests.unit.agents.rabbitmq.test_rebuild import COMMAND, CRASH, LOG, crashing
 
 
 @pytest.fixture
@@ -65,7 +65,8 @@ def test_a_boot_that_never_ends_fails_and_the_next_start_waits(node: RabbitNode)
 def test_the_start_waits_after_a_crash_report_and_names_the_cause(node: RabbitNode) -> None:
     logs_at_boot(node, CRASH)
     rc, reason = node.act("start")
-    assert (rc, COMMAND in reason) == (ERR_GENERIC, True)
+    assert rc == ERR_GENERIC
+    assert COMMAND in reason
 
 
 def test_the_start_waits_if_the_majority_needs_this_broker(node: RabbitNode) -> None:

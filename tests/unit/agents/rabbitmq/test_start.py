@@ -15,7 +15,6 @@ from quorate.agents.rabbitmq.election import (
     elect_without_absent,
 )
 from quorate.agents.rabbitmq.server.boot import InDoubtResolver
-from quorate.agents.rabbitmq.server.membership import Membership
 from quorate.agents.rabbitmq.state import (
     DATA,
     FAILED,
@@ -25,27 +24,23 @@ from quorate.agents.rabbitmq.state import (
     PAUSED,
     RUN,
     Candidate,
-    NodeState,
     statuses_of,
 )
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.fake_host import AMQP_START, FakeCluster
 from tests.support.rabbit_node import RabbitNode, approve_start_without, publish_states
-
-PEERS = ("n1", "n2", "n3")
-ABSENT = frozenset({"n3"})
-MEMBERSHIP_ATTRIBUTE = "quorate-rabbitmq-membership"
-
-
-def is_removed(node: RabbitNode, peer: str) -> bool:
-    """Return whether the membership record of *node* lists *peer* as removed."""
-    state = NodeState(node.host, "rabbitmq", "/var/lib/rabbitmq")
-    return Membership(node.host, state, PEERS, node.name, f"rabbit@{node.name}").is_removed(peer)
-
-
-def given_up_state(last_write: float, given_up: frozenset[str] = ABSENT) -> str:
-    return Candidate(last_write, given_up).encode()
+from tests.support.rabbit_starts import (
+    ABSENT,
+    MEMBERSHIP_ATTRIBUTE,
+    PEERS,
+    given_up_state,
+    is_removed,
+    published_by,
+    stopped_node,
+    waiting_for_n3,
+    with_running_peers,
+)
 
 
 @pytest.mark.parametrize(
@@ -172,11 +167,9 @@ def test_removed_node_joins_only_a_running_majority(
 def test_candidate_encoding_round_trips(candidate: Candidate) -> None:
     decoded = Candidate.decode(candidate.encode())
     assert decoded is not None
-    assert (decoded.last_write, decoded.given_up, decoded.stopped_earlier) == (
-        candidate.last_write,
-        candidate.given_up,
-        candidate.stopped_earlier,
-    )
+    assert decoded.last_write == candidate.last_write
+    assert decoded.given_up == candidate.given_up
+    assert decoded.stopped_earlier == candidate.stopped_earlier
 
 
 def test_only_a_node_with_data_is_a_candidate() -> None:
@@ -193,24 +186,6 @@ def cluster() -> FakeCluster:
 
 
 WAITS_FOR_N3 = "Cannot boot: n3 may have newer data. Run: quorate-recover rabbitmq"
-
-
-def waiting_for_n3(cluster: FakeCluster, last_write: float) -> RabbitNode:
-    """Return a node whose broker waits for Mnesia tables until n3 is removed."""
-    node = RabbitNode(cluster)
-    node.host.files.put(f"{node.data}/cluster_nodes.config", "x")
-    node.host.files.times[f"{node.data}/queue"] = last_write
-
-    def on_spawn(process: object) -> None:
-        if node.calls_to("forget_cluster_node"):
-            node.come_up(process)
-        else:
-            node.host.files.put("/var/log/rabbitmq/rabbit@n1.log", "[info] Waiting for Mnesia tables for 30000 ms\n")
-            # A waiting broker also writes to its database.
-            node.host.files.times[f"{node.data}/queue"] = cluster.clock.time()
-
-    node.host.on_spawn = on_spawn
-    return node
 
 
 def test_absent_node_is_removed_once_all_candidates_have_given_it_up(cluster: FakeCluster) -> None:
@@ -261,19 +236,6 @@ def test_recover_gives_up_no_node_unless_a_broker_and_the_operator_agree(
     with pytest.raises(recover.Refused, match=refusal):
         recover.start_brokers(node.host, options, PEERS, {"n1": reason})
     assert cluster.history == []
-
-
-def stopped_node(cluster: FakeCluster, running: str) -> RabbitNode:
-    """Return a bootable node whose nodes_running_at_shutdown contains *running*."""
-    cluster.partition(PEERS)
-    node = waiting_for_n3(cluster, last_write=1000.0)
-    node.host.on_spawn = node.come_up
-    node.host.files.put(f"{node.data}/nodes_running_at_shutdown", f"[{running}].\n")
-    return node
-
-
-def published_by(cluster: FakeCluster, node: str) -> list[str | None]:
-    return [state for name, key, state in cluster.history if key != MEMBERSHIP_ATTRIBUTE and name == node]
 
 
 def test_node_waits_until_the_last_broker_to_stop_has_loaded_its_tables(cluster: FakeCluster) -> None:
@@ -357,14 +319,16 @@ def test_node_that_cannot_boot_gives_way_in_every_other_turn(cluster: FakeCluste
     for gives_way in (True, False, True):
         started_at = cluster.clock.now
         rc, reason = node.act("start", timeout=240)
-        assert (rc, "n3 boots instead" in reason) == (ERR_GENERIC, gives_way)
+        assert rc == ERR_GENERIC
+        assert ("n3 boots instead" in reason) == gives_way
         assert (cluster.clock.now - started_at < 60) == gives_way
         assert node.act("monitor")[0] == NOT_RUNNING, "its broker must not boot together with that of n3"
         assert node.act("stop") == (SUCCESS, "")
 
 
 def test_node_that_cannot_boot_lets_the_others_join_a_resumed_broker(cluster: FakeCluster) -> None:
-    node, seen = with_endless_boot(cluster), []
+    node = with_endless_boot(cluster)
+    seen = []
     cluster.clock.at(5, lambda: node.host.serve(("10.0.0.2", 5672), AMQP_START))
     for seconds in (4, 7):
         cluster.clock.at(seconds, lambda: seen.append(published_by(cluster, "n1")[-1]))
@@ -555,7 +519,8 @@ def test_node_waits_for_a_newer_peer_that_is_retrying_its_start(cluster: FakeClu
     cluster.clock.at(5, lambda: publish_states(cluster, n2=None))
     cluster.partition(["n1", "n2"], ["n3"])
     rc, reason = node.act("start", timeout=240)
-    assert (rc, node.host.spawned) == (ERR_GENERIC, [])
+    assert rc == ERR_GENERIC
+    assert node.host.spawned == []
     assert "n2 stopped later" in reason
 
 
@@ -567,7 +532,8 @@ def test_candidates_are_remembered_across_start_attempts(cluster: FakeCluster) -
     cluster.clock.at(1, lambda: publish_states(cluster, n2=None))
     for _ in range(3):
         rc, reason = node.act("start", timeout=240)
-        assert (rc, node.host.spawned) == (ERR_GENERIC, [])
+        assert rc == ERR_GENERIC
+        assert node.host.spawned == []
         assert "n2 stopped later" in reason
         assert node.act("stop") == (SUCCESS, "")
     node.host.files.remove("/var/lib/rabbitmq/quorate-rabbitmq.candidates")
@@ -611,7 +577,8 @@ def test_boot_is_cancelled_when_another_node_is_elected(cluster: FakeCluster, ot
     assert first - started_at < 5
     assert 20 <= second - started_at < 22
     (waited, serves) = node.host.processes.values()
-    assert (waited.gone, serves.gone) == (True, False)
+    assert waited.gone is True
+    assert serves.gone is False
 
 
 def test_khepri_database_is_not_fresh(cluster: FakeCluster) -> None:
@@ -744,17 +711,6 @@ def test_removed_node_joins_as_new_and_keeps_its_old_data(cluster: FakeCluster) 
     del node.host.sockets["127.0.0.1", 5672]
     assert node.act("start") == (SUCCESS, "")
     assert len(node.calls_to("shrink")) == 1
-
-
-def with_running_peers(cluster: FakeCluster, release: str = "3.10.8") -> RabbitNode:
-    """Return a stopped n1 whose peers are running."""
-    cluster.partition(PEERS)
-    node = RabbitNode(cluster, release=release)
-    node.running = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
-    publish_states(cluster, n2="run", n3="run")
-    for address in ("10.0.0.2", "10.0.0.3"):
-        node.host.serve((address, 5672), AMQP_START)
-    return node
 
 
 @pytest.mark.parametrize("release", ["3.10.8", "4.0.5"])

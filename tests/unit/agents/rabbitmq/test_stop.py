@@ -130,7 +130,8 @@ def test_wait_is_skipped(cluster: FakeCluster, case: str) -> None:
         node.host.attributes.unavailable = True
     if case == "minority":
         # Messages confirmed during the wait would be lost.
-        node.running, node.status = ["rabbit@n1"], {"partitions": {"rabbit@n1": ["rabbit@n2", "rabbit@n3"]}}
+        node.running = ["rabbit@n1"]
+        node.status = {"partitions": {"rabbit@n1": ["rabbit@n2", "rabbit@n3"]}}
         node.views = {"rabbit@n2": {"running_nodes": ["rabbit@n2", "rabbit@n3"]}}
         assert node.act("monitor", depth=10)[0] == ERR_GENERIC
         node.host.ran.clear()

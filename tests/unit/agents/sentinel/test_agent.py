@@ -80,7 +80,8 @@ def test_reload_restarts_a_daemon_that_does_not_accept_the_peers(host: FakeHost,
 @pytest.mark.parametrize("ports", ["25672,4369", "70000", " ".join(["1"] * 16)])
 def test_malformed_ports_are_refused(host: FakeHost, ports: str) -> None:
     rc, reason = run(host, "validate-all", isolated_ports=ports)
-    assert (rc, reason) == (ERR_CONFIGURED, f"Parameter isolated_ports must contain up to 15 ports, not '{ports}'")
+    assert rc == ERR_CONFIGURED
+    assert reason == f"Parameter isolated_ports must contain up to 15 ports, not '{ports}'"
 
 
 @pytest.mark.parametrize(

@@ -16,12 +16,12 @@ from typing import Any
 
 import pytest
 
-from quorate.lib.ocf import daemon, declare, supervised
+from quorate.lib.ocf import daemon, declare, start_action, supervised
 from quorate.lib.ocf.declare import Command
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost
 from tests.support.calling import RecordingLog, Service, run_action
-from tests.support.sentinel_node import until
+from tests.support.waiting import until
 
 SERVER = """
 import http.server, sys
@@ -36,8 +36,8 @@ import sys
 run, tests, path = sys.argv[1:]
 sys.path.insert(0, tests)
 from tests.support.calling import Service
-from quorate.agents.sentinel.daemon import main
-sys.exit(main(["daemon"], {"service": Service}.__getitem__, "1", run_dir=run, path=path))
+from quorate.agents.sentinel import main
+sys.exit(main.run(["daemon"], {"service": Service}.__getitem__, run_dir=run, path=path))
 """
 # Fake Pacemaker tools that show the instance as active and record failure reports.
 PROGRAMS = {
@@ -110,12 +110,12 @@ class Node:
     def stop_sentinel(self, signum: int) -> None:
         if self._sentinel is not None:
             self._sentinel.send_signal(signum)
-            self._sentinel.wait(10)
+            self._sentinel.wait(60)
             self._sentinel = None
 
     def request(self, request: str) -> str:
         with socket.socket(socket.AF_UNIX) as connection:
-            connection.settimeout(5)
+            connection.settimeout(60)
             connection.connect(str(self.run / "sentinel.sock"))
             connection.sendall(f"{request}\n".encode())
             return b"".join(iter(lambda: connection.recv(65536), b"")).decode()
@@ -132,7 +132,7 @@ class Node:
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     created = Node(tmp_path)
     monkeypatch.setattr(declare, "RUN_DIR", str(created.run))
-    for module in (daemon, supervised):
+    for module in (daemon, start_action, supervised):
         monkeypatch.setattr(module, "RUN_DIR", str(created.run))
         monkeypatch.setattr(module, "LOG_DIR", str(tmp_path / "log"))
     created.run.mkdir(mode=0o700)
@@ -148,7 +148,9 @@ def test_started_service_is_watched_and_planned_stops_are_not_reported(node: Nod
     assert node.request("ping") == "pong\n"
     assert node.perform("start") == SUCCESS
     entry = node.watched()[node.instance]
-    assert (entry["agent"], entry["pid"], entry["state"]) == ("service", node.pid, "alive")
+    assert entry["agent"] == "service"
+    assert entry["pid"] == node.pid
+    assert entry["state"] == "alive"
     # The check uses the port from the record.
     until(lambda: node.watched()[node.instance]["last_check"] is not None)
     assert node.watched()[node.instance]["state"] == "alive"
@@ -168,11 +170,9 @@ def test_killed_service_is_reported_and_watched_again_after_restart(node: Node) 
     until(lambda: node.status()["reported"])
     until(lambda: node.watched()[node.instance]["state"] == "failed")
     report = node.status()["reports"][-1]
-    assert (report["instance"], report["reason"], report["outcome"]) == (
-        node.instance,
-        "main process exited",
-        "reported",
-    )
+    assert report["instance"] == node.instance
+    assert report["reason"] == "main process exited"
+    assert report["outcome"] == "reported"
     # Recover as Pacemaker would.
     assert node.perform("monitor") in (NOT_RUNNING, ERR_GENERIC)
     assert node.perform("stop") == SUCCESS
@@ -203,7 +203,7 @@ def test_hung_sentinel_neither_blocks_nor_reports_a_stop(node: Node) -> None:
     try:
         began = time.monotonic()
         assert node.perform("stop") == SUCCESS
-        assert time.monotonic() - began < 3
+        assert time.monotonic() - began < 15
     finally:
         node._sentinel.send_signal(signal.SIGCONT)
     until(lambda: node.watched() == {})

@@ -16,14 +16,17 @@ GIVEN = {"name": "api.test", "zone": "test", "server": "192.0.2.53", "addresses"
 
 @pytest.mark.parametrize("change", ["records", "withdrawn", "stopped"])
 def test_any_change_ends_the_lease(change: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    host, records = FakeHost("n1", FakeCluster(("n1",))), {"192.0.2.1": 5}
+    host = FakeHost("n1", FakeCluster(("n1",)))
+    records = {"192.0.2.1": 5}
     monkeypatch.setattr(DnsAlias, "_query", lambda *_: dict(records))
     monkeypatch.setattr(DnsAlias, "_send", lambda *_: None)
     host.serve(("192.0.2.1", 80))
     assert [run_action(DnsAlias, host, action, GIVEN)[0] for action in ("start", "monitor")] == [SUCCESS] * 2
-    checks, now = AliasChecks(host, RecordingLog(), Cluster(), lambda: {"r1": GIVEN}), host.clock.monotonic()
+    checks = AliasChecks(host, RecordingLog(), Cluster(), lambda: {"r1": GIVEN})
+    now = host.clock.monotonic()
     checks.check()
-    assert (checks.results(now), checks.results(now + 10)) == ({"r1": True}, {"r1": False})
+    assert checks.results(now) == {"r1": True}
+    assert checks.results(now + 10) == {"r1": False}
     if change == "records":
         records.clear()
     elif change == "withdrawn":

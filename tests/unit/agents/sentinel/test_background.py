@@ -8,10 +8,10 @@ import pytest
 
 from quorate.agents.sentinel.background import MAX_WAITING_MESSAGES, BackgroundLog
 from quorate.lib.ocf.log import Log
-from tests.support.sentinel_node import until
+from tests.support.waiting import until
 
 
-def test_blocked_log_delays_nobody_and_keeps_the_oldest_messages(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_blocked_log_delays_no_caller_and_keeps_the_oldest_messages(monkeypatch: pytest.MonkeyPatch) -> None:
     written = []
     may_return = threading.Event()
 

@@ -9,10 +9,10 @@ from quorate.agents import registry
 from quorate.agents.sentinel.observe.certificates import LIFETIME, Certificates
 from quorate.lib.ocf.watch_records import WatchRecord
 from tests.support.calling import RecordingLog
+from tests.support.expiring_certificates import certificate
 from tests.support.fake_host import FakeHost
-from tests.unit.admin.node.doctor.test_certificates import certificate
 
-PROXY = WatchRecord("proxy", "haproxy", 1, 1, {"config": "/etc/proxy.cfg"})
+PROXY = WatchRecord("proxy", "haproxy", pid=1, start=1, parameters={"config": "/etc/proxy.cfg"})
 
 
 def days_left(cache: Certificates, *records: WatchRecord) -> dict[str, int]:
@@ -25,13 +25,14 @@ def days_left(cache: Certificates, *records: WatchRecord) -> dict[str, int]:
 
 
 def test_files_are_read_again_only_after_the_lifetime_or_for_a_new_instance() -> None:
-    host, log = FakeHost(), RecordingLog()
+    host = FakeHost()
+    log = RecordingLog()
     host.files.put("/etc/proxy.cfg", "bind :1 ssl crt /etc/missing.pem crt /etc/a.pem crt /etc/all/\n")
     host.files.directories.add("/etc/all")
     host.files.put("/etc/a.pem", certificate(5).decode())
     host.files.put("/etc/all/b.pem", certificate(7).decode())
     cache = Certificates(host, log, registry.load)
-    assert days_left(cache, WatchRecord("foreign", "", 1, 1, {})) == {}
+    assert days_left(cache, WatchRecord("foreign", "", pid=1, start=1, parameters={})) == {}
     assert days_left(cache, PROXY) == {"/etc/a.pem": 5, "/etc/all/b.pem": 7}
     host.files.put("/etc/a.pem", certificate(90).decode())
     assert days_left(cache, PROXY)["/etc/a.pem"] == 5
@@ -41,9 +42,12 @@ def test_files_are_read_again_only_after_the_lifetime_or_for_a_new_instance() ->
 
 
 def test_one_instance_with_an_error_hides_no_other() -> None:
-    host, log = FakeHost(), RecordingLog()
+    host = FakeHost()
+    log = RecordingLog()
     host.files.put("/etc/proxy.cfg", "bind :1 ssl crt /etc/a.pem\n")
     host.files.put("/etc/a.pem", certificate(5).decode())
     cache = Certificates(host, log, registry.load)
-    assert days_left(cache, WatchRecord("new", "no-such-agent", 1, 1, {}), PROXY) == {"/etc/a.pem": 5}
+    assert days_left(cache, WatchRecord("new", "no-such-agent", pid=1, start=1, parameters={}), PROXY) == {
+        "/etc/a.pem": 5
+    }
     assert len(log.lines) == 1

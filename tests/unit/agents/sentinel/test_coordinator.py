@@ -14,6 +14,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from quorate.agents.common import clustered, stopped_member
+from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.sentinel import coordinator
 from quorate.agents.sentinel.coordinator import Coordinator
 from quorate.agents.sentinel.decide import evidence, majority, readiness
@@ -21,9 +22,10 @@ from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, St
 from quorate.agents.sentinel.observe import configuration, exchange, members, probes, readiness_checks
 from quorate.agents.sentinel.options import parse_options
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.agent import Agent
+from quorate.lib.ocf.agent import Agent, Context
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
+from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import LocalFault, Unverified
 from quorate.lib.ocf.symptoms import Examination
 from quorate.lib.ocf.watch_records import WatchRecord
@@ -34,12 +36,13 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost, Result
 from tests.support import sentinel_node
 from tests.support.calling import RecordingLog
-from tests.support.sentinel_node import cib, until
+from tests.support.sentinel_node import cib
+from tests.support.waiting import until
 
 PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
 THREE_PEERS = PEERS | {"n3": "127.0.0.3"}
-RECORD = WatchRecord("db", "small", 1, 1, {})
-MEMBER = WatchRecord("db", "member", 1, 1, {"peers": "n1=127.0.0.1 n2=127.0.0.2 n3=127.0.0.3"})
+RECORD = WatchRecord("db", "small", pid=1, start=1, parameters={})
+MEMBER = WatchRecord("db", "member", pid=1, start=1, parameters={"peers": "n1=127.0.0.1 n2=127.0.0.2 n3=127.0.0.3"})
 ADDRESS = (
     '<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2"><instance_attributes>'
     '<nvpair name="ip" value="192.0.2.10"/></instance_attributes></primitive>'
@@ -86,27 +89,38 @@ class Node:
         self.run_dir = str(directory)
         self.error: Exception | None = None
         self.steering_error: Exception | None = None
-        self.may_return, self.ended = threading.Event(), threading.Event()
+        self.may_return = threading.Event()
+        self.ended = threading.Event()
         self.may_return.set()
-        self.checks, self.port, self.cut_offs = 0, 3306, 0
+        self.checks = 0
+        self.port = 3306
+        self.cut_offs = 0
         self.avoided: frozenset[tuple[str, str]] | None = None
         self.writers: list[str | None] | None = None
-        self.log, self.pacemaker = RecordingLog(), Pacemaker(name)
+        self.log = RecordingLog()
+        self.pacemaker = Pacemaker(name)
         self.pacemaker.node()
         options = parse_options(arguments, run_dir=self.run_dir)
         self.coordinator = Coordinator(RealHost(), self.log, load=self.load, cluster=self.pacemaker, options=options)
 
+    def count_cut_off(self) -> None:
+        self.cut_offs += 1
+
     def load(self, name: str) -> type[Agent]:
         node = self
 
-        class Small(Daemon):
+        class Small(Haproxy):
             name = "small"
             parameters = (
                 clustered.PEERS,
                 Parameter("check_timeout", "time", "1s", shortdesc="Timeout"),
             )
             readiness_interval = 0.05
-            steers_traffic = ignores_empty_connections = True
+            ignores_empty_connections = True
+
+            def __init__(self, context: Context, params: Params) -> None:
+                super().__init__(context, params)
+                self.processes.cut_off = node.count_cut_off
 
             def check_readiness(self, deadline: Deadline) -> None:
                 node.checks += 1
@@ -120,11 +134,12 @@ class Node:
             ) -> str:
                 if node.steering_error:
                     raise node.steering_error
-                node.avoided, node.writers = withdrawn, writers
+                node.avoided = withdrawn
+                node.writers = writers
                 return node.pacemaker.name
 
-            def cut_off(self) -> None:
-                node.cut_offs += 1
+            def servers(self, deadline: Deadline) -> list:
+                return []
 
             def listens_on(self) -> tuple[str, int]:
                 return "127.0.0.1", node.port
@@ -219,12 +234,14 @@ def site(tmp_path: Path) -> Iterator[Site]:
 def test_instance_that_alone_fails_is_withdrawn_and_returns(site: Site) -> None:
     site.withdraw_n1()
     expected = {"agent": "small", "state": NOT_READY, "reason": "locked", "withdrawn": True, "age": None}
-    assert (site.n2.view(), site.n1.view()) == (expected, expected | {"gauges": {"size": 3}})
+    assert site.n2.view() == expected
+    assert site.n1.view() == expected | {"gauges": {"size": 3}}
     assert not site.n1.coordinator.withdrawn_nodes(5000)
     assert site.n2.coordinator.withdrawn_nodes(3306) == ["n1"]
     site.until(lambda: site.n1.pacemaker.ran)
     ((*variables, _, action),) = site.n1.pacemaker.ran
-    assert ("OCF_RESOURCE_INSTANCE=alias-3306" in variables, action) == (True, "monitor")
+    assert "OCF_RESOURCE_INSTANCE=alias-3306" in variables
+    assert action == "monitor"
     assert "CRM_meta_interval" not in " ".join(variables), "a health lease would answer a recurring monitor"
     site.n1.error = None
     site.until(lambda: site.n2.avoided == frozenset() and not site.n1.coordinator.withdrawn_nodes(3306))
@@ -331,7 +348,8 @@ def test_unmanaged_instance_is_neither_checked_nor_steered(site: Site) -> None:
     site.n1.checks = site.n2.checks = 0
     site.n1.avoided = None
     site.until(lambda: site.n2.checks > 10)
-    assert (site.n1.checks, site.n1.avoided) == (0, None)
+    assert site.n1.checks == 0
+    assert site.n1.avoided is None
 
 
 def test_dead_sentinel_takes_nothing_out_of_service(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -382,7 +400,7 @@ def test_exchange_without_a_key_is_logged(tmp_path: Path, monkeypatch: pytest.Mo
 
 @pytest.mark.parametrize("agent", ["unchecked", "missing"])
 def test_agent_without_a_readiness_check_is_left_out(site: Site, agent: str) -> None:
-    site.n1.coordinator.watch(WatchRecord("other", agent, 1, 1, {}))
+    site.n1.coordinator.watch(WatchRecord("other", agent, pid=1, start=1, parameters={}))
     assert list(site.n1.coordinator.readiness_document()["n1"]) == ["db"]
 
 

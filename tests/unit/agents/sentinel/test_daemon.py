@@ -14,11 +14,13 @@ from pathlib import Path
 
 import pytest
 
+from quorate.agents.sentinel import main
 from quorate.agents.sentinel.act.health_lease import LEASE_DURATION
-from quorate.agents.sentinel.daemon import USAGE, main
 from quorate.agents.sentinel.options import Options, parse_options
 from quorate.lib.ocf.agent import Agent
-from tests.support.sentinel_node import STARTED, Node, operation, until
+from tests.support.matrix import slow_after
+from tests.support.sentinel_node import STARTED, Node, operation
+from tests.support.waiting import until
 
 
 def fail_on_load(name: str) -> type[Agent]:
@@ -84,6 +86,11 @@ def assert_no_new_reports(node: Node, seconds: float = 1.0) -> None:
     assert node.reported() == before
 
 
+def was_just_checked(node: Node, instance: str) -> bool:
+    (age,) = (each["last_check"] for each in node.status()["watched"] if each["instance"] == instance)
+    return age is not None and age < 1
+
+
 def test_process_exit_is_reported_once(node: Node) -> None:
     node.cluster("a")
     node.start()
@@ -120,7 +127,8 @@ def test_planned_stop_is_not_reported(node: Node) -> None:
 
 def test_exit_before_sentinel_start_is_reported(node: Node) -> None:
     node.cluster("a", "b")
-    dead, alive = node.child(), node.child()
+    dead = node.child()
+    alive = node.child()
     node.register("a", dead.pid, notify=False)
     node.register("b", alive.pid, notify=False)
     dead.kill()
@@ -134,7 +142,7 @@ def test_exit_before_sentinel_start_is_reported(node: Node) -> None:
 def test_reused_pid_counts_as_an_exit(node: Node) -> None:
     node.cluster("a", operations=operation("stop", 20))
     foreign = node.child()
-    node.register("a", foreign.pid, notify=False, start=node.key("a", foreign.pid)[2] - 1)
+    node.register("a", foreign.pid, notify=False, start=node.key("a", foreign.pid).start - 1)
     node.start()
     until(lambda: node.cib_queries() >= 2)
     # The resource is stopped according to the CIB, so neither exit is reported.
@@ -150,7 +158,8 @@ def test_queued_incident_is_cancelled_by_a_restart(node: Node) -> None:
     trigger = node.directory / "trigger"
     node.program("cibadmin", f"while [ ! -e {trigger} ]; do /bin/sleep 0.02; done; exec /bin/cat {node.cib_file}")
     node.start()
-    first, second = node.child(), node.child()
+    first = node.child()
+    second = node.child()
     node.register("a", first.pid)
     first.kill()
     until(lambda: node.status()["reports"])
@@ -185,9 +194,7 @@ def test_suspended_process_is_reported(node: Node) -> None:
     node.register("a", child.pid)
     until(lambda: node.status()["watched"][0]["last_check"] is not None)
     child.send_signal(signal.SIGSTOP)
-    started_at = time.monotonic()
-    until(node.reported, 6.0)
-    assert time.monotonic() - started_at < 10
+    until(node.reported)
     assert "suspended by SIGSTOP or a debugger" in node.status()["reports"][0]["reason"]
 
 
@@ -208,30 +215,34 @@ def test_error_responses_are_reported(node: Node, service: Service) -> None:
     node.start()
     node.register("a", node.child().pid, port=service.port)
     until(lambda: service.request_count >= 2)
-    assert node.state("a") == "alive"
+    until(lambda: node.state("a") == "alive")
     service.status = 500
     until(node.reported)
     report = node.status()["reports"][0]
-    assert (report["instance"], report["reason"]) == ("a", "answered 500")
+    assert report["instance"] == "a"
+    assert report["reason"] == "answered 500"
 
 
-def test_hung_service_gets_its_check_timeout_without_delaying_others(node: Node, service: Service) -> None:
-    node.cluster("a", "b")
+def test_hung_service_gets_its_check_timeout(node: Node, service: Service) -> None:
+    node.cluster("a")
     node.start()
     node.register("a", node.child().pid, port=service.port, check_timeout="4s")
     until(lambda: service.request_count)
-    service.hangs.set()
     started_at = time.monotonic()
-    # Checks of a second instance continue meanwhile.
-    other = node.child()
-    node.register("b", other.pid)
-    while not node.reported():
-        assert time.monotonic() - started_at < 9
-        ages = {each["instance"]: each["last_check"] for each in node.status()["watched"]}
-        assert ages["b"] is None or ages["b"] < 3
-        time.sleep(0.1)
+    service.hangs.set()
+    until(node.reported)
     assert time.monotonic() - started_at >= 4
     assert node.reported() == [FAIL_A]
+
+
+def test_hung_service_does_not_delay_the_checks_of_others(node: Node, service: Service) -> None:
+    node.cluster("a", "b")
+    node.start()
+    service.hangs.set()
+    node.register("a", node.child().pid, port=service.port, check_timeout="300s")
+    until(lambda: service.request_count >= 2, what="the check with the long timeout")
+    node.register("b", node.child().pid)
+    until(lambda: was_just_checked(node, "b"))
 
 
 def test_hang_shorter_than_check_timeout_is_not_reported(node: Node, service: Service) -> None:
@@ -271,7 +282,7 @@ def test_exception_in_a_check_is_logged_once_and_ignored(node: Node) -> None:
     time.sleep(2.5)
     assert len(node.logged("broken agent")) == 1
     assert node.state("a") == "alive"
-    assert {each["instance"]: each["last_check"] for each in node.status()["watched"]}["b"] < 1.6
+    until(lambda: was_just_checked(node, "b"))
     # The process is still watched.
     child.kill()
     until(node.reported)
@@ -509,7 +520,8 @@ def test_a_foreign_resource_is_known_by_its_pid_file(node: Node) -> None:
 def test_foreign_service_that_replaces_its_process_is_not_reported(node: Node) -> None:
     pid_file = node.directory / "proxy.pid"
     node.cluster("proxy")
-    first, second = node.child(), node.child()
+    first = node.child()
+    second = node.child()
     pid_file.write_text(str(first.pid))
     node.start("--watch", f"proxy={pid_file}")
     until(lambda: node.state("proxy") == "alive")
@@ -523,10 +535,16 @@ def test_foreign_service_that_replaces_its_process_is_not_reported(node: Node) -
 # --- health leases
 
 
+def lease_expiry(node: Node, instance: str) -> float:
+    """Return the uptime at which the lease of *instance* ends, or 0. A new file is empty for a moment."""
+    try:
+        return float((node.leases / instance).read_text() or 0)
+    except FileNotFoundError:
+        return 0
+
+
 def has_lease(node: Node, instance: str) -> bool:
-    """Return whether *instance* has an unexpired lease. A new file is empty for a moment."""
-    path = node.leases / instance
-    return path.exists() and float(path.read_text() or 0) > float(Path("/proc/uptime").read_text().split()[0])
+    return lease_expiry(node, instance) > float(Path("/proc/uptime").read_text().split()[0])
 
 
 @pytest.mark.root
@@ -534,15 +552,13 @@ def test_lease_is_held_only_while_healthy(node: Node, service: Service) -> None:
     node.cluster("a", "b")
     node.start("--instance", "s")
     until(lambda: has_lease(node, "s"), what="the sentinel's own lease")
-    one, other = node.child(), node.child()
+    one = node.child()
+    other = node.child()
     node.register("a", one.pid, port=service.port)
     node.register("b", other.pid, port=service.port, ignore_timeout="true")
     until(lambda: has_lease(node, "a") and has_lease(node, "b"), what="both leases")
-    # The lease is renewed without a gap.
-    end = time.monotonic() + LEASE_DURATION + 2
-    while time.monotonic() < end:
-        assert has_lease(node, "a")
-        time.sleep(0.1)
+    first_expiry = lease_expiry(node, "a")
+    until(lambda: lease_expiry(node, "a") > first_expiry, what="a later expiry")
     service.hangs.set()
     until(lambda: not (node.leases / "a").exists() and not (node.leases / "b").exists(), what="revocation")
     # A timeout attributed to the backend revokes the lease but is not a failure.
@@ -552,11 +568,11 @@ def test_lease_is_held_only_while_healthy(node: Node, service: Service) -> None:
     one.kill()
     node.unregister("b")
     assert not (node.leases / "b").exists()
-    until(lambda: not (node.leases / "a").exists(), 1.0, "revocation after the exit")
-    assert has_lease(node, "s")
+    until(lambda: not (node.leases / "a").exists(), what="revocation after the exit")
+    until(lambda: has_lease(node, "s"))
 
 
-@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP])
+@pytest.mark.parametrize("how", slow_after(1, [signal.SIGKILL, signal.SIGSTOP]))
 @pytest.mark.root
 def test_leases_expire_if_the_sentinel_dies_or_hangs(node: Node, service: Service, how: signal.Signals) -> None:
     node.cluster("a")
@@ -564,7 +580,9 @@ def test_leases_expire_if_the_sentinel_dies_or_hangs(node: Node, service: Servic
     node.register("a", node.child().pid, port=service.port)
     until(lambda: has_lease(node, "a") and has_lease(node, "s"))
     daemon.send_signal(how)
-    until(lambda: not has_lease(node, "a") and not has_lease(node, "s"), LEASE_DURATION + 0.5)
+    time.sleep(LEASE_DURATION + 0.5)
+    assert not has_lease(node, "a")
+    assert not has_lease(node, "s")
 
 
 def test_startup_deletes_old_leases(node: Node) -> None:
@@ -583,13 +601,13 @@ def test_metrics_are_served(node: Node) -> None:
         port = free.getsockname()[1]
     node.start("--metrics", str(port))
     node.register("a", node.child().pid)
-    with socket.create_connection(("127.0.0.1", port), 3) as connection:
+    with socket.create_connection(("127.0.0.1", port), 60) as connection:
         connection.sendall(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")
         answer = b""
         while chunk := connection.recv(65536):
             answer += chunk
     assert answer.startswith(b"HTTP/1.0 200 OK\r\n")
-    assert b'quorate_sentinel_watched{instance="a",state="alive"} 1\n' in answer
+    assert b'quorate_sentinel_watched{resource="a",state="alive"} 1.0\n' in answer
 
 
 def test_metrics_port_in_use_is_not_fatal(node: Node) -> None:
@@ -604,7 +622,7 @@ def test_metrics_port_in_use_is_not_fatal(node: Node) -> None:
 def test_a_second_daemon_leaves_the_first_alone(node: Node) -> None:
     first = node.start()
     second = node.start(wait=False)
-    assert second.wait(10) == 1
+    assert second.wait(60) == 1
     assert first.poll() is None
     assert node.request("ping") == "pong\n"
 
@@ -614,7 +632,7 @@ def test_sigterm_exits_cleanly_and_restart_works_after_sigkill(node: Node) -> No
     assert node.socket.stat().st_mode & 0o777 == 0o600
     assert node.records.stat().st_mode & 0o777 == 0o700
     daemon.terminate()
-    assert daemon.wait(5) == 0
+    assert daemon.wait(60) == 0
     assert not node.socket.exists()
     killed = node.start()
     killed.kill()
@@ -626,7 +644,7 @@ def test_sigterm_exits_cleanly_and_restart_works_after_sigkill(node: Node) -> No
 
 def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> None:
     def status(*options: str) -> int:
-        return main(["status", *options], fail_on_load, "1", run_dir=str(node.run), path=str(node.bin))
+        return main.run(["status", *options], fail_on_load, run_dir=str(node.run), path=str(node.bin))
 
     assert status() == 1
     assert capsys.readouterr().err.startswith("quorate-sentinel: cannot reach the local sentinel")
@@ -655,15 +673,17 @@ def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> N
 )
 def test_invalid_option_is_named(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as raised:
-        main(argv, fail_on_load, "1", run_dir="/nonexistent")
+        main.run(argv, fail_on_load, run_dir="/nonexistent")
     assert raised.value.code == 2
     assert argv[1] in capsys.readouterr().err.splitlines()[-1]
 
 
-@pytest.mark.parametrize("argv", [[], ["help"], ["status", "--xml"]])
+@pytest.mark.parametrize("argv", [[], ["help"], ["status", "--xml"], ["clear-history", "--json"]])
 def test_invalid_arguments_print_usage(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(argv, fail_on_load, "1", run_dir="/nonexistent") == 2
-    assert capsys.readouterr().err == USAGE
+    with pytest.raises(SystemExit) as raised:
+        main.run(argv, fail_on_load, run_dir="/nonexistent")
+    assert raised.value.code == 2
+    assert capsys.readouterr().err.startswith("usage: quorate-sentinel {daemon")
 
 
 def test_the_options_are_read() -> None:

@@ -49,16 +49,16 @@ class Pair:
 
     def __init__(self) -> None:
         self.clock = FakeClock()
-        self.n1 = Exchange(self.clock, KEY, "n1", PEERS, 0)
+        self.n1 = Exchange(self.clock, KEY, node="n1", peers=PEERS, port=0)
         self.address = self.n1.socket.getsockname()
-        self.n2 = Exchange(self.clock, KEY, "n2", {"unreachable": "::1", **PEERS}, self.address[1])
+        self.n2 = Exchange(self.clock, KEY, node="n2", peers={"unreachable": "::1", **PEERS}, port=self.address[1])
         # It must know the port in order to send.
         self.restart_n1()
         self.greet()
 
     def restart_n1(self) -> None:
         self.n1.socket.close()
-        self.n1 = Exchange(self.clock, KEY, "n1", PEERS, self.address[1])
+        self.n1 = Exchange(self.clock, KEY, node="n1", peers=PEERS, port=self.address[1])
 
     def greet(self) -> Datagram:
         """Send a datagram from n1 to n2, and keep its stamp as the echo."""
@@ -148,7 +148,7 @@ def test_forged_foreign_and_old_datagrams_are_ignored(pair: Pair) -> None:
         pair.datagram(BAD).replace(b"hung", b"gnuh"),
         pair.datagram(BAD)[32:],
         pair.datagram(BAD, node="n1"),
-        pair.datagram(BAD, node="stranger"),
+        pair.datagram(BAD, node="unknown-node"),
         pair.datagram_of_0_3(offset=-MAX_CLOCK_OFFSET),
         pair.datagram_of_0_3(offset=MAX_CLOCK_OFFSET),
         b"",
@@ -242,7 +242,7 @@ def test_flood_is_read_in_batches(pair: Pair) -> None:
 
 def test_port_in_use_raises(pair: Pair) -> None:
     with pytest.raises(OSError, match="in use"):
-        Exchange(pair.clock, KEY, "n1", PEERS, pair.address[1])
+        Exchange(pair.clock, KEY, node="n1", peers=PEERS, port=pair.address[1])
 
 
 @pytest.mark.parametrize(

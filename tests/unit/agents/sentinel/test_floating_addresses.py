@@ -22,7 +22,8 @@ from quorate.agents.sentinel.observe.links import FloatingAddress, Links, floati
 from quorate.agents.sentinel.pacemaker import Cluster
 
 NODES = ("n1", "n2", "n3")
-IPV4, IPV6 = "192.0.2.10", "2001:db8::10"
+IPV4 = "192.0.2.10"
+IPV6 = "2001:db8::10"
 HEALTHY = {("link eth1", "n2"): True, ("link eth1", "n3"): True}
 N3_FAILED = HEALTHY | {("link eth1", "n3"): False}
 EVERYONE = ("eth1", links.ETHERTYPE, 0, 0, links.BROADCAST)
@@ -166,7 +167,7 @@ def test_frames_with_another_key_are_ignored(network: Network) -> None:
 
 
 @pytest.mark.root
-def test_a_replay_proves_nothing_and_a_flood_accuses_nobody(network: Network) -> None:
+def test_a_replay_proves_nothing_and_a_flood_accuses_no_peer(network: Network) -> None:
     network.run(3)
     with network.on("n2"):
         attacker = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(links.ETHERTYPE))

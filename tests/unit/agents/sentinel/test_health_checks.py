@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
+from quorate.agents.sentinel.decide.state_machine import ProcessKey
 from quorate.agents.sentinel.observe import check_scheduler
 from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
 from quorate.agents.sentinel.observe.health_checks import DEFAULT_CHECK_TIMEOUT, CheckResult, HealthChecker
@@ -19,7 +20,7 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from tests.support.calling import RecordingLog
 from tests.support.fake_host import FakeHost, FakeProcess
-from tests.support.sentinel_node import until
+from tests.support.waiting import until
 
 Check = Callable[["StubAgent", Deadline], str]
 
@@ -46,8 +47,8 @@ def stub_agent(check: Check) -> type[StubAgent]:
 def checker(
     host: FakeHost, process: FakeProcess, agent: type[Agent], log: RecordingLog | None = None, **parameters: str
 ) -> HealthChecker:
-    watched = WatchRecord("a", "stub", process.pid, process.start, parameters)
-    return HealthChecker(host, log or RecordingLog(), lambda name: {"stub": agent}[name], watched)
+    watched = WatchRecord("a", "stub", pid=process.pid, start=process.start, parameters=parameters)
+    return HealthChecker(host, log or RecordingLog(), load=lambda name: {"stub": agent}[name], watched=watched)
 
 
 def not_none(result: CheckResult | None) -> CheckResult:
@@ -59,12 +60,10 @@ def test_successful_check() -> None:
     host = FakeHost()
     process = host.add("keystone")
     result = not_none(checker(host, process, stub_agent(lambda agent, deadline: "")).check(1.0))
-    assert (result.key, result.detail, result.gone, result.timed_out) == (
-        ("a", process.pid, process.start),
-        "",
-        False,
-        False,
-    )
+    assert result.key == ProcessKey("a", process.pid, process.start)
+    assert result.detail == ""
+    assert result.gone is False
+    assert result.timed_out is False
     assert result.check_timeout == 7.0
 
 
@@ -81,7 +80,9 @@ def test_agent_is_created_once_from_the_record() -> None:
     runner = checker(host, host.add("x"), stub_agent(check), port="5000", check_timeout="3s")
     for _ in range(3):
         result = not_none(runner.check(1.0))
-        assert (result.detail, result.timed_out, result.check_timeout) == ("port 5000 of a", False, 3.0)
+        assert result.detail == "port 5000 of a"
+        assert result.timed_out is False
+        assert result.check_timeout == 3.0
         host.clock.sleep(100)
     assert len(set(map(id, agents))) == 1
     # Each check replaces the agent's expired deadline.
@@ -97,7 +98,8 @@ def test_failure_at_the_deadline_is_a_timeout() -> None:
         return "did not answer"
 
     result = not_none(checker(host, host.add("x"), stub_agent(check)).check(1.0))
-    assert (result.detail, result.timed_out) == ("did not answer", True)
+    assert result.detail == "did not answer"
+    assert result.timed_out is True
     assert result.ended - result.started == pytest.approx(1.0)
 
 
@@ -128,7 +130,8 @@ def test_exited_or_replaced_process_is_gone() -> None:
 
 
 def test_exception_is_logged_once_and_gives_no_result() -> None:
-    host, log = FakeHost(), RecordingLog()
+    host = FakeHost()
+    log = RecordingLog()
 
     def check(agent: StubAgent, deadline: Deadline) -> str:
         raise ZeroDivisionError("oh")
@@ -140,9 +143,15 @@ def test_exception_is_logged_once_and_gives_no_result() -> None:
 
 
 def test_unknown_agent_is_logged_once() -> None:
-    host, log = FakeHost(), RecordingLog()
+    host = FakeHost()
+    log = RecordingLog()
     process = host.add("x")
-    runner = HealthChecker(host, log, lambda name: {}[name], WatchRecord("a", "none", process.pid, process.start, {}))
+    runner = HealthChecker(
+        host,
+        log,
+        load=lambda name: {}[name],
+        watched=WatchRecord("a", "none", pid=process.pid, start=process.start, parameters={}),
+    )
     assert [runner.check(1.0) for _ in range(2)] == [None, None]
     assert len(log.lines) == 1
     assert runner.check_timeout == DEFAULT_CHECK_TIMEOUT
@@ -157,7 +166,7 @@ class FakeChecker:
     """A HealthChecker whose checks last *takes* seconds, or until they time out."""
 
     def __init__(self, name: str, takes: float = 0.0) -> None:
-        self.watched = WatchRecord(name, "stub", 100, 1, {})
+        self.watched = WatchRecord(name, "stub", pid=100, start=1, parameters={})
         self.takes = takes
         self.check_timeout = 0.0
         self.timeouts: list[float] = []
@@ -175,8 +184,20 @@ class FakeChecker:
         self.inside -= 1
         detail = "timeout" if timed_out else ""
         return CheckResult(
-            self.watched.key, started, time.monotonic(), detail, gone=False, timed_out=timed_out, check_timeout=5
+            ProcessKey.of(self.watched),
+            started,
+            time.monotonic(),
+            detail,
+            gone=False,
+            timed_out=timed_out,
+            check_timeout=5,
         )
+
+
+@pytest.fixture(autouse=True)
+def _ignore_real_stalls(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Count only the jumps of JumpingClock as stalls, and not the delays of a busy test machine."""
+    monkeypatch.setattr(check_scheduler, "STALL_THRESHOLD", 30.0)
 
 
 def start_scheduler(results: list[CheckResult | None], interval: float = 0.1) -> CheckScheduler:
@@ -191,19 +212,23 @@ def add(runner: CheckScheduler, fake: FakeChecker) -> None:
 
 def test_instances_are_checked_at_the_interval() -> None:
     results: list[CheckResult | None] = []
-    runner = start_scheduler(results)
+    runner = CheckScheduler(RealHost().clock, results.append, interval=0.1)
     fakes = [FakeChecker(name) for name in "abc"]
     for fake in fakes:
         add(runner, fake)
     started_at = time.monotonic()
+    runner.start()
     until(lambda: all(len(fake.timeouts) >= 15 for fake in fakes))
     assert time.monotonic() - started_at > 0.1 * 13
     counts = [len(fake.timeouts) for fake in fakes]
     assert max(counts) - min(counts) <= 2
     assert runner.is_running(time.monotonic())
     runner.remove("a")
-    until(lambda: len(fakes[1].timeouts) >= 18)
-    assert len(fakes[0].timeouts) <= max(counts) + 1
+    rounds = len(fakes[0].timeouts)
+    until(lambda: len(fakes[1].timeouts) >= rounds + 3)
+    assert len(fakes[0].timeouts) <= rounds + 1
+    runner.remove("b")
+    runner.remove("c")
 
 
 def test_slow_instance_gets_its_check_timeout() -> None:
@@ -212,8 +237,8 @@ def test_slow_instance_gets_its_check_timeout() -> None:
     slow = FakeChecker("slow", takes=check_scheduler.MIN_SLOW_TIMEOUT * 1.3)
     slow.check_timeout = check_scheduler.MIN_SLOW_TIMEOUT * 3
     add(runner, slow)
-    until(lambda: len(slow.timeouts) == 4)
-    assert slow.timeouts == [check_scheduler.FAST_TIMEOUT, *[slow.check_timeout] * 3]
+    until(lambda: len(slow.timeouts) >= 4)
+    assert slow.timeouts[:4] == [check_scheduler.FAST_TIMEOUT, *[slow.check_timeout] * 3]
     assert [result.detail for result in results if result][:3] == ["timeout", "", ""]
     runner.remove("slow")
 
@@ -221,18 +246,19 @@ def test_slow_instance_gets_its_check_timeout() -> None:
 def test_hung_instance_uses_a_dedicated_thread_until_it_recovers() -> None:
     results: list[CheckResult | None] = []
     runner = start_scheduler(results)
-    slow, quick = FakeChecker("slow", takes=10.0), FakeChecker("quick")
+    slow = FakeChecker("slow", takes=10.0)
+    quick = FakeChecker("quick")
     add(runner, slow)
     add(runner, quick)
-    until(lambda: len(slow.timeouts) == 3)
+    until(lambda: len(slow.timeouts) >= 3)
     # Checks of the other instance continue.
-    assert slow.timeouts == [
+    assert slow.timeouts[:3] == [
         check_scheduler.FAST_TIMEOUT,
         check_scheduler.MIN_SLOW_TIMEOUT,
         check_scheduler.MIN_SLOW_TIMEOUT,
     ]
-    assert [result.detail for result in results if result and result.key[0] == "slow"] == ["timeout"] * 2
-    assert len(quick.timeouts) > 10
+    assert [result.detail for result in results if result and result.key.instance == "slow"][:2] == ["timeout"] * 2
+    assert len(quick.timeouts) > len(slow.timeouts)
     assert quick.threads == {"checks"}
     assert slow.threads == {"checks", "checks of slow"}
     slow.takes = 0.0
@@ -247,7 +273,7 @@ def test_instance_removed_while_hung_is_not_checked_again() -> None:
     runner = start_scheduler(results)
     slow = FakeChecker("left", takes=10.0)
     add(runner, slow)
-    until(lambda: len(slow.timeouts) == 2)
+    until(lambda: len(slow.timeouts) >= 2)
     runner.remove("left")
     slow.takes = 0.0
     until(lambda: "checks of left" not in {thread.name for thread in threading.enumerate()})
@@ -259,11 +285,12 @@ def test_instance_removed_while_hung_is_not_checked_again() -> None:
 def test_new_checker_replaces_a_hung_one() -> None:
     results: list[CheckResult | None] = []
     runner = start_scheduler(results)
-    slow, new = FakeChecker("same", takes=10.0), FakeChecker("same")
+    slow = FakeChecker("same", takes=10.0)
+    new = FakeChecker("same")
     add(runner, slow)
-    until(lambda: len(slow.timeouts) == 2)
+    until(lambda: len(slow.timeouts) >= 2)
     add(runner, new)
-    until(lambda: len(new.timeouts) == 5)
+    until(lambda: len(new.timeouts) >= 5)
     until(lambda: "checks of same" not in {thread.name for thread in threading.enumerate()})
     assert len(slow.timeouts) <= 3
     runner.remove("same")
@@ -299,7 +326,7 @@ def test_stall_is_reported() -> None:
     add(runner, fake)
     until(lambda: len(fake.timeouts) >= 2)
     assert None not in results
-    clock.ahead = 2.0
+    clock.ahead = 60.0
     until(lambda: None in results)
     assert results.count(None) == 1
     # Without a recent heartbeat the scheduler counts as hung.
@@ -329,12 +356,16 @@ def test_stall_is_detected_at_any_point_in_the_loop(monkeypatch: pytest.MonkeyPa
 
 
 def test_successful_readiness_check_replaces_most_health_checks(monkeypatch: pytest.MonkeyPatch) -> None:
-    host, calls, ready = FakeHost(), [], {"a"}
-    process, agent = host.add("keystone"), stub_agent(lambda agent, deadline: calls.append(deadline) or "")
+    host = FakeHost()
+    calls = []
+    ready = {"a"}
+    process = host.add("keystone")
+    agent = stub_agent(lambda agent, deadline: calls.append(deadline) or "")
     monkeypatch.setattr(agent, "is_healthy", lambda self: True)
-    record = WatchRecord("a", "stub", process.pid, process.start, {})
-    runner = HealthChecker(host, RecordingLog(), lambda name: agent, record, ready.__contains__)
-    assert ([not_none(runner.check(1.0)).healthy for _ in range(4)], len(calls)) == ([True] * 4, 2)
+    record = WatchRecord("a", "stub", pid=process.pid, start=process.start, parameters={})
+    runner = HealthChecker(host, RecordingLog(), load=lambda name: agent, watched=record, is_ready=ready.__contains__)
+    assert [not_none(runner.check(1.0)).healthy for _ in range(4)] == [True] * 4
+    assert len(calls) == 2
     ready.clear()
     runner.check(1.0)
     assert len(calls) == 3

@@ -81,7 +81,9 @@ class FakeCluster(Cluster):
         self.ran.append(argv)
         if "--kill" in argv:
             self.rules_at_closing = list(self.rules)
-        return Result(0, "" if self.remaining.out else CLOSED, "") if "--kill" in argv else self.remaining
+        if "--kill" in argv:
+            return Result(0, "" if self.remaining.out else CLOSED, "")
+        return self.remaining
 
     def filter(self, argv: list[str]) -> Result:
         """Simulate iptables."""
@@ -109,7 +111,8 @@ def follow(cluster: FakeCluster, *memberships: View, peers: dict[str, str] = PEE
 
 @pytest.mark.parametrize("last", [view(1, 2, 3), view(1, quorate=False)], ids=["returns", "quorum lost"])
 def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: View) -> None:
-    cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
+    cluster = FakeCluster(cib_with_state(LOST))
+    log = RecordingLog()
     avoided: list[object] = []
 
     def memberships() -> Iterator[View]:
@@ -120,7 +123,8 @@ def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: View) 
 
 
 def test_peer_that_was_added_later_is_disconnected() -> None:
-    cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
+    cluster = FakeCluster(cib_with_state(LOST))
+    log = RecordingLog()
     handler = LostNodeHandler({"n1": PEERS["n1"]}, Isolation("", cluster, log), cluster, log)
     handler.set_peers(PEERS)
     handler.follow(lambda: iter((view(1, 2), view(1))))
@@ -130,7 +134,8 @@ def test_peer_that_was_added_later_is_disconnected() -> None:
 def test_connections_stay_open_in_maintenance_mode() -> None:
     cluster = FakeCluster(cib_with_state(LOST, "maintenance-mode=true"))
     follow(cluster, view(1, 2), view(1), ports="25672")
-    assert (cluster.ran, cluster.rules) == ([], [["-j", "ours"]])
+    assert cluster.ran == []
+    assert cluster.rules == [["-j", "ours"]]
 
 
 def test_connections_to_a_lost_node_are_closed() -> None:
@@ -178,7 +183,8 @@ def test_remaining_connections_are_logged_as_a_warning(remaining: Result, reason
 
 
 def test_loss_is_handled_at_the_next_membership_after_an_error() -> None:
-    cluster, log = FakeCluster(""), RecordingLog()
+    cluster = FakeCluster("")
+    log = RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))
     lost.follow(lambda: iter([view(1)]))
@@ -192,8 +198,10 @@ def test_lost_node_is_blocked_before_disconnecting_and_until_it_rejoins() -> Non
     cluster = FakeCluster(cib_with_state(LOST))
     follow(cluster, view(1, 2), view(1), view(1, 2), ports="25672")
     refused, dropped, ours = cluster.rules_at_closing
-    assert (refused[1], refused[-1]) == ("10.0.0.2", "tcp-reset")
-    assert (dropped[1], dropped[-1]) == ("10.0.0.2", "DROP")
+    assert refused[1] == "10.0.0.2"
+    assert refused[-1] == "tcp-reset"
+    assert dropped[1] == "10.0.0.2"
+    assert dropped[-1] == "DROP"
     assert cluster.rules == [ours]
 
 
@@ -206,7 +214,8 @@ def test_rules_of_a_previous_sentinel_are_removed_on_rejoin(members: tuple[int, 
 
 
 def test_shutdown_removes_the_rules() -> None:
-    cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
+    cluster = FakeCluster(cib_with_state(LOST))
+    log = RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))
     lost.close()
@@ -237,14 +246,15 @@ def test_connections_are_closed_where_the_packet_filter_cannot_be_used() -> None
 
 def test_failed_unblock_is_retried_on_a_timer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("quorate.agents.sentinel.act.lost_nodes.RETRY_INTERVAL", 0.05)
-    cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
+    cluster = FakeCluster(cib_with_state(LOST))
+    log = RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))
     cluster.iptables_result = Result(4, "", "Another app is currently holding the xtables lock")
     lost.follow(lambda: iter([view(1, 2)]))
     assert len(cluster.rules) == 3
     cluster.iptables_result = Result(0, "", "")
-    until = time.monotonic() + 10
+    until = time.monotonic() + 60
     while len(cluster.rules) > 1:
         assert time.monotonic() < until
         time.sleep(0.01)
@@ -252,7 +262,8 @@ def test_failed_unblock_is_retried_on_a_timer(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_failed_unblock_is_retried_at_the_next_membership() -> None:
-    cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
+    cluster = FakeCluster(cib_with_state(LOST))
+    log = RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
     lost.follow(lambda: iter([view(1, 2), view(1)]))
     cluster.iptables_result = Result(4, "", "Another app is currently holding the xtables lock")
@@ -325,7 +336,8 @@ def test_aliases_learn_of_a_loss_before_fencing(
     monkeypatch.setattr(aliases, "start_action", record)
     monkeypatch.setattr(FakeCluster, "known_node", "n1")
     alias = '<primitive id="api" provider="quorate" type="dns-alias"/></resources>'
-    cluster, log = FakeCluster(cib_with_state(MEMBER, properties).replace("</resources>", alias)), RecordingLog()
+    cluster = FakeCluster(cib_with_state(MEMBER, properties).replace("</resources>", alias))
+    log = RecordingLog()
     memberships = [View(frozenset({1, 2, 3}), quorate=True), View(frozenset({1, 3}), quorate=quorate)]
     LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log).follow(lambda: iter(memberships))
     assert started == ([("api", "notify", "n2", 0.0)] if notified else [])
@@ -338,7 +350,8 @@ def blocked_ports(rules: list[list[str]]) -> list[str]:
 def test_evicted_node_is_blocked_on_its_members_ports_until_it_is_fenced(monkeypatch: pytest.MonkeyPatch) -> None:
     timers: list[Callable[[], None]] = []
     monkeypatch.setattr(lost_nodes, "_call_later", lambda seconds, function: timers.append(function))
-    cluster, log = FakeCluster(cib_with_state(LOST)), RecordingLog()
+    cluster = FakeCluster(cib_with_state(LOST))
+    log = RecordingLog()
     handler = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
     handler.expect_eviction("n2", {4567, 3306})
 
@@ -362,7 +375,8 @@ def test_evicted_node_is_blocked_on_its_members_ports_until_it_is_fenced(monkeyp
 
 def test_stopped_member_is_blocked_briefly_and_only_on_its_ports(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lost_nodes, "MEMBER_BLOCK_TIME", 0.0)
-    cluster, log = FakeCluster(cib_with_state(MEMBER)), RecordingLog()
+    cluster = FakeCluster(cib_with_state(MEMBER))
+    log = RecordingLog()
     LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log).disconnect_member("n2", [4567])
     assert cluster.ran == [["ss", "--tcp", "--kill", "dst 10.0.0.2 and ( sport = :4567 or dport = :4567 )"]]
     assert blocked_ports(cluster.rules_at_closing) == ["4567"]

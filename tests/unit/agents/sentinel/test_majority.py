@@ -212,7 +212,7 @@ def test_majority_of_a_smaller_cluster_are_enough_witnesses() -> None:
 
 
 @pytest.mark.parametrize("result", [SLOW, UNREACHABLE])
-def test_probes_that_fail_everywhere_name_nobody(result: Probe) -> None:
+def test_probes_that_fail_everywhere_name_no_node(result: Probe) -> None:
     reports = Reports()
     reports.hold_up()
     for node in reports.nodes:
@@ -368,7 +368,7 @@ def test_sick_node_knows_that_it_is_dispensable_but_does_not_vote() -> None:
 def test_majority_is_more_than_half_of_the_configured_nodes() -> None:
     nodes = ["n1", "n2", "n3", "n4"]
     assert is_majority(nodes[:3], nodes)
-    assert not is_majority(["n1", "n2", "n2", "stranger"], nodes)
+    assert not is_majority(["n1", "n2", "n2", "unknown-node"], nodes)
 
 
 def test_voters_become_the_witnesses() -> None:
@@ -539,7 +539,7 @@ def test_suspect_that_stays_excuses_the_others_only_for_a_while() -> None:
     assert not is_failure_shared("keystone", reports.situation(), watch(reports, SETTLE_TIME))
 
 
-def test_unreachable_instance_excuses_nobody() -> None:
+def test_unreachable_instance_excuses_no_other_failure() -> None:
     assert not is_failure_shared(SERVICE, unreachable().situation(), watch(unreachable()))
 
 

@@ -10,12 +10,12 @@ from collections.abc import Iterator
 
 import pytest
 
+from quorate.agents.sentinel.decide.state_machine import ProcessKey
 from quorate.agents.sentinel.observe.pid_watch import PIDFD_OPEN, PidWatcher
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import read_process
 
 HOST = RealHost()
-Key = tuple[str, int, int]
 
 
 @pytest.fixture
@@ -27,18 +27,19 @@ def children() -> Iterator[list[subprocess.Popen[bytes]]]:
         child.wait()
 
 
-def child(children: list[subprocess.Popen[bytes]], name: str = "a") -> Key:
+def child(children: list[subprocess.Popen[bytes]], name: str = "a") -> ProcessKey:
     process = subprocess.Popen(["/bin/sleep", "60"])
     children.append(process)
     found = read_process(HOST, process.pid)
     assert found is not None
-    return name, process.pid, found.start
+    return ProcessKey(name, process.pid, found.start)
 
 
 def test_exit_is_returned_once(children: list[subprocess.Popen[bytes]]) -> None:
     poll = select.poll()
     watcher = PidWatcher(HOST, poll)
-    first, second = child(children, "a"), child(children, "b")
+    first = child(children, "a")
+    second = child(children, "b")
     assert watcher.add(first)
     assert watcher.add(second)
     assert not watcher.needs_polling
@@ -85,21 +86,22 @@ def test_a_process_that_is_gone_is_not_added(children: list[subprocess.Popen[byt
 
 def test_a_reused_pid_is_not_the_recorded_process(children: list[subprocess.Popen[bytes]]) -> None:
     watcher = PidWatcher(HOST, select.poll())
-    name, pid, start = child(children)
+    key = child(children)
     before = len(os.listdir("/proc/self/fd"))
-    assert not watcher.add((name, pid, start - 1))
+    assert not watcher.add(ProcessKey(key.instance, key.pid, key.start - 1))
     assert len(os.listdir("/proc/self/fd")) == before
 
 
 def test_a_pid_that_is_reused_while_the_descriptor_is_opened(children: list[subprocess.Popen[bytes]]) -> None:
     """The pidfd may refer to a new process, so the identity must be checked after opening it."""
-    first, second = child(children), child(children)
+    first = child(children)
+    second = child(children)
 
     def late(pid: int) -> int:
         children[0].kill()
         children[0].wait()
         assert PIDFD_OPEN is not None
-        return PIDFD_OPEN(second[1])
+        return PIDFD_OPEN(second.pid)
 
     assert not PidWatcher(HOST, select.poll(), late).add(first)
 
@@ -112,7 +114,8 @@ def _refuse(error: int) -> int:
 def test_polling_is_the_fallback_without_pidfd(error: int | None, children: list[subprocess.Popen[bytes]]) -> None:
     poll = select.poll()
     watcher = PidWatcher(HOST, poll, None if error is None else lambda pid: _refuse(error))
-    key, other = child(children), child(children)
+    key = child(children)
+    other = child(children)
     assert watcher.add(key)
     assert watcher.add(other)
     assert watcher.needs_polling

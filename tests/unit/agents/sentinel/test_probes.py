@@ -71,7 +71,7 @@ def test_only_haproxys_layer_4_counts(check: str, reach: Reach | None) -> None:
     assert seen_by_proxy([Server(row)]).get(Target("n1", "galera")) is reach
 
 
-def test_refused_and_dropped_connections_are_told_apart() -> None:
+def test_refused_and_dropped_connections_are_distinguished() -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as working,
         socket.create_server(("127.0.0.1", 0), backlog=0) as full,

@@ -14,7 +14,9 @@ from quorate.agents.sentinel.decide.readiness import MAX_RETURN_AFTER, Tracker, 
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Report, Verdict
 
 # The simulation counts in tenths of a second.
-INTERVAL, PAUSE, TIMEOUT = 10, 2, 20
+INTERVAL = 10
+PAUSE = 2
+TIMEOUT = 20
 # Long enough for any withdrawal or return.
 SETTLED = 100
 # A check fails at once for an "error". It waits for a "lock".
@@ -56,7 +58,8 @@ class ThreeNodes(RuleBasedStateMachine):
         self.withdrawals = 0
         self.now = 0
         self.nodes = [Node(), Node(), Node()]
-        self.shared, self.shared_faults = "", 0
+        self.shared = ""
+        self.shared_faults = 0
 
     @initialize(phases=st.tuples(*[st.integers(0, INTERVAL)] * 3))
     def begin(self, phases: tuple[int, ...]) -> None:
@@ -66,7 +69,8 @@ class ThreeNodes(RuleBasedStateMachine):
 
     @rule(cause=CAUSES, length=SPANS, afterwards=SPANS)
     def shared_fault(self, cause: str, length: int, afterwards: int) -> None:
-        self.shared, self.shared_faults = cause, self.shared_faults + 1
+        self.shared = cause
+        self.shared_faults = self.shared_faults + 1
         self.wait(length)
         self.shared = ""
         self.wait(afterwards)
@@ -105,7 +109,8 @@ class ThreeNodes(RuleBasedStateMachine):
                 self.step(node)
 
     def step(self, node: Node) -> None:
-        cause, check = node.fault or self.shared, node.running
+        cause = node.fault or self.shared
+        check = node.running
         if check is None:
             if self.now >= node.next_check:
                 node.running = Check(self.now, self.reports_for(node))
@@ -124,7 +129,8 @@ class ThreeNodes(RuleBasedStateMachine):
         return [Report("galera", each.verdict, withdrawn=each.withdrawn, ready_at=each.ready_at) for each in trackers]
 
     def finish(self, node: Node, check: Check) -> None:
-        check.ended, node.running = self.now, None
+        check.ended = self.now
+        node.running = None
         node.next_check = max(check.started + INTERVAL, self.now + PAUSE)
         node.checks.append(check)
         node.failures = [*node.failures, check] if check.verdict.state == NOT_READY else []
@@ -132,7 +138,8 @@ class ThreeNodes(RuleBasedStateMachine):
         node.tracker.record(check.verdict, started=check.started / 10, ended=check.ended / 10, peers=check.peers)
 
         if node.tracker.withdrawn and not was_withdrawn:
-            first, last = node.failures[0], node.failures[-1]
+            first = node.failures[0]
+            last = node.failures[-1]
             self.withdrawals += 1
             successes = [each for peer in self.nodes for each in peer.checks if each.verdict == GOOD]
             assert any(first.started < each.started and each.ended <= last.started for each in successes)
@@ -172,7 +179,8 @@ def test_withdrawal_needs_a_second_of_failures_and_the_return_five_of_successes(
 
 def test_cause_that_follows_the_clients_moves_them_ever_more_rarely() -> None:
     """Regression: a full max_connections moved the active server every few seconds."""
-    tracker, returns = Tracker(), []
+    tracker = Tracker()
+    returns = []
     for second in range(300):
         has_clients = not tracker.withdrawn
         if not run(tracker, BAD if has_clients else GOOD, second) and not has_clients:
@@ -186,14 +194,16 @@ def test_cause_that_follows_the_clients_moves_them_ever_more_rarely() -> None:
 
 def test_last_member_to_leave_a_shared_stall_gets_time_to_catch_up() -> None:
     """Regression: the server that ran a long DDL statement lost that session when a peer finished first."""
-    tracker, stalled = Tracker(), [Report("galera", BAD)]
+    tracker = Tracker()
+    stalled = [Report("galera", BAD)]
     for second in range(41):
         tracker.record(BAD, started=second, ended=second, peers=stalled)
     assert [run(tracker, BAD, at) for at in (41, 49, 50)] == [False, False, True]
 
 
 def test_outage_needs_a_service_that_is_ready_nowhere() -> None:
-    api, locked = Report("nova-api", Verdict(NOT_READY)), Report("galera", Verdict(NOT_READY))
+    api = Report("nova-api", Verdict(NOT_READY))
+    locked = Report("galera", Verdict(NOT_READY))
     assert outage("nova-api", [api, locked], [Report("galera")]) == "galera"
     assert outage("nova-api", [api, locked], [Report("galera", Verdict(READY))]) == ""
     assert outage("nova-api", [api], [api]) == "nova-api"

@@ -8,10 +8,11 @@ from collections.abc import Callable
 import pytest
 
 from quorate.agents.sentinel.act.reporter import CIB_SYNC_DELAY, Outcome, Reporter
-from quorate.agents.sentinel.decide.state_machine import Incident
+from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey
 from quorate.lib.system.host import RealHost, Result
 from tests.support.calling import RecordingLog
-from tests.support.sentinel_node import STARTED, cib, operation, until
+from tests.support.sentinel_node import STARTED, cib, operation
+from tests.support.waiting import until
 
 
 class RunningCommand:
@@ -72,7 +73,7 @@ class Harness:
 
 
 def incident(name: str = "a", cancelled: bool = False) -> Incident:
-    created = Incident((name, 100, 1), "main process exited", 0.0, True)
+    created = Incident(ProcessKey(name, 100, 1), "main process exited", at=0.0, exited=True)
     created.cancelled = cancelled
     return created
 
@@ -106,7 +107,8 @@ def test_incident_cancelled_during_the_query_is_not_reported() -> None:
 def test_unregistered_process_is_not_reported() -> None:
     harness = Harness(cib(("a", STARTED)), is_current=False)
     [(kind, _, retry)] = harness.handle(incident())
-    assert (kind, retry) == ("suppressed", False)
+    assert kind == "suppressed"
+    assert retry is False
     assert harness.cluster.reported == []
 
 
@@ -121,7 +123,8 @@ def test_malformed_cib_is_retried_and_logged_once(text: str) -> None:
     harness = Harness(text)
     for _ in range(3):
         [(kind, _, retry)] = harness.handle(incident())
-        assert (kind, retry) == ("suppressed", True)
+        assert kind == "suppressed"
+        assert retry is True
     assert len(harness.log.lines) == 1
 
 

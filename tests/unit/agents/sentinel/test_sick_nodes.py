@@ -67,7 +67,7 @@ def test_own_member_is_killed_once_and_the_cause_is_recorded(tmp_path: Path) -> 
     node = Node(tmp_path)
     node.carry_out(STOP)
     node.carry_out(STOP, now=REPEAT_AFTER - 1)
-    node.agent.cut_off.assert_called_once_with()
+    node.agent.processes.cut_off.assert_called_once_with()
     node.on_stopped.assert_called_once_with("db", "Stopped by n2 and n3: Slow")
     stop = stopped_member.last_stop(RealHost(), "db", run_dir=str(tmp_path))
     assert stop
@@ -78,13 +78,13 @@ def test_member_is_killed_even_if_nothing_can_be_recorded(tmp_path: Path) -> Non
     (tmp_path / "file").touch()
     node = Node(tmp_path / "file")
     node.carry_out(STOP)
-    node.agent.cut_off.assert_called_once_with()
+    node.agent.processes.cut_off.assert_called_once_with()
 
 
 def test_member_is_not_killed_if_maintenance_has_begun(tmp_path: Path) -> None:
     node = Node(tmp_path, properties="maintenance-mode=true")
     node.carry_out(STOP)
-    node.agent.cut_off.assert_not_called()
+    node.agent.processes.cut_off.assert_not_called()
 
 
 def test_unreachable_peer_is_disconnected_only_after_its_stop(tmp_path: Path) -> None:
@@ -94,7 +94,7 @@ def test_unreachable_peer_is_disconnected_only_after_its_stop(tmp_path: Path) ->
     node.carry_out()
     node.carry_out()
     node.lost_nodes.disconnect_member.assert_called_once_with("n2", (4567,))
-    node.agent.cut_off.assert_not_called()
+    node.agent.processes.cut_off.assert_not_called()
 
 
 def test_peer_is_evicted_once_and_its_block_is_prepared(tmp_path: Path) -> None:

@@ -16,20 +16,21 @@ from quorate.agents.sentinel.decide.state_machine import (
     SUPPRESSED_RETRY_INTERVAL,
     SUPPRESSED_RETRY_LIMIT,
     Incident,
+    ProcessKey,
     StateMachine,
 )
 
-A = ("a", 100, 1)
-NEXT = ("a", 101, 2)
+A = ProcessKey("a", 100, 1)
+NEXT = ProcessKey("a", 101, 2)
 CHECK_TIMEOUT = 5.0
 
 
-def fail_check(machine: StateMachine, now: float, key: tuple[str, int, int] = A, *, timed_out: bool = False) -> None:
+def fail_check(machine: StateMachine, now: float, key: ProcessKey = A, *, timed_out: bool = False) -> None:
     started = now - 1.0 if timed_out else now
     machine.on_check(key, started, now, "refused", timed_out=timed_out, check_timeout=CHECK_TIMEOUT)
 
 
-def pass_check(machine: StateMachine, now: float, key: tuple[str, int, int] = A) -> None:
+def pass_check(machine: StateMachine, now: float, key: ProcessKey = A) -> None:
     machine.on_check(key, now, now, "", timed_out=False, check_timeout=CHECK_TIMEOUT)
 
 
@@ -40,7 +41,8 @@ def watching() -> StateMachine:
 
 
 def take_reports(machine: StateMachine) -> list[Incident]:
-    reports, machine.reports = machine.reports, []
+    reports = machine.reports
+    machine.reports = []
     return reports
 
 
@@ -199,7 +201,8 @@ def test_suppressed_report_is_retried_until_the_limit() -> None:
     machine = watching()
     machine.on_exit(A, 0.0)
     [incident] = take_reports(machine)
-    now, attempts = 0.0, 1
+    now = 0.0
+    attempts = 1
     while now < 60:
         machine.on_suppressed(incident, now, retry=True)
         assert machine.state("a", now) == "suppressed"
@@ -245,7 +248,7 @@ def test_crash_loop_suppresses_reports_until_it_ends() -> None:
     machine = StateMachine()
     now = 0.0
     for pid in range(CRASH_LOOP_REPORTS):
-        key = ("a", 200 + pid, 1)
+        key = ProcessKey("a", 200 + pid, 1)
         machine.watch(key, now)
         machine.on_exit(key, now + 1)
         [incident] = take_reports(machine)
@@ -254,7 +257,7 @@ def test_crash_loop_suppresses_reports_until_it_ends() -> None:
         machine.forget("a")
         now += 10
     for pid in range(3):
-        key = ("a", 300 + pid, 1)
+        key = ProcessKey("a", 300 + pid, 1)
         machine.watch(key, now)
         machine.on_exit(key, now + 1)
         assert take_reports(machine) == []
@@ -273,7 +276,7 @@ def test_crash_loop_suppresses_reports_until_it_ends() -> None:
 def test_infrequent_failures_are_not_a_crash_loop() -> None:
     machine = StateMachine()
     for number in range(10):
-        key = ("a", 200 + number, 1)
+        key = ProcessKey("a", 200 + number, 1)
         now = number * (CRASH_LOOP_WINDOW / 2)
         machine.watch(key, now)
         machine.on_exit(key, now)
@@ -293,18 +296,18 @@ class Interleavings(RuleBasedStateMachine):
         self.machine = StateMachine()
         self.now = 1000.0
         self.pid = 1
-        self.live: dict[str, tuple[str, int, int]] = {}
-        self.dead: set[tuple[str, int, int]] = set()
+        self.live: dict[str, ProcessKey] = {}
+        self.dead: set[ProcessKey] = set()
         # (duration, timed out) of the failed checks since the last success or stall.
-        self.checks: dict[tuple[str, int, int], list[tuple[float, bool]]] = {}
-        self.counts_from: dict[tuple[str, int, int], float] = {}
+        self.checks: dict[ProcessKey, list[tuple[float, bool]]] = {}
+        self.counts_from: dict[ProcessKey, float] = {}
         self.stalled_at = 0.0
         self.queued: list[Incident] = []
         self.committed: list[Incident] = []
         self.outcomes: list[tuple[str, Incident]] = []
         self.known: list[Incident] = []
-        self.acknowledged: set[tuple[str, int, int]] = set()
-        self.reported: list[tuple[str, int, int]] = []
+        self.acknowledged: set[ProcessKey] = set()
+        self.reported: list[ProcessKey] = []
         self.reported_at: dict[str, list[float]] = {"a": [], "b": []}
 
         for name in ("a", "b"):
@@ -321,7 +324,9 @@ class Interleavings(RuleBasedStateMachine):
             if incident not in self.known:
                 self.known.append(incident)
                 recent = [
-                    moment for moment in self.reported_at[incident.key[0]] if self.now - moment <= CRASH_LOOP_WINDOW
+                    moment
+                    for moment in self.reported_at[incident.key.instance]
+                    if self.now - moment <= CRASH_LOOP_WINDOW
                 ]
                 assert len(recent) < CRASH_LOOP_REPORTS, "reported in a crash loop"
             self.queued.append(incident)
@@ -329,7 +334,7 @@ class Interleavings(RuleBasedStateMachine):
     def in_flight(self) -> list[Incident]:
         return self.queued + self.committed + [incident for _, incident in self.outcomes]
 
-    def has_failed(self, key: tuple[str, int, int]) -> bool:
+    def has_failed(self, key: ProcessKey) -> bool:
         """Return whether a report is justified by an exit, repeated errors or a hang."""
         checks = self.checks[key]
         errors = sum(not timed_out for _, timed_out in checks)
@@ -339,7 +344,7 @@ class Interleavings(RuleBasedStateMachine):
     @rule(name=names)
     def start(self, name: str) -> None:
         self.pid += 1
-        key = (name, self.pid, self.pid)
+        key = ProcessKey(name, self.pid, self.pid)
         self.machine.watch(key, self.now)
         self.live[name] = key
         self.checks[key] = []
@@ -371,7 +376,8 @@ class Interleavings(RuleBasedStateMachine):
     def check(self, name: str, bad: str, length: float) -> None:
         if name not in self.live:
             return
-        key, began = self.live[name], self.now - length
+        key = self.live[name]
+        began = self.now - length
         self.machine.on_check(key, began, self.now, bad, timed_out=bad == "timeout", check_timeout=CHECK_TIMEOUT)
         if began >= self.counts_from[key] and began > self.stalled_at:
             if bad:
@@ -459,7 +465,7 @@ class Interleavings(RuleBasedStateMachine):
             self.outcomes.append(("cancelled", incident))
             return
         # The report cannot be cancelled after this point, so the invariants must hold here.
-        assert self.live.get(incident.key[0]) == incident.key, "reported an unregistered or replaced process"
+        assert self.live.get(incident.key.instance) == incident.key, "reported an unregistered or replaced process"
         assert incident.key not in self.reported, "reported twice"
         assert self.has_failed(incident.key), "reported without a reason"
         self.committed.append(incident)
@@ -478,7 +484,7 @@ class Interleavings(RuleBasedStateMachine):
             return
         outcome, incident = self.outcomes.pop(0)
         if outcome == "reported":
-            self.reported_at[incident.key[0]].append(self.now)
+            self.reported_at[incident.key.instance].append(self.now)
             self.acknowledged.add(incident.key)
             self.machine.on_reported(incident, self.now)
         elif outcome == "failed":
@@ -511,7 +517,7 @@ class Interleavings(RuleBasedStateMachine):
         """Every exit is reported, in flight, awaiting a retry, or deliberately left to the monitors."""
         for key in self.live.values():
             if key in self.dead and key not in self.reported:
-                tracked = self.machine.instances[key[0]]
+                tracked = self.machine.instances[key.instance]
                 in_flight = any(each.key == key and not each.cancelled for each in self.in_flight())
                 assert (
                     in_flight

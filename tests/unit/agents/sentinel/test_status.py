@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 
-from quorate.agents.sentinel.decide.state_machine import StateMachine
-from quorate.agents.sentinel.status import MAX_REPORTS, ReportEntry, document, metrics, table
+from quorate.agents.sentinel.decide.state_machine import ProcessKey, StateMachine
+from quorate.agents.sentinel.metrics import Metrics
+from quorate.agents.sentinel.status import MAX_REPORTS, ReportEntry, document, table
 
-A, B = ("a", 100, 1), ("b", 200, 1)
+A = ProcessKey("a", 100, 1)
+B = ProcessKey("b", 200, 1)
 GALERA = {"agent": "galera", "state": "ready", "reason": "", "withdrawn": False}
 READINESS = {
     "n1": {
@@ -22,9 +24,9 @@ def sample_state() -> tuple[StateMachine, list[ReportEntry]]:
     machine = StateMachine()
     machine.watch(A, 0.0)
     machine.watch(B, 0.0)
-    machine.watch(("proxy", 300, 1), 0.0)
+    machine.watch(ProcessKey("proxy", 300, 1), 0.0)
     machine.on_check(A, 5.0, 5.0, "answered 500", timed_out=False, check_timeout=5)
-    machine.on_check(("proxy", 300, 1), 5.0, 5.0, "", timed_out=False, check_timeout=5)
+    machine.on_check(ProcessKey("proxy", 300, 1), 5.0, 5.0, "", timed_out=False, check_timeout=5)
     machine.on_exit(B, 6.0)
     entries = [ReportEntry(1000.0, incident) for incident in machine.reports]
     machine.on_reported(machine.reports.pop(), 6.1)
@@ -113,32 +115,34 @@ def test_empty_table() -> None:
 
 
 def test_the_metrics() -> None:
-    text = metrics(sample_status(), {"b": 1, "gone": 4}, {"/etc/a.pem": 1900000000.0})
+    text = Metrics(
+        status=sample_status(), report_counts={"b": 1, "gone": 4}, expiry_times={"/etc/a.pem": 1900000000.0}
+    ).render()
     samples = [line for line in text.splitlines() if not line.startswith("#")]
     assert samples == [
-        'quorate_sentinel_watched{instance="a",state="suspect"} 1',
-        'quorate_sentinel_watched{instance="b",state="failed"} 1',
-        'quorate_sentinel_watched{instance="proxy",state="alive"} 1',
-        'quorate_sentinel_reports_total{instance="a"} 0',
-        'quorate_sentinel_reports_total{instance="b"} 1',
-        'quorate_sentinel_reports_total{instance="gone"} 4',
-        'quorate_sentinel_reports_total{instance="proxy"} 0',
-        "quorate_sentinel_stalls_total 0",
-        'quorate_sentinel_last_check_seconds{instance="a"} 2.5',
-        'quorate_sentinel_last_check_seconds{instance="proxy"} 2.5',
-        'quorate_sentinel_readiness{instance="a",state="not ready"} 1',
-        'quorate_sentinel_readiness{instance="b",state="ready"} 1',
-        'quorate_sentinel_withdrawn{instance="a"} 1',
-        'quorate_sentinel_withdrawn{instance="b"} 0',
-        'quorate_galera_cluster_size{instance="b"} 3',
-        'quorate_certificate_expiry_timestamp_seconds{path="/etc/a.pem"} 1900000000',
+        'quorate_sentinel_watched{resource="a",state="suspect"} 1.0',
+        'quorate_sentinel_watched{resource="b",state="failed"} 1.0',
+        'quorate_sentinel_watched{resource="proxy",state="alive"} 1.0',
+        'quorate_sentinel_reports_total{resource="a"} 0.0',
+        'quorate_sentinel_reports_total{resource="b"} 1.0',
+        'quorate_sentinel_reports_total{resource="gone"} 4.0',
+        'quorate_sentinel_reports_total{resource="proxy"} 0.0',
+        "quorate_sentinel_stalls_total 0.0",
+        'quorate_sentinel_last_check_seconds{resource="a"} 2.5',
+        'quorate_sentinel_last_check_seconds{resource="proxy"} 2.5',
+        'quorate_sentinel_readiness{resource="a",state="not ready"} 1.0',
+        'quorate_sentinel_readiness{resource="b",state="ready"} 1.0',
+        'quorate_sentinel_withdrawn{resource="a"} 1.0',
+        'quorate_sentinel_withdrawn{resource="b"} 0.0',
+        'quorate_galera_cluster_size{resource="b"} 3.0',
+        'quorate_certificate_expiry_timestamp_seconds{path="/etc/a.pem"} 1.9e+09',
     ]
     assert text.endswith("\n")
 
 
 def test_labels_are_escaped() -> None:
     status = {**sample_status(), "watched": []}
-    assert 'instance="a\\"b\\\\c\\n"' in metrics(status, {'a"b\\c\n': 1}, {})
+    assert 'resource="a\\"b\\\\c\\n"' in Metrics(status=status, report_counts={'a"b\\c\n': 1}, expiry_times={}).render()
 
 
 def test_a_peers_reason_can_neither_drive_the_terminal_nor_add_a_line() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.cib.canonical.key import Key, Part, Section
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
@@ -305,11 +306,14 @@ def test_xml_and_crmsh_text_of_a_topology_are_equivalent() -> None:
 
 def test_settings_include_resources_parameters_and_constraints() -> None:
     settings = normalize(GENERATED).settings
-    assert settings["resource", "vip", "parameter", "ip"] == "172.30.77.10"
-    assert settings["resource", "galera-clone", "of"] == "galera"
-    assert settings["constraint", "colocation vip with keystone-clone (score=INFINITY)"] == ""
-    assert settings["constraint", "location vip on n1 (score=10)"] == ""
-    assert normalize(GENERATED).constraint_ids["constraint", "location vip on n1 (score=10)"] == "vip-prefers-n1"
+    assert settings[Key(Section.RESOURCE, "vip", Part.PARAMETER, "ip")] == "172.30.77.10"
+    assert settings[Key(Section.RESOURCE, "galera-clone", Part.OF)] == "galera"
+    assert settings[Key(Section.CONSTRAINT, "colocation vip with keystone-clone (score=INFINITY)")] == ""
+    assert settings[Key(Section.CONSTRAINT, "location vip on n1 (score=10)")] == ""
+    assert (
+        normalize(GENERATED).constraint_ids[Key(Section.CONSTRAINT, "location vip on n1 (score=10)")]
+        == "vip-prefers-n1"
+    )
 
 
 @pytest.mark.parametrize(("text", "message"), [("<cib>", "not well-formed"), ("<x/>", "is not a CIB")])

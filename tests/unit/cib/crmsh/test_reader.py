@@ -13,7 +13,7 @@ from quorate.cib.crmsh.reader import CONVERTER, crmsh_python, read_crm, run_conv
 from quorate.cib.formats.schemas import schema_error
 from quorate.lib.errors import Problem, Unavailable
 from tests.support.cib.commands import run_cib
-from tests.unit.cib.conftest import Write
+from tests.support.cib.fixture_types import Write
 
 
 @pytest.fixture
@@ -78,13 +78,15 @@ def test_an_error_names_the_line_and_the_cause(command: str, cause: str) -> None
 )
 def test_an_error_quotes_no_password(text: str, write: Write) -> None:
     code, output = run_cib("lint", write(text))
-    assert (code, "XYZ" in output) == (2, False), output
+    assert code == 2, output
+    assert "XYZ" not in output, output
 
 
 @pytest.mark.usefixtures("own_process")
 def test_names_of_agents_reach_no_shell_and_no_agent_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """``crm configure load`` would create the marker."""
-    marker, agent = tmp_path / "marker", tmp_path / "agent"
+    marker = tmp_path / "marker"
+    agent = tmp_path / "agent"
     agent.write_text(f"#!/bin/sh\ntouch {marker}\n")
     agent.chmod(0o755)
     monkeypatch.setenv("CIB_file", str(marker))

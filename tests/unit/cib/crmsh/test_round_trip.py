@@ -97,7 +97,8 @@ def test_round_trip_edge_cases(inside: str) -> None:
 
 def test_crm_configure_load_restores_what_has_no_exact_command(tmp_path: Path) -> None:
     document = load_document(str(Path(__file__).with_name("inexpressible.xml")))
-    expected, text = document.xml(), crm_text(document.root[0])
+    expected = document.xml()
+    text = crm_text(document.root[0])
     assert all(line.startswith(("node ", "primitive plain-", "xml ")) for line in text.splitlines())
     for section in document.root[0]:
         section.clear()

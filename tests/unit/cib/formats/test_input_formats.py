@@ -15,7 +15,7 @@ from quorate.cib.scheduler.runner import simulate, steady_state
 from quorate.cib.sources.document import load_document, parse_document
 from tests.support.cib.builders import cib
 from tests.support.cib.commands import CASES, run_cib
-from tests.unit.cib.conftest import Write
+from tests.support.cib.fixture_types import Write
 
 PE_INPUT = CASES / "pe-input-1.bz2"
 OLD = (CASES / "old-properties.crm").read_text()
@@ -38,7 +38,7 @@ def test_compression_is_recognised_by_content(write: Write, module: ModuleType) 
 
 def test_decompression_is_limited(write: Write, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(input_formats, "MAX_DECOMPRESSED_MIB", 1)
-    assert "larger than 1 MiB" in run_cib("lint", write(gzip.compress(b" " * 2_000_000)))[1]
+    assert "larger than 1 MiB" in run_cib("lint", write(gzip.compress(b" " * 2_000_000))).output
 
 
 @pytest.mark.parametrize("name", ["pcs-config.txt", "pcs-commands.txt"])
@@ -59,7 +59,7 @@ def test_pcs_text_names_the_export_command(command: list[str], name: str) -> Non
     ],
 )
 def test_other_tool_output_names_the_export_command(write: Write, text: str, command: str) -> None:
-    assert f"use `{command}`" in run_cib("lint", write(text))[1]
+    assert f"use `{command}`" in run_cib("lint", write(text)).output
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ def test_scheduler_and_reader_agree_on_pacemaker_3_names(properties: str, enable
 
 
 def test_fencing_enabled_is_linted_and_simulated() -> None:
-    output = run_cib("lint", CASES / "fencing-enabled.crm")[1]
+    output = run_cib("lint", CASES / "fencing-enabled.crm").output
     assert "fencing-off: fencing-enabled=false" in output
     assert "1 error, 0 warnings" in output
     assert steady_state(load_document(str(CASES / "fencing-enabled.crm")).root).where("vip")
@@ -109,4 +109,4 @@ def test_plan_while_a_node_is_shutting_down(write: Write) -> None:
     assert code == 0, output
     assert "no changes" in output.lower()
     changed = write(path.read_text().replace("192.0.2.10", "192.0.2.20"))
-    assert "192.0.2.20" in run_cib("plan", changed, "--against", path)[1]
+    assert "192.0.2.20" in run_cib("plan", changed, "--against", path).output

@@ -21,7 +21,7 @@ from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.schema import topology_schema
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import run_cib
-from tests.support.cib.matrix import slow_except
+from tests.support.matrix import slow_except
 
 BASE = """\
 nodes: [{name: a, address: 192.0.2.11}, {name: b, address: 192.0.2.12}, {name: c, address: 192.0.2.13}]
@@ -63,7 +63,8 @@ def test_alias_follows_the_server(frontend: str, service: str, follows: str, add
     jsonschema.Draft202012Validator(topology_schema()).validate(yaml.safe_load(source))
     topology = parse_topology(source)
     alias = topology.resources[-1]
-    assert (alias.top_id, alias.colocated_with) == ("dns-id-clone", ((follows, ""),))
+    assert alias.top_id == "dns-id-clone"
+    assert alias.colocated_with == ((follows, ""),)
     assert dict(alias.primitives[0].parameters) == {
         "name": "id.cloud.test",
         "zone": "cloud.test",
@@ -115,6 +116,7 @@ def test_alias_stops_first_but_never_blocks_the_server(frontend: str, server: st
     assert [instance.resource for instance in isolated.active if instance.node == "a"] == []
 
 
+@pytest.mark.slow
 def test_prove_finds_the_stall_that_a_plain_mandatory_order_causes(tmp_path: Path) -> None:
     cib = render_cib(build(parse_topology(text(LOCAL))))
     order = '<rsc_order id="plain" first="keystone-clone" then="dns-id-clone"/>'
@@ -122,7 +124,8 @@ def test_prove_finds_the_stall_that_a_plain_mandatory_order_causes(tmp_path: Pat
     for version, stalls in ((cib, False), (plain, True)):
         (tmp_path / "cib.xml").write_text(version)
         code, output = run_cib("prove", "--only", "split b c | a", tmp_path / "cib.xml")
-        assert (code, "after an interrupted transition" in output) == (int(stalls), stalls), output
+        assert code == int(stalls), output
+        assert ("after an interrupted transition" in output) == stalls, output
 
 
 @pytest.mark.slow
@@ -135,7 +138,7 @@ def test_lints_and_proves_clean(frontend: str, tmp_path: Path) -> None:
 
 
 def test_subset_drops_the_aliases_of_removed_services() -> None:
-    topology = parse_topology(text(PROXIED) + "\ntags: {names: [dns-id-clone]}").only(["galera"])
+    topology = parse_topology(text(PROXIED)).only(["galera"])
     assert not any(each.alias_of for each in topology.resources)
     verify(render_cib(build(topology)))
 
@@ -174,7 +177,8 @@ def rendered(topology: Topology, directory: Path) -> dict[str, tuple[bytes, int]
 
 
 def test_key_is_generated_once_and_an_existing_one_is_used(tmp_path: Path) -> None:
-    topology, path = parse_topology(text(PROXIED)), tmp_path / "secrets/dns-alias.key"
+    topology = parse_topology(text(PROXIED))
+    path = tmp_path / "secrets/dns-alias.key"
     files = rendered(topology, tmp_path)
     assert files["/etc/quorate/dns-alias.key"] == (path.read_bytes(), 0o600)
     assert path.stat().st_mode & 0o777 == 0o600

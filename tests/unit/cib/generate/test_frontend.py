@@ -91,7 +91,8 @@ def test_invalid_front_end_is_refused(keys: str, place: str) -> None:
 def test_the_proxy_gets_the_operations_of_its_agent(keys: str, agent: str, start_timeout: str) -> None:
     topology = parse_topology(f"{BASE}frontend: {{kind: local, {keys}}}")
     (proxy,) = topology.resources[0].primitives
-    assert (proxy.agent, {each.name: each.timeout for each in proxy.operations}["start"]) == (agent, start_timeout)
+    assert proxy.agent == agent
+    assert {each.name: each.timeout for each in proxy.operations}["start"] == start_timeout
     assert not [warning for warning in topology.warnings if "haproxy" in warning]
 
 

@@ -19,14 +19,14 @@ from quorate.cib.scheduler.verify import verify
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import parse_topology
-from tests.support.cib.full_topology import FULL_TOPOLOGY, ROUND_ROBIN, RULE_BASED_DEFAULTS
+from tests.support.cib.commands import crm_load_into_empty_cib
+from tests.support.cib.full_topology import FULL_TOPOLOGY, ROUND_ROBIN
 from tests.support.cib.topologies import LAB
-from tests.unit.cib.generate.test_render import crm
 
 
 @pytest.fixture(scope="module")
 def topology() -> Topology:
-    return parse_topology(FULL_TOPOLOGY + RULE_BASED_DEFAULTS)
+    return parse_topology(FULL_TOPOLOGY)
 
 
 @pytest.fixture(scope="module")
@@ -51,7 +51,7 @@ def test_output_passes_crm_verify(cib: Cib) -> None:
 def test_crmsh_text_leads_to_the_same_content(tmp_path: Path) -> None:
     # Rule-based defaults are covered by test_defaults_with_rules.
     cib = build(parse_topology(FULL_TOPOLOGY))
-    assert difference(render_cib(cib), crm(tmp_path, "update", render_crm(cib))) == ""
+    assert difference(render_cib(cib), crm_load_into_empty_cib(tmp_path, "update", render_crm(cib))) == ""
 
 
 def test_remote_nodes(topology: Topology, root: etree._Element) -> None:
@@ -108,14 +108,17 @@ def test_fencing_devices_of_templates(root: etree._Element) -> None:
     assert bmc is not None
     assert bmc.get("type") == "fence_ipmilan"
     parameters = pairs(bmc, "instance_attributes")
-    assert (parameters["ip"], parameters["pcmk_host_list"], parameters["lanplus"]) == ("10.9.0.2", "n2", "1")
+    assert parameters["ip"] == "10.9.0.2"
+    assert parameters["pcmk_host_list"] == "n2"
+    assert parameters["lanplus"] == "1"
     assert root.xpath("//rsc_location[@rsc='ipmi-n2']/@node") == ["n2"]
     assert root.xpath("//rsc_location[@rsc='ipmi-n2']/@score") == ["-INFINITY"]
     switch = root.find(".//primitive[@id='pdu']")
     assert switch is not None
     assert pairs(switch, "instance_attributes")["pcmk_host_map"] == "n1:1;n2:2;n3:3"
     properties = pairs(root, ".//cluster_property_set")
-    assert (properties["stonith-watchdog-timeout"], properties["stonith-enabled"]) == ("15s", "true")
+    assert properties["stonith-watchdog-timeout"] == "15s"
+    assert properties["stonith-enabled"] == "true"
 
 
 def test_levels(root: etree._Element) -> None:
@@ -176,17 +179,6 @@ def test_resources_of_other_providers(root: etree._Element) -> None:
     assert root.xpath("//rsc_colocation[@rsc='web']/@with-rsc-role") == ["Promoted"]
 
 
-def test_defaults_with_rules(cib: Cib, root: etree._Element) -> None:
-    sets = {each.get("id"): each for each in root.iterfind(".//rsc_defaults/meta_attributes")}
-    scores = {name: int(each.get("score") or 0) for name, each in sets.items()}
-    assert scores["office-hours"] > scores["freeze"] > scores["rsc-options"] == 0
-    assert sets["office-hours"].xpath("rule/date_expression/date_spec/@hours") == ["9-16"]
-    assert root.xpath("//op_defaults/meta_attributes[@id='addresses']/rule/op_expression/@name") == ["monitor"]
-    # crmsh has no syntax for the score of these sets or for op_expression.
-    lines = [line for line in render_crm(cib).splitlines() if line.startswith("xml <rsc_defaults>")]
-    assert len(lines) == 2
-
-
 def test_render_section(cib: Cib, root: etree._Element) -> None:
     for section in ("resources", "constraints"):
         rendered = etree.fromstring(render_section(cib, section))
@@ -201,9 +193,9 @@ def test_pcs_script_is_valid_shell_and_contains_all_ids(cib: Cib, root: etree._E
     subprocess.run(["sh", "-n"], input=script, text=True, check=True, timeout=20)
     commands = [shlex.split(line) for line in script.splitlines()]
     arguments = {argument for command in commands for argument in command}
-    for tag in ("primitive", "clone", "group", "alert"):
+    for tag in ("primitive", "clone", "group"):
         for element in root.iter(tag):
-            assert element.get("id") in arguments or f"id={element.get('id')}" in arguments or tag == "alert"
+            assert element.get("id") in arguments or f"id={element.get('id')}" in arguments
     ids = {argument.partition("=")[2] for argument in arguments if argument.startswith(("id=", "constraint-id="))}
     constraints = {each.get("id") for each in root.iterfind(".//constraints/*") if each.get("node") is None}
     assert constraints <= ids
@@ -215,16 +207,13 @@ def test_pcs_script_is_valid_shell_and_contains_all_ids(cib: Cib, root: etree._E
 
 def test_invariants_are_carried(topology: Topology) -> None:
     invariants = topology.invariants
-    assert (invariants.default, invariants.active) == (1, (("galera", 2),))
-    assert (invariants.undisturbed, invariants.recovery, invariants.progress) == (True, True, False)
-
-
-def test_remote_nodes_are_valid_during_a_freeze() -> None:
-    freeze = RULE_BASED_DEFAULTS.replace("2026-01-02", "2999-01-02")
-    verify(render_cib(build(parse_topology(FULL_TOPOLOGY + freeze))))
+    assert invariants.default == 1
+    assert invariants.active == (("galera", 2),)
+    assert invariants.undisturbed is True
+    assert invariants.recovery is True
+    assert invariants.progress is False
 
 
 def test_service_subset_is_valid(topology: Topology) -> None:
     subset = topology.only(["galera"])
     verify(render_cib(build(subset)))
-    assert [tag.resources for tag in subset.tags] == [("web",)]

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from quorate.cib.canonical.key import Key, Part, Section
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.generate.pcs import render_pcs
 from quorate.cib.generate.xml import render_cib
@@ -40,10 +41,8 @@ levels: [{nodes: [n1], devices: [[ipmi-n1], [watchdog]]}]
 services: {galera: {on: [db]}}
 resources:
   web: {group: [{name: server, agent: "ocf:pacemaker:Dummy"}], clone: {}, after: [galera], with: [galera]}
-defaults:
-  - {name: nightly, for: resources, when: {calendar: {hours: 2-4}, from: "2027-12-24T00:00:00"}, values: {priority: 1}}
-  - {name: slow, for: operations, when: {agent: "ocf:pacemaker:Dummy", operation: monitor}, values: {timeout: 40s}}
-alerts: [{name: pager, path: /usr/local/bin/page, events: [nodes]}]
+cluster: {operation-defaults: {timeout: 40s}}
+extra: {constraints: '<rsc_location id="raw" rsc="web-clone" node="n1" score="5"/>'}
 """
 OLD = """\
 nodes: [{name: n1, address: 192.0.2.1}, {name: n2, address: 192.0.2.2}]
@@ -69,11 +68,6 @@ def run(directory: Path, script: str) -> str:
     return done.stdout + done.stderr
 
 
-def settings_of(cib: str) -> set[str]:
-    """pcs 0.12 gives the rule of a set of defaults no score. Pacemaker ignores it there."""
-    return {str(each).replace(" (score=INFINITY) score ", " score ") for each in normalize(cib).settings.items()}
-
-
 @needs_pcs
 @pytest.mark.slow
 def test_script_creates_the_same_cib_without_deprecation_warnings(tmp_path: Path) -> None:
@@ -85,7 +79,7 @@ def test_script_creates_the_same_cib_without_deprecation_warnings(tmp_path: Path
     run(tmp_path, "cibadmin --upgrade --force")
     output = run(tmp_path, render_pcs(cib))
     assert [line for line in output.splitlines() if "deprecat" in line.lower()] == []
-    assert settings_of((tmp_path / "live.xml").read_text()) == settings_of(render_cib(cib))
+    assert normalize((tmp_path / "live.xml").read_text()).settings == normalize(render_cib(cib)).settings
 
 
 def cluster_in_use(directory: Path) -> Path:
@@ -99,23 +93,24 @@ def cluster_in_use(directory: Path) -> Path:
 def assert_updated(cib: str) -> None:
     assert STANDBY in "".join(line.strip() for line in cib.splitlines())
     settings = normalize(cib).settings
-    assert ("resource", "keystone") in settings
-    assert ("resource", "galera", "parameter", "suspect_timeout") in settings
+    assert Key(Section.RESOURCE, "keystone") in settings
+    assert Key(Section.RESOURCE, "galera", Part.PARAMETER, "suspect_timeout") in settings
 
 
 def test_update_as_xml_is_the_whole_cib(tmp_path: Path) -> None:
     live = cluster_in_use(tmp_path)
     arguments = ("--against", live, "--format", "xml", "-o", tmp_path / "new.xml")
-    assert run_cib("generate", tmp_path / "topology.yaml", *arguments)[0] == 0
+    assert run_cib("generate", tmp_path / "topology.yaml", *arguments).code == 0
     assert_updated((tmp_path / "new.xml").read_text())
     live.write_text(live.read_text().replace('provider="quorate"', 'provider="heartbeat"'))
-    assert run_cib("generate", tmp_path / "topology.yaml", *arguments)[0] == 2, "it would replace the agent"
+    assert run_cib("generate", tmp_path / "topology.yaml", *arguments).code == 2, "it would replace the agent"
 
 
 @needs_pcs
 @pytest.mark.slow
 def test_guide_updates_a_cluster(tmp_path: Path) -> None:
-    live, script = cluster_in_use(tmp_path), commands("cib.md", "Use pcs instead of crmsh")
+    live = cluster_in_use(tmp_path)
+    script = commands("cib.md", "Use pcs instead of crmsh")
     assert "CIB updated" in run(tmp_path, script)
     assert_updated(live.read_text())
     assert "nothing to push" in run(tmp_path, script)

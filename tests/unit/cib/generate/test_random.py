@@ -39,7 +39,7 @@ nodes = st.integers(1, 4).flatmap(
         *(
             st.fixed_dictionaries(
                 {"name": st.just(f"n{number}"), "address": st.just(f"10.0.0.{number}")},
-                optional={"roles": roles, "utilization": st.just({"cpu": 8})},
+                optional={"roles": roles},
             )
             for number in range(1, count + 1)
         )
@@ -73,7 +73,6 @@ resource = st.fixed_dictionaries(
         "promotable": st.just({"promoted-max": 1}),
         "after": others,
         "with": others,
-        "utilization": st.just({"cpu": 1}),
         "meta": st.just({"priority": 3}),
         "ordering": st.sampled_from(("optional", "mandatory")),
     },
@@ -98,7 +97,6 @@ TOPOLOGIES = st.fixed_dictionaries(
                 {"kind": "round-robin", "addresses": {"n1": "10.0.0.101"}, "haproxy": False, "serves": ["keystone"]},
             ]
         ),
-        "tags": st.just({"all": ["galera-clone"]}),
         "invariants": optional_keys(
             {"active": st.dictionaries(st.sampled_from(("default", "galera")), st.integers(0, 4))}
         ),

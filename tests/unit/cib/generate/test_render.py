@@ -27,7 +27,7 @@ from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.starter import starter
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.declare import Action
-from tests.support.cib.commands import crm_load
+from tests.support.cib.commands import crm_load_into_empty_cib
 from tests.support.cib.topologies import EVERY_AGENT, LAB, SERVICES, VIP, WITH_SENTINEL, changed
 
 SPECIAL_CHARACTERS = r"""a "quoted" 'word' \ back # hash $dollar x=y; |&<>{}()[]  two  blanks \\end"""
@@ -79,11 +79,9 @@ def test_every_service_is_an_interleaved_clone_with_all_its_operations(text: str
         assert clone.xpath("meta_attributes/nvpair[@name='interleave']/@value") == ["true"]
         primitive = clone.find("primitive")
         assert primitive is not None
-        assert (primitive.get("class"), primitive.get("provider"), primitive.get("type")) == (
-            "ocf",
-            "quorate",
-            agent.name,
-        )
+        assert primitive.get("class") == "ocf"
+        assert primitive.get("provider") == "quorate"
+        assert primitive.get("type") == agent.name
         rendered = {
             (op.get("name"), op.get("interval"), "".join(op.xpath(".//nvpair[@name='OCF_CHECK_LEVEL']/@value")) or "0")
             for op in primitive.iterfind("operations/op")
@@ -294,24 +292,6 @@ def test_equivalent_spellings_give_identical_output() -> None:
 # Loading with the real crmsh, using CIB_file instead of a cluster.
 
 
-def crm(folder: Path, method: str, text: str) -> str:
-    """Run ``crm configure load`` on an empty three-node CIB and return the resulting XML."""
-    cib_file = folder / "held.xml"
-    empty = subprocess.run(["cibadmin", "--empty"], capture_output=True, text=True, check=True).stdout
-    nodes = "".join(f'<node id="{number}" uname="n{number}"/>' for number in (1, 2, 3))
-    bootstrap_options = (
-        '<cluster_property_set id="cib-bootstrap-options">'
-        '<nvpair id="cib-bootstrap-options-dc-version" name="dc-version" value="2.1.5"/></cluster_property_set>'
-    )
-    cib_file.write_text(
-        empty.replace("<nodes/>", f"<nodes>{nodes}</nodes>").replace(
-            "<crm_config/>", f"<crm_config>{bootstrap_options}</crm_config>"
-        )
-    )
-    crm_load(cib_file, text, method)
-    return cib_file.read_text()
-
-
 RICH = LAB.replace(
     "ip: 10.0.0.1", f"ip: 10.0.0.1, options: {yaml.safe_dump(SPECIAL_CHARACTERS, default_style=chr(34)).strip()}"
 ).replace("{dc-deadtime: 2s}", "{dc-deadtime: 2s}\n  operation-defaults: {timeout: 40s}").replace(
@@ -324,8 +304,8 @@ RICH = LAB.replace(
 def test_xml_and_crmsh_text_load_as_the_same_cib(tmp_path: Path, text: str) -> None:
     cib = build(parse_topology(text))
     generated = render_cib(cib)
-    assert difference(generated, crm(tmp_path, "xml replace", generated)) == ""
-    assert difference(generated, crm(tmp_path, "update", render_crm(cib))) == ""
+    assert difference(generated, crm_load_into_empty_cib(tmp_path, "xml replace", generated)) == ""
+    assert difference(generated, crm_load_into_empty_cib(tmp_path, "update", render_crm(cib))) == ""
 
 
 def test_render_configuration_matches_render_cib() -> None:

@@ -12,7 +12,7 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.constraints import direct_edges
 from quorate.cib.scheduler.runner import settle
 from tests.support.cib.builders import cib, primitive
-from tests.support.cib.matrix import slow_except
+from tests.support.matrix import slow_except
 
 NAMES = "abcde"
 
@@ -34,7 +34,8 @@ SETS = {
 
 def _dependents(edges: Iterable[tuple[str, str]], stopped: str) -> set[str]:
     """Return *stopped* and its transitive dependents. *edges* are (dependent, prerequisite) pairs."""
-    pairs, found = set(edges), {stopped}
+    pairs = set(edges)
+    found = {stopped}
     while more := {dependent for dependent, on in pairs if on in found} - found:
         found |= more
     return found

@@ -15,7 +15,7 @@ from quorate.cib.generate.xml import render_cib
 from quorate.cib.pacemaker import options
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
-from quorate.cli.cib.generate import cib as command
+from quorate.cli.cib.group import cib as command
 from quorate.lib.errors import Problem
 from quorate.lib.ocf.declare import Action
 from tests.support.cib.topologies import LAB, SERVICES, WITH_SENTINEL, Simulation, actions, started
@@ -60,11 +60,9 @@ def test_sentinel_is_a_clone_without_constraints() -> None:
     root = xml_of(WITH_SENTINEL)
     primitive = root.find(".//clone[@id='sentinel-clone']/primitive")
     assert primitive is not None
-    assert (primitive.get("id"), primitive.get("provider"), primitive.get("type")) == (
-        "sentinel",
-        "quorate",
-        "sentinel",
-    )
+    assert primitive.get("id") == "sentinel"
+    assert primitive.get("provider") == "quorate"
+    assert primitive.get("type") == "sentinel"
     constraints = root.find(".//constraints")
     assert constraints is not None
     assert not [e for e in constraints if any("sentinel" in value for value in map(str, e.values()))]

@@ -11,10 +11,10 @@ from quorate.cib.sources.document import parse_document
 from quorate.lab import paths
 from quorate.lib.errors import Problem
 from tests.support.cib.commands import run_cib
+from tests.support.cib.fixture_types import Write
 from tests.support.cib.lint_cases import FENCE, N3, A, B
-from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import LAB
-from tests.unit.cib.conftest import Write
+from tests.support.matrix import slow_except, slow_if_repeated
 
 CLUSTER = f"{N3}{FENCE}{A}{B}"
 CLONES = "clone ac a meta interleave=true\nclone bc b meta interleave=true\n"
@@ -28,26 +28,34 @@ def check(before: str, added: str, *allowed: str) -> list[str]:
 
 @pytest.mark.parametrize(
     ("before", "added", "message", "name"),
-    [
-        ("order o a b", "order p b a", "ordering cycle", "order-cycle"),
-        ("", "property stonith-enabled=false", "no node can be fenced", "fencing-off"),
-        ("", "property no-quorum-policy=ignor", "no-quorum-policy", "crm-verify-error"),
-        # An old error does not hide a new one.
-        ("property no-quorum-policy=ignor", "primitive c Dummy op start interval=5s", "c-start", "crm-verify-error"),
-        ("group g a b", "order p b a", r"start of . on n. is blocked: .* cycle .*\(order p\)", "cold-start"),
-        (CLONES + APART, "order o ac bc", "b would not start", "cold-start"),
-        ("", "location l a rule -inf: defined #uname", "a would not start", "cold-start"),
-        ("", "primitive c Dummy\nlocation l c rule -inf: defined #uname", "c would not start", "cold-start"),
-        # Temporary settings do not hide the fault.
-        (f"{CLONES}{APART}property maintenance-mode=true", "order o ac bc", "b would not start", "cold-start"),
-        (f"{CLONES}{APART}rsc_ticket t site: bc", "order o ac bc", "b would not start", "cold-start"),
-        (
-            "primitive s ocf:pacemaker:Stateful\nclone sc s meta promotable=true",
-            "location l sc rule role=Promoted -inf: defined #uname",
-            "no instance of s would be promoted",
-            "cold-start",
-        ),
-    ],
+    slow_if_repeated(
+        [
+            ("order o a b", "order p b a", "ordering cycle", "order-cycle"),
+            ("", "property stonith-enabled=false", "no node can be fenced", "fencing-off"),
+            ("", "property no-quorum-policy=ignor", "no-quorum-policy", "crm-verify-error"),
+            # An old error does not hide a new one.
+            (
+                "property no-quorum-policy=ignor",
+                "primitive c Dummy op start interval=5s",
+                "c-start",
+                "crm-verify-error",
+            ),
+            ("group g a b", "order p b a", r"start of . on n. is blocked: .* cycle .*\(order p\)", "cold-start"),
+            (CLONES + APART, "order o ac bc", "b would not start", "cold-start"),
+            ("", "location l a rule -inf: defined #uname", "a would not start", "cold-start"),
+            ("", "primitive c Dummy\nlocation l c rule -inf: defined #uname", "c would not start", "cold-start"),
+            # Temporary settings do not hide the fault.
+            (f"{CLONES}{APART}property maintenance-mode=true", "order o ac bc", "b would not start", "cold-start"),
+            (f"{CLONES}{APART}rsc_ticket t site: bc", "order o ac bc", "b would not start", "cold-start"),
+            (
+                "primitive s ocf:pacemaker:Stateful\nclone sc s meta promotable=true",
+                "location l sc rule role=Promoted -inf: defined #uname",
+                "no instance of s would be promoted",
+                "cold-start",
+            ),
+        ],
+        column=3,
+    ),
 )
 def test_a_new_fault_is_refused_unless_allowed(before: str, added: str, message: str, name: str) -> None:
     with pytest.raises(Problem, match=f"{message}.*--allow {name}$"):
@@ -86,14 +94,17 @@ def test_the_first_resource_of_a_cluster_needs_a_fencing_device() -> None:
 @pytest.mark.parametrize("command", slow_except(["generate", "plan"], "plan"))
 def test_an_order_that_the_topology_states_is_refused_and_not_omitted(command: str, write: Write) -> None:
     cluster = write("", "cib.xml")
-    assert run_cib("generate", write(LAB.replace("dashboard: {}", "dashboard: {after: []}")), "-o", cluster)[0] == 0
+    assert run_cib("generate", write(LAB.replace("dashboard: {}", "dashboard: {after: []}")), "-o", cluster).code == 0
     order = '<rsc_order id="theirs" first="dashboard-clone" then="nova-api-clone"/></constraints>'
     cluster.write_text(cluster.read_text().replace("</constraints>", order))
     code, output = run_cib(command, write(LAB), "--against", cluster)
-    assert (code, "nova-api-then-dashboard is omitted" in output) == (0, True)
+    assert code == 0
+    assert "nova-api-then-dashboard is omitted" in output
     stated = write(LAB.replace("dashboard: {}", "dashboard: {after: [nova-api]}"))
     code, output = run_cib(command, stated, "--against", cluster)
-    assert (code, output.count("\n"), "--allow order-cycle" in output) == (2, 1, True), output
+    assert code == 2, output
+    assert output.count("\n") == 1, output
+    assert "--allow order-cycle" in output, output
 
 
 def test_a_fencing_device_can_be_added_before_its_node_joins() -> None:
@@ -105,7 +116,9 @@ def test_a_new_cluster_that_cannot_start_is_not_generated(write: Write, tmp_path
     banned = "resources: {job: {agent: 'systemd:job', with: [galera], prefers: {n1: -INFINITY, n2: -INFINITY}}}"
     topology = write(LAB.replace("galera: {}", "galera: {prefers: {n3: -INFINITY}}") + banned)
     code, output = run_cib("generate", topology, "-o", tmp_path / "cib.xml")
-    assert (code, "job would not start" in output, (tmp_path / "cib.xml").exists()) == (2, True, False), output
+    assert code == 2, output
+    assert "job would not start" in output, output
+    assert not (tmp_path / "cib.xml").exists(), output
 
 
 @pytest.mark.slow

@@ -12,13 +12,16 @@ from quorate.cib.pacemaker import agent_metadata
 from quorate.cib.sources.document import document_of, document_of_text, parse_document
 from quorate.cib.topology.starter import starter
 from tests.support.cib.commands import CASES, run_cib
+from tests.support.cib.fixture_types import Write
 from tests.support.cib.lint_cases import N3
-from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import changed
-from tests.unit.cib.conftest import Write
+from tests.support.matrix import slow_except
 
-NO_ORDER, NO_COLOCATION = "promoted-colocation-without-order", "promoted-colocation-missing"
-REVERSED, NOTIFY, LEFTOVER = "colocation-reversed", "clone-notify-missing", "constraint-leftover"
+NO_ORDER = "promoted-colocation-without-order"
+NO_COLOCATION = "promoted-colocation-missing"
+REVERSED = "colocation-reversed"
+NOTIFY = "clone-notify-missing"
+LEFTOVER = "constraint-leftover"
 RESOURCES = f"{N3}primitive d ocf:pacemaker:Stateful;primitive vip IPaddr2;primitive app Dummy;primitive fs Filesystem;"
 CLONE = "clone db d meta promotable=true"
 BUNDLE = "docker image=i replicas=3 promoted-max=1 network control-port=3123 primitive"
@@ -140,22 +143,22 @@ def test_fence_parameters_are_checked_or_reported_as_unchecked(
     agent = tmp_path / "fence_ipmilan"
     agent.write_text(f"#!/bin/sh\necho '<resource-agent><parameters>{parameters}</parameters></resource-agent>'")
     agent.chmod(0o755)
-    output = run_cib(command, CASES / "same-bmc.yaml")[1]
+    output = run_cib(command, CASES / "same-bmc.yaml").output
     assert "no parameter usrname; did you mean 'username'?" in output
     assert "not checked" not in output
 
 
 def test_generate_warns_about_a_shared_bmc() -> None:
-    assert "same BMC address" in run_cib("generate", CASES / "same-bmc.yaml")[1]
+    assert "same BMC address" in run_cib("generate", CASES / "same-bmc.yaml").output
 
 
 def test_repeated_findings_are_grouped(write: Write) -> None:
     path = write("".join(f"primitive p{number} lsb:p{number}\n" for number in range(20)))
-    output = run_cib("lint", "--only", "monitor-missing", path)[1]
+    output = run_cib("lint", "--only", "monitor-missing", path).output
     assert output.count("monitor-missing") == 1
     assert "and 15 more" in output
     assert "20 warnings" in output
-    assert run_cib("lint", "--only", "monitor-missing", "--no-group", path)[1].count("monitor-missing") == 20
+    assert run_cib("lint", "--only", "monitor-missing", "--no-group", path).output.count("monitor-missing") == 20
 
 
 GENERATED = {

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -24,8 +23,7 @@ from quorate.cib.topology.starter import starter
 from quorate.cli.cib.lint import lint_command
 from quorate.lib.errors import Problem, Unavailable
 from tests.support.cib.corpus import corpus
-
-Write = Callable[..., Path]
+from tests.support.cib.fixture_types import Write
 
 XML = """<?xml version='1.0'?>
 <!-- </cib> is not the end -->
@@ -80,7 +78,8 @@ def test_text_output_has_file_line_severity_rule_and_fix(write: Write) -> None:
 def test_notes_exit_with_0_and_can_be_filtered(write: Write) -> None:
     path = str(write("node n1\nnode n2\nprimitive f stonith:fence_x\n", "c.crm"))
     result = run(path)
-    assert (result.exit_code, "note: quorum-even-nodes" in result.stdout) == (0, True)
+    assert result.exit_code == 0
+    assert "note: quorum-even-nodes" in result.stdout
     assert run(path, "--severity", "warning").stdout == ""
 
 
@@ -108,19 +107,22 @@ def test_json_and_sarif_report_the_same_findings(write: Write) -> None:
     assert location == {"artifactLocation": {"uri": path.as_uri()}, "region": {"startLine": findings[0]["line"]}}
     assert {result["level"] for result in results} == {"error", "warning"}
     interleave = next(finding for finding in findings if finding["rule"] == "clone-order-without-interleave")
-    assert (interleave["id"], interleave["line"]) == ("b", 12)
+    assert interleave["id"] == "b"
+    assert interleave["line"] == 12
 
 
 def test_a_topology_and_standard_input_are_read(write: Write) -> None:
     result = run(str(write(starter())), "--severity", "warning")
-    assert (result.exit_code, result.stdout) == (0, "")
+    assert result.exit_code == 0
+    assert result.stdout == ""
     result = run("-", "--only", "monitor-missing", text="primitive a Dummy\n")
     assert result.stdout.startswith("standard input:1: warning: monitor-missing: a has no recurring monitor")
 
 
 def test_the_rules_are_listed() -> None:
     result = CliRunner().invoke(lint_command, ["--rules"])
-    assert (result.exit_code, len(result.stdout.splitlines())) == (0, len(RULES) + len(lint_rules.RULES))
+    assert result.exit_code == 0
+    assert len(result.stdout.splitlines()) == len(RULES) + len(lint_rules.RULES)
 
 
 def test_live_requires_a_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -184,7 +186,8 @@ def test_highest_scoring_unconditional_set_wins() -> None:
     )
     (primitive,) = read_cib(document.root).primitives
     assert value(primitive.parameters, "x") == "high"
-    assert (value(primitive.parameters, "y"), "y" in primitive.parameters) == (None, True)
+    assert value(primitive.parameters, "y") is None
+    assert "y" in primitive.parameters
 
 
 def test_cycles() -> None:

@@ -180,7 +180,8 @@ def test_dynamic_or_mapped_fencing_targets_are_accepted() -> None:
 
 def test_schema_error_points_to_the_invalid_element() -> None:
     (finding,) = run_rules(xml('<primitive\nid="a" class="ocf"/>'), "crm-verify-error")
-    assert (finding.id, finding.line) == ("a", 2)
+    assert finding.id == "a"
+    assert finding.line == 2
 
 
 @pytest.mark.parametrize(("defaults", "reported"), [("op_defaults timeout=300s\n", True), ("", False)])

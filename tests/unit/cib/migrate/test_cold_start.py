@@ -63,7 +63,8 @@ def _clone(rng: random.Random, name: str) -> Iterator[str]:
 
 
 def _constraint(rng: random.Random, first: str, then: str) -> str:
-    name, action = f"{first}-before-{then}", "promote" if first == "db" else "start"
+    name = f"{first}-before-{then}"
+    action = "promote" if first == "db" else "start"
     return rng.choice(
         (
             f"order {name} Mandatory: {first}-clone:{action} {then}-clone:start",
@@ -79,7 +80,9 @@ def _constraint(rng: random.Random, first: str, then: str) -> str:
 
 def migrated(cluster: str, folder: Path) -> tuple[Simulation, Simulation, str]:
     """Follow the guide on a CIB file. Return the cold start before and after, and the commands' messages."""
-    cib, topology, update = folder / "cib.xml", folder / "topology.yaml", folder / "update.crm"
+    cib = folder / "cib.xml"
+    topology = folder / "topology.yaml"
+    update = folder / "update.crm"
     before = parse_document(cluster, "cluster").root
     cib.write_bytes(etree.tostring(before))
     code, notes = run_cib("import", cib, "-o", topology, *ADDRESSES)

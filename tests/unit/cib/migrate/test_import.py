@@ -153,7 +153,8 @@ def test_only_permanent_constraints_restrict_a_service() -> None:
 @pytest.mark.parametrize("hosts", ['pcmk_host_list="n1 n2 n3"', 'pcmk_host_list="n1 n2 n3 compute"', ""])
 def test_loading_the_import_keeps_fencing_and_its_password(hosts: str) -> None:
     cluster = f"primitive f stonith:fence_apc params password=hunter2 {hosts} op monitor interval=1h timeout=30"
-    text, current = imported(cluster).text, parse_document(NODES + cluster, "cib").root
+    text = imported(cluster).text
+    current = parse_document(NODES + cluster, "cib").root
     new = document_of_text(text, "topology")
     assert normalize(current).settings.items() <= normalize(update(current, new.root, new.implied).cib).settings.items()
     assert "hunter2" not in text

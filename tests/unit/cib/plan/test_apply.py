@@ -81,7 +81,8 @@ def test_merge_preserves_what_pacemaker_maintains() -> None:
 def test_merge_overrides_cluster_name_but_not_dc_version() -> None:
     new = parse(changed(('value="small"', 'value="other"'), ('value="2.1.5-abc"', 'value="9"')))
     values = {each.get("name"): each.get("value") for each in merge_configuration(parse(SMALL), new).iter("nvpair")}
-    assert (values["cluster-name"], values["dc-version"]) == ("other", "2.1.5-abc")
+    assert values["cluster-name"] == "other"
+    assert values["dc-version"] == "2.1.5-abc"
 
 
 @pytest.mark.parametrize(
@@ -191,7 +192,8 @@ def record_failure(cib: etree._Element, interval: str, result: str) -> None:
 def test_prediction_settles_with_degraded_unmanaged_resource(current: etree._Element) -> None:
     """Pacemaker never clears its failure, and reschedules its monitor in every transition."""
     meta = '<meta_attributes id="m"><nvpair id="m-1" name="is-managed" value="false"/></meta_attributes>'
-    real, new = copy.deepcopy(current), parse(changed(PARAMETER))
+    real = copy.deepcopy(current)
+    new = parse(changed(PARAMETER))
     for cib in (real, new):
         (d,) = cib.xpath("configuration//primitive[@id='d']")
         d.append(etree.fromstring(meta))
@@ -247,7 +249,8 @@ def test_a_degraded_first_monitor_is_not_waited_for(
 def test_removed_resource_is_stopped_and_its_history_deleted(
     current: etree._Element, cluster: FakeCluster, tmp_path: Path
 ) -> None:
-    start, end = SMALL.index('<primitive id="d"'), SMALL.index("</primitive>") + len("</primitive>")
+    start = SMALL.index('<primitive id="d"')
+    end = SMALL.index("</primitive>") + len("</primitive>")
     plan = make_plan(current, parse(SMALL[:start] + SMALL[end:]))
     assert actions(plan) == ["stop d on n1"]
     assert [risk.message for risk in plan.risks] == ["d is removed while running: its last active instance stops"]
@@ -330,7 +333,8 @@ def test_apply_loads_the_plan_and_writes_a_backup(move: Plan, cluster: FakeClust
 
 def test_empty_plan_changes_nothing(current: etree._Element, cluster: FakeCluster, tmp_path: Path) -> None:
     outcome = apply(make_plan(current, parse(SMALL)), cluster, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
-    assert (outcome.differences, outcome.backup) == ((), None)
+    assert outcome.differences == ()
+    assert outcome.backup is None
     assert cluster.commands == [("cibadmin", "--query")]
 
 

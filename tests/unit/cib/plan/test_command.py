@@ -15,7 +15,7 @@ from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.cli.access import Access
 from quorate.cli.cib import plan
-from quorate.cli.cib.generate import cib
+from quorate.cli.cib.group import cib
 from tests.support.cib.fakecluster import SMALL, FakeCluster, changed, fake_timeout, settled
 from tests.support.cib.topologies import LAB
 
@@ -73,7 +73,8 @@ def test_topology_xml_and_crmsh_text_are_equivalent(tmp_path: Path) -> None:
         (tmp_path / name).write_text(text)
     for one, other in (("t.yaml", "t.xml"), ("t.xml", "t.crm")):
         result = run("diff", str(tmp_path / one), str(tmp_path / other))
-        assert (result.exit_code, result.output) == (0, "no difference\n")
+        assert result.exit_code == 0
+        assert result.output == "no difference\n"
 
 
 def test_drift_names_leftovers(files: dict[str, str], live: FakeCluster) -> None:
@@ -84,7 +85,8 @@ def test_drift_names_leftovers(files: dict[str, str], live: FakeCluster) -> None
     assert result.output.endswith("drift: 2 differences, 1 probably left by a manual command\n")
     live.file.write_text(Path(files["old"]).read_text())
     result = run("drift", files["old"], "live")
-    assert (result.exit_code, result.output) == (0, "no drift\n")
+    assert result.exit_code == 0
+    assert result.output == "no drift\n"
 
 
 def test_plan_apply_and_rollback(files: dict[str, str], live: FakeCluster) -> None:

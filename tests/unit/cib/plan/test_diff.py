@@ -7,7 +7,7 @@ import json
 import pytest
 
 from quorate.cib.canonical.normalize import normalize
-from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, annotate_leftovers, differences
+from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, Side, annotate_leftovers, differences
 from quorate.cib.plan.predict import Effect, Instance, Prediction
 from quorate.cib.plan.reloading import annotate_reloadable, builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.risk import risks
@@ -39,28 +39,28 @@ def standby(value: str) -> tuple[str, str]:
 CASES = {
     "parameter": (
         ('id="d-fake" name="fake" value="one"', 'id="d-fake" name="fake" value="two"'),
-        Change("parameter", CHANGED, "d", "fake", "one", "two"),
+        Change("parameter", CHANGED, "d", name="fake", old="one", new="two"),
     ),
     "meta": (
         ('name="interleave" value="true"', 'name="interleave" value="no"'),
-        Change("meta", REMOVED, "web-clone", "interleave", "true"),
+        Change("meta", REMOVED, "web-clone", name="interleave", old="true"),
     ),
     "interval": (
         ('interval="10s"', 'interval="11s"'),
-        Change("operation", CHANGED, "d", "monitor", "10s timeout=20s", "11s timeout=20s"),
+        Change("operation", CHANGED, "d", name="monitor", old="10s timeout=20s", new="11s timeout=20s"),
     ),
     "timeout": (
         ('timeout="20s"', 'timeout="30s"'),
-        Change("operation option", CHANGED, "d", "monitor 10s timeout", "20s", "30s"),
+        Change("operation option", CHANGED, "d", name="monitor 10s timeout", old="20s", new="30s"),
     ),
-    "operation gone": ((MONITOR, ""), Change("operation", REMOVED, "d", "monitor 10s", "timeout=20s")),
+    "operation gone": ((MONITOR, ""), Change("operation", REMOVED, "d", name="monitor 10s", old="timeout=20s")),
     "constraint": (
         (NO_CONSTRAINTS, '<constraints><rsc_order id="o" first="d" then="web-clone"/></constraints>'),
         Change("constraint", ADDED, "o", new="order d then web-clone (kind=Mandatory)"),
     ),
     "property": (
         ('name="stonith-enabled" value="false"', 'name="stonith-enabled" value="true"'),
-        Change("property", CHANGED, "", "stonith-enabled", "false", "true (by default)"),
+        Change("property", CHANGED, "", name="stonith-enabled", old="false", new="true (by default)"),
     ),
     "node": (('<node id="13" uname="n3"/>', ""), Change("node", REMOVED, "n3", old="member")),
     "node attribute": (standby("on"), Change("node attribute", ADDED, "n2", "standby", new="on")),
@@ -125,11 +125,11 @@ def test_constraint_score_change_is_one_change_and_id_change_is_ignored() -> Non
 
 def test_leftovers_are_marked_only_on_the_live_side() -> None:
     drifted = normalize(changed((NO_CONSTRAINTS, BAN.format(name="cli-ban-d-on-n1")), standby("on")))
-    found = annotate_leftovers(differences(normalize(SMALL), drifted), "new")
+    found = annotate_leftovers(differences(normalize(SMALL), drifted), Side.NEW)
     assert ["crm resource ban" in found[0].note, "crm node standby" in found[1].note] == [True, True]
-    reverse = annotate_leftovers(differences(drifted, normalize(SMALL)), "old")
+    reverse = annotate_leftovers(differences(drifted, normalize(SMALL)), Side.OLD)
     assert all(each.note for each in reverse)
-    assert not any(each.note for each in annotate_leftovers(differences(normalize(SMALL), drifted), "old"))
+    assert not any(each.note for each in annotate_leftovers(differences(normalize(SMALL), drifted), Side.OLD))
 
 
 @pytest.mark.parametrize(
@@ -167,7 +167,7 @@ def test_a_changed_secret_is_a_change() -> None:
         normalize(changed(('id="d-fake" name="fake" value="one"', f'id="d-fake" name="password" value="{value}"')))
         for value in ("a", "b")
     )
-    assert differences(one, other) == (Change("parameter", CHANGED, "d", "password", REDACTED, REDACTED),)
+    assert differences(one, other) == (Change("parameter", CHANGED, "d", name="password", old=REDACTED, new=REDACTED),)
 
 
 # -- reloadable parameters -------------------------------------------------------------------------------------
@@ -196,7 +196,8 @@ def test_builtin_agents_need_no_cluster_query() -> None:
 @pytest.mark.parametrize(("parameters", "message"), [({"fake"}, "can reload"), (set(), "needs a restart"), (None, "")])
 def test_parameter_change_notes_whether_it_is_reloadable(parameters: set[str] | None, message: str) -> None:
     pair = CASES["parameter"][0]
-    old, new = normalize(SMALL), normalize(changed(pair))
+    old = normalize(SMALL)
+    new = normalize(changed(pair))
     data = annotate_reloadable(
         diff(pair), old, new, lambda agent: None if parameters is None else frozenset(parameters)
     )
@@ -213,7 +214,8 @@ WEB = tuple(Instance("web", node, "Started") for node in NODES)
 def codes(
     old: str, new: str, *effects: Effect, before: tuple[Instance, ...] = WEB, after: tuple[Instance, ...] = WEB
 ) -> list[str]:
-    first, then = normalize(old), normalize(new)
+    first = normalize(old)
+    then = normalize(new)
     found = risks(differences(first, then), Prediction(effects, before, after), first, then)
     return [risk.code for risk in found]
 

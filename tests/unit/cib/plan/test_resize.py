@@ -16,7 +16,7 @@ from quorate.cib.scheduler.runner import parse, settle, steady_state
 from quorate.cib.scheduler.synthetic_status import node_states, remove_element
 from quorate.cib.sources.document import document_of_text
 from tests.support.cib.commands import run_cib
-from tests.support.cib.matrix import slow_except
+from tests.support.matrix import slow_except
 
 DNS = "frontend: {kind: local, dns: {server: 192.0.2.53, zone: cloud.test, aliases: {identity: keystone}}}"
 VIP = "frontend: {kind: virtual-ip, addresses: {vip: 192.0.2.250/24}}"
@@ -129,5 +129,6 @@ def test_generate_warns_of_an_outage(tmp_path: Path, parameter: str, warns: bool
     update_file = tmp_path / "update.crm"
     code, output = run_cib("generate", tmp_path / "new.yaml", "--against", tmp_path / "live.xml", "-o", update_file)
     warning = "warning: if you load this, all 3 instances of galera stop or restart at once, causing an outage\n"
-    assert (code, output) == (0, warning if warns else "")
+    assert code == 0
+    assert output == (warning if warns else "")
     assert "primitive galera" in update_file.read_text()

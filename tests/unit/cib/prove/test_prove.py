@@ -75,7 +75,9 @@ def test_a_good_cib_is_proven(proof: Proof) -> None:
 
 def test_losing_two_of_three_nodes_stops_all_resources(proof: Proof) -> None:
     (result,) = [result for result in proof.results if result.case == Case((NodeLoss(("n2", "n3")),))]
-    assert (result.verdict, result.active, result.fenced) == ("no quorum", {}, ())
+    assert result.verdict == "no quorum"
+    assert result.active == {}
+    assert result.fenced == ()
     assert result.recovered == proof.baseline
 
 
@@ -310,10 +312,14 @@ def test_splits_are_sampled_in_large_clusters() -> None:
 def test_even_split_setting_decides_quorum() -> None:
     text = LAB.replace("  - {name: n3, address: 172.30.77.13}\n", "").replace("n1, n2, n3", "n1, n2")
     root = parse(cib_of(text, "keystone"))
-    inquorate = predict_event(root, [Split(("n1",), ("n2",), False)], Invariants(even_split="stop"))
-    assert (inquorate.verdict, inquorate.active, inquorate.recovered["keystone"]) == ("no quorum", {}, ("n1", "n2"))
+    inquorate = predict_event(root, [Split(("n1",), ("n2",), quorate=False)], Invariants(even_split="stop"))
+    assert inquorate.verdict == "no quorum"
+    assert inquorate.active == {}
+    assert inquorate.recovered["keystone"] == ("n1", "n2")
     one = predict_event(root, [NodeLoss(("n2",))])
-    assert (one.verdict, one.active["keystone"], one.fenced) == ("valid", ("n1",), ("n2",))
+    assert one.verdict == "valid"
+    assert one.active["keystone"] == ("n1",)
+    assert one.fenced == ("n2",)
     assert Invariants().half_keeps_quorum(2)
     assert not Invariants().half_keeps_quorum(4)
 
@@ -324,7 +330,8 @@ def test_limits_give_unknown_verdicts(small: str) -> None:
     assert any("the limit of 4 simulations is reached" in line for line in found.unknown)
     assert found.simulations <= 8
     # Unchecked cases prevent a proof, even if no violation was found.
-    assert (found.counterexamples, found.proven) == ((), False)
+    assert found.counterexamples == ()
+    assert found.proven is False
     assert report.summary(found).startswith("not proven")
     assert report.document(found)["proven"] is False
     assert ": not proven</h1>" in render_html(found)
@@ -345,10 +352,8 @@ def test_unusable_cib_is_rejected(small: str) -> None:
 def test_topology_declares_invariants(tmp_path: Path) -> None:
     declared = LAB + "invariants: {active: {default: 2, galera: 3}, undisturbed: false, progress: false}\n"
     invariants = from_topology(parse_topology(declared))
-    assert (
-        invariants.min_active("galera-clone", ("galera",)),
-        invariants.min_active("keystone-clone", ("keystone",)),
-    ) == (3, 2)
+    assert invariants.min_active("galera-clone", ("galera",)) == 3
+    assert invariants.min_active("keystone-clone", ("keystone",)) == 2
     assert [name for name in NAMES if not invariants.is_enabled(name)] == ["undisturbed", "progress"]
     # The command uses the file's invariants: three Galera instances cannot survive the loss of a node.
     file = tmp_path / "topology.yaml"
@@ -364,7 +369,9 @@ def test_topology_declares_invariants(tmp_path: Path) -> None:
 
 def test_json_report_contains_the_predicted_placement(proof: Proof) -> None:
     document = json.loads(json.dumps(report.document(proof)))
-    assert (document["proven"], document["selected"], document["covered"]) == (True, proof.selected, proof.covered)
+    assert document["proven"] is True
+    assert document["selected"] == proof.selected
+    assert document["covered"] == proof.covered
     (lost,) = [case for case in document["cases"] if case["case"] == "loss of n2"]
     assert lost["active"]["galera"] == ["n1", "n3"]
     assert lost["recovered"] == document["baseline"]
@@ -384,7 +391,8 @@ def test_html_report_is_self_contained_and_escaped(proof: Proof, small: str) -> 
 
 
 def test_command_output_and_exit_codes(small: str, tmp_path: Path) -> None:
-    good, bad = tmp_path / "good.xml", tmp_path / "bad.xml"
+    good = tmp_path / "good.xml"
+    bad = tmp_path / "bad.xml"
     good.write_text(small)
     bad.write_text(not_interleaved(small))
     html = tmp_path / "proof.html"
@@ -395,7 +403,8 @@ def test_command_output_and_exit_codes(small: str, tmp_path: Path) -> None:
         ["cib", "prove", str(good), "--only", "loss of n[12]", "--html", str(html)],
         standalone_mode=False,
     )
-    assert (result.return_value, result.exception) == (0, None)
+    assert result.return_value == 0
+    assert result.exception is None
     assert "all invariants hold in 2 cases" in result.stdout
     assert html.read_text().startswith("<!DOCTYPE html>")
     assert "loss of n1" not in result.stdout

@@ -6,7 +6,6 @@ import pytest
 from lxml import etree
 
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.plan.update import update
 from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.invariants import TRAFFIC, Invariants
 from quorate.cib.prove.proof import Proof
@@ -31,11 +30,10 @@ def generated(frontend: str = VIRTUAL) -> etree._Element:
     return parse(render_cib(build(parse_topology(f"{BASE}frontend: {{{frontend}}}"))))
 
 
-def with_the_address_of_0_2_0() -> etree._Element:
+def with_an_address_that_requires_fencing() -> etree._Element:
     cib = generated()
     for element in cib.xpath("//primitive[@id='vip-api']//*[self::meta_attributes or parent::op]"):
         element.getparent().remove(element)
-    cib.xpath("//op[@id='vip-api-monitor-5s']")[0].attrib.update({"id": "vip-api-monitor-10s", "interval": "10s"})
     return cib
 
 
@@ -51,8 +49,9 @@ def test_only_the_services_wait(frontend: str) -> None:
 
 
 def test_address_that_requires_fencing_is_a_violation() -> None:
-    (example,) = prove_losses(with_the_address_of_0_2_0()).counterexamples
-    assert (example.violation.invariant, example.violation.subject) == (TRAFFIC, "vip-api")
+    (example,) = prove_losses(with_an_address_that_requires_fencing()).counterexamples
+    assert example.violation.invariant == TRAFFIC
+    assert example.violation.subject == "vip-api"
     assert "requires=quorum" in example.causes[0]
 
 
@@ -70,11 +69,6 @@ def test_virtual_ip_waits_for_no_other_resource_on_either_side() -> None:
     assert running.where("vip-api") == ("a",)
     majority = simulate(running.after, [node_fail("a"), op_failed("haproxy", "monitor", "c", interval=10_000)])
     assert TransitionGraph(majority.graph).finish_times()["vip-api", "start", "b"] == 1
-    minority = simulate(running.after, [node_fail("b"), node_fail("c"), quorum(False)])
-    assert (minority.steps[0].resource, minority.steps[0].task) == ("vip-api", "stop")
-
-
-def test_upgrade_does_not_restart_the_address() -> None:
-    running = steady_state(with_the_address_of_0_2_0())
-    upgrade = simulate(update(parse(running.after), generated()).cib)
-    assert {step.task for step in upgrade.steps} == {"cancel", "monitor"}
+    minority = simulate(running.after, [node_fail("b"), node_fail("c"), quorum(quorate=False)])
+    assert minority.steps[0].resource == "vip-api"
+    assert minority.steps[0].task == "stop"

@@ -174,7 +174,8 @@ def test_resource_that_never_ran_is_unknown(reason: str, tmp_path: Path) -> None
 def test_fatal_start_failures_may_use_up_every_node() -> None:
     root = document_of_text(VIP, "test").root
     result = predict_event(root, [FailedStart("vip", node, 10_000) for node in "bca"])
-    assert (result.verdict, result.counts) == ("valid", {"vip": 0})
+    assert result.verdict == "valid"
+    assert result.counts == {"vip": 0}
     assert predict_event(root, [Failure("vip", "c", 10_000)]).verdict == "unknown"
 
 
@@ -247,7 +248,8 @@ def test_new_promotion_score_aborts_the_planned_promotion() -> None:
     """Seen on a real cluster: the scheduler plans to promote the survivor, but the new instance wins the next tie."""
     root = document_of_text(PRIMARY.replace("notify=true", "clone-max=2"), "test").root
     baseline = steady_state(root)
-    assert (baseline.where("db"), baseline.where("vip")) == (("b", "c"), ("b",))
+    assert baseline.where("db") == ("b", "c")
+    assert baseline.where("vip") == ("b",)
     assert settle(baseline.after, [node_fail("b")])[-1].where("vip") == ("c",)
     assert predict_event(root, [NodeLoss(("b",))]).promoted == {"db": ("a",)}
 
@@ -255,7 +257,8 @@ def test_new_promotion_score_aborts_the_planned_promotion() -> None:
 def test_a_pending_demotion_in_the_recorded_state_gives_no_verdict() -> None:
     text = VIP + "primitive db ocf:pacemaker:Stateful\nclone db-clone db meta promotable=true\n"
     state = steady_state(document_of_text(text, "test").root)
-    root, options = parse(state.after), Options(only="loss of a", jobs=1)
+    root = parse(state.after)
+    options = Options(only="loss of a", jobs=1)
     assert prove(root, Invariants(), options).results
     unpromoted = next(each.node for each in state.active if each.role == "Unpromoted")
     set_transient_attribute(root, unpromoted, "master-db", "100000")

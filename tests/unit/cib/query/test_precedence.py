@@ -55,7 +55,8 @@ def test_prove_uses_the_effective_property(name: str, enabled: bool) -> None:
 @fencing_cases
 def test_plan_uses_the_effective_property(name: str, enabled: bool) -> None:
     current = parse(steady_state(load(name).root).after)
-    all_false, all_true = load(name, '"true"', '"false"'), load(name, '"false"', '"true"')
+    all_false = load(name, '"true"', '"false"')
+    all_true = load(name, '"false"', '"true"')
     assert bool(make_plan(current, all_false.root).changes) is enabled
     assert bool(make_plan(current, all_true.root).changes) is not enabled
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.admin.workstation.deploy.configuration import without
+from quorate.admin.workstation.deploy.cib.objects import without
 from quorate.agents.network.carrier import attribute_name
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.plan.update import update

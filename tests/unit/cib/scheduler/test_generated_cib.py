@@ -15,8 +15,8 @@ from quorate.cib.scheduler.runner import op_failed, parse, simulate, steady_stat
 from quorate.cib.scheduler.synthetic_status import FEATURE_SET, clear_failures, set_running_status
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
-from tests.support.cib.matrix import slow_except
 from tests.support.cib.topologies import LAB, SERVICES, Simulation, actions, started
+from tests.support.matrix import slow_except
 
 KINDS = ("optional", "mandatory")
 
@@ -150,7 +150,8 @@ def test_the_status_of_a_newer_pacemaker_is_understood() -> None:
     assert newer.count("1797893450") == 6
     newer = newer.replace(f'crm_feature_set="{FEATURE_SET}"', 'crm_feature_set="3.20.0"')
     failure = (op_failed("keystone", "monitor", "n1", interval=10000),)
-    actual, expected = simulate(newer, failure), simulate(baseline, failure)
+    actual = simulate(newer, failure)
+    expected = simulate(baseline, failure)
     assert actual.fenced == frozenset()
     assert ("keystone", "n1") in {(step.resource, step.node) for step in actual.steps if step.kind == "resource"}
     assert actual.active == expected.active

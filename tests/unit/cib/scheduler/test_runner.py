@@ -12,7 +12,15 @@ from lxml import etree
 
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.query.values import INFINITY
-from quorate.cib.scheduler.result import ActiveInstance, NodeState, PlannedAction, Simulation, Step, parse_simulation
+from quorate.cib.scheduler.result import (
+    ActiveInstance,
+    NodeState,
+    PlannedAction,
+    Simulation,
+    Step,
+    StepKind,
+    parse_simulation,
+)
 from quorate.cib.scheduler.runner import (
     Injection,
     SimulationTimeout,
@@ -94,31 +102,31 @@ def test_all_output_sections_are_parsed() -> None:
         PlannedAction("fence", "", "", "n2", reason="peer is no longer part of the cluster"),
         PlannedAction("shutdown", "", "", "n1"),
         PlannedAction("unfence", "", "", "n1", reason="required by x start"),
-        PlannedAction("move", "vip", "vip", "n2", "n1"),
+        PlannedAction(kind="move", resource="vip", instance="vip", node="n2", to="n1"),
         PlannedAction("promote", "db", "db:1", "n1", role="Unpromoted", next_role="Promoted"),
         PlannedAction("start", "api", "api:0", "n3", role="Stopped", next_role="Promoted"),
         PlannedAction("restart", "web", "web", "n1", reason="required db start"),
         PlannedAction("stop", "x", "x", "n3", reason="no quorum", blocked=True),
     )
     assert parsed.steps == (
-        Step("fence", "reboot", "", "n2"),
-        Step("fence", "on", "", "n1"),
-        Step("pseudo", "db-clone_stop_0", "", ""),
-        Step("resource", "monitor", "web", "n1", 10000),
+        Step(StepKind.FENCE, "reboot", "", "n2"),
+        Step(StepKind.FENCE, "on", "", "n1"),
+        Step(StepKind.PSEUDO, "db-clone_stop_0", "", ""),
+        Step(kind=StepKind.RESOURCE, task="monitor", resource="web", node="n1", interval=10000),
     )
     assert parsed.fenced == {"n2"}
     flags = {"failed": True, "managed": False, "orphaned": True, "blocked": True}
     assert parsed.active == {
-        ActiveInstance("vip", "vip", "vip", "n1", "Started", **flags),
-        ActiveInstance("vip", "vip", "vip", "n2", "Started", **flags),
-        ActiveInstance("db", "db:1", "db-clone", "n1", "Promoted"),
-        ActiveInstance("web", "web", "g-clone", "n3", "Started"),
-        ActiveInstance("in", "in", "b", "b-0", "Started"),
+        ActiveInstance(resource="vip", instance="vip", owner="vip", node="n1", role="Started", **flags),
+        ActiveInstance(resource="vip", instance="vip", owner="vip", node="n2", role="Started", **flags),
+        ActiveInstance(resource="db", instance="db:1", owner="db-clone", node="n1", role="Promoted"),
+        ActiveInstance(resource="web", instance="web", owner="g-clone", node="n3", role="Started"),
+        ActiveInstance(resource="in", instance="in", owner="b", node="b-0", role="Started"),
     }
     assert parsed.nodes == (
-        NodeState("n1", True, standby=True),
-        NodeState("n2", False, unclean=True, maintenance=True),
-        NodeState("db-bundle-0", True, kind="remote", container="db-docker-0"),
+        NodeState("n1", online=True, standby=True),
+        NodeState("n2", online=False, unclean=True, maintenance=True),
+        NodeState("db-bundle-0", online=True, kind="remote", container="db-docker-0"),
     )
     assert parsed.online == {"n1", "db-bundle-0"}
     assert parsed.offline == {"n2"}
@@ -145,7 +153,10 @@ def test_malformed_output_is_rejected(output: str, message: str) -> None:
 
 def test_steady_state_has_all_resources_started(baseline: Simulation) -> None:
     assert baseline.where("galera") == ("n1", "n2", "n3")
-    assert (baseline.quorum, baseline.online, baseline.settled, baseline.stalls) == (True, {"n1", "n2", "n3"}, True, ())
+    assert baseline.quorum is True
+    assert baseline.online == {"n1", "n2", "n3"}
+    assert baseline.settled is True
+    assert baseline.stalls == ()
 
 
 def test_a_lost_node_is_fenced_and_comes_back(baseline: Simulation) -> None:
@@ -157,8 +168,10 @@ def test_a_lost_node_is_fenced_and_comes_back(baseline: Simulation) -> None:
 
 
 def test_clean_shutdown_is_not_fenced_and_quorum_loss_stops_resources(baseline: Simulation) -> None:
-    left = simulate(baseline.after, [node_down("n2"), quorum(False)])
-    assert (left.fenced, left.quorum, left.active) == (frozenset(), False, frozenset())
+    left = simulate(baseline.after, [node_down("n2"), quorum(quorate=False)])
+    assert left.fenced == frozenset()
+    assert left.quorum is False
+    assert left.active == frozenset()
 
 
 def test_a_failed_operation_is_recovered_and_scored(baseline: Simulation) -> None:

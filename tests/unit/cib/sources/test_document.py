@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import io
 import sys
-from collections.abc import Callable
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -21,9 +19,8 @@ from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Problem, Unavailable
 from quorate.lib.system.host import Result
+from tests.support.cib.fixture_types import Write
 from tests.support.remote import FakeRemote, Reply
-
-Write = Callable[..., Path]
 
 XML = """<?xml version="1.0"?>
 <cib validate-with="pacemaker-3.7">
@@ -56,7 +53,8 @@ def test_lines_count_from_the_top_of_the_file() -> None:
 
 
 def test_configuration_element_is_accepted_as_root() -> None:
-    start, end = XML.index("<configuration>"), XML.index("</cib>")
+    start = XML.index("<configuration>")
+    end = XML.index("</cib>")
     document = parse_document(XML[start:end], "part.xml")
     assert document.root.tag == "cib"
     assert line_of_node(document) == 4
@@ -97,7 +95,8 @@ def test_both_renderings_of_a_topology_are_the_same_cib(write: Write) -> None:
 def test_standard_input(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stdin", SimpleNamespace(buffer=io.BytesIO(XML.encode())))
     document = load_document("-")
-    assert (document.name, line_of_node(document)) == ("standard input", 6)
+    assert document.name == "standard input"
+    assert line_of_node(document) == 6
 
 
 def test_live_source_runs_cibadmin() -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.workstation.deploy import preflight
+from quorate.admin.workstation.deploy.compare import preflight
 from quorate.admin.workstation.nodeconfig.output import PLAY, render_to
 from quorate.admin.workstation.nodeconfig.render import require_deployable
 from quorate.admin.workstation.nodeconfig.site import Site
@@ -22,7 +22,8 @@ def test_it_is_deployable_and_discovers_hypervisors(database: str, frontend: str
     topology = parse_topology(text)
     site = Site(topology)
     require_deployable(site)
-    assert ("ndb-sql" in site.services, bool(site.frontend.dns)) == (database == "ndb", frontend == "dns")
+    assert ("ndb-sql" in site.services) == (database == "ndb")
+    assert bool(site.frontend.dns) == (frontend == "dns")
     assert not topology.config.settings
     warnings = (*topology.warnings, *preflight.advice(site), *render_to(topology, tmp_path)[0].warnings)
     assert [warning.partition(":")[0] for warning in warnings] == (["tls"] if database == "ndb" else [])
@@ -34,4 +35,4 @@ def test_it_is_deployable_and_discovers_hypervisors(database: str, frontend: str
 
 
 def test_a_choice_without_cloud_is_refused() -> None:
-    assert run_cib("init", "--database", "ndb")[0] == 2
+    assert run_cib("init", "--database", "ndb").code == 2

@@ -53,23 +53,9 @@ CASES = [
     ("resources.db.after", ["web"], "the start order is circular: "),
     ("resources.db.with", ["nobody"], "no service or resource 'nobody'"),
     ("resources.web.parameters", {"x": 1}, "must be set on the group's members"),
-    ("tags.api", ["nobody"], "tags.api[0]: unknown resource 'nobody'"),
-    ("alerts.0.events", ["noise"], "unknown event 'noise'"),
-    ("alerts.0.path", "page", "is not an absolute path"),
     ("invariants.active", {"galera": 4}, "invariants.active.galera: requires 4 active instances, but only 3 can run"),
     ("invariants.active", {"nobody": 1}, "no service or resource 'nobody'"),
     ("cluster.options", {"stonith-watchdog-timeout": "5s"}, "use the watchdog's 'timeout'"),
-    ("defaults", [{"name": "x", "for": "resources", "when": {}, "values": {"priority": 1}}], "at least one condition"),
-    (
-        "defaults",
-        [{"name": "x", "for": "resources", "when": {"calendar": {"hours": "9-25"}}, "values": {"priority": 1}}],
-        "9-25 is not a number or a range from 0 to 23",
-    ),
-    (
-        "defaults",
-        [{"name": "x", "for": "resources", "when": {"operation": "start"}, "values": {"priority": 1}}],
-        "is only allowed with 'for: operations'",
-    ),
 ]
 
 

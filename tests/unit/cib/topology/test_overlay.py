@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from pathlib import Path
-
 import pytest
 
 from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import read_topology
 from quorate.lib.errors import Problem
+from tests.support.cib.fixture_types import Write
 from tests.support.cib.topologies import LAB
-
-Write = Callable[..., Path]
 
 
 def with_overlay(write: Write, text: str) -> Topology:

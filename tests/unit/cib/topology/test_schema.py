@@ -15,14 +15,14 @@ from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.schema import topology_schema
 from quorate.cib.topology.starter import starter
 from quorate.lib.errors import Problem
-from tests.support.cib.full_topology import FULL_TOPOLOGY, ROUND_ROBIN, RULE_BASED_DEFAULTS, document
+from tests.support.cib.full_topology import FULL_TOPOLOGY, ROUND_ROBIN, document
 from tests.support.cib.topologies import LAB, VIP
 
 LABS = Path(__file__).parents[4] / "lab"
 EXAMPLES = {
     "starter": starter(),
     "lab": LAB + VIP,
-    "full": FULL_TOPOLOGY + RULE_BASED_DEFAULTS,
+    "full": FULL_TOPOLOGY,
     "round-robin": LAB + ROUND_ROBIN,
     **{file.stem: file.read_text() for file in (LABS / "topology.yaml", LABS / "topologies" / "heartbeat.yaml")},
 }
@@ -42,13 +42,11 @@ def test_every_example_validates(name: str) -> None:
 # Mappings with user-defined keys, which the schema cannot check.
 FREE_FORM = (
     "attributes",
-    "utilization",
     "hosts",
     "parameters",
     "prefers",
     "addresses",
     "active",
-    "tags",
     "resources",
     "operations",
 )
@@ -96,7 +94,6 @@ def test_a_missing_key_fails_in_both() -> None:
         ("levels", 0, "devices"),
         ("frontend", "kind"),
         ("frontend", "addresses"),
-        ("alerts", 0, "path"),
         ("resources", "web", "group", 0, "name"),
     ]:
         bad = copy.deepcopy(valid)
@@ -112,7 +109,6 @@ def test_a_missing_key_fails_in_both() -> None:
         (("nodes",), "n1"),
         (("nodes", 0, "roles"), "controller"),
         (("cluster", "options", "placement-strategy"), "fair"),
-        (("services", "galera", "utilization", "cpu"), "much"),
         (("fencing", 0, "template"), "ipmy"),
         (("ordering",), "perhaps"),
         (("invariants", "recovery"), "perhaps"),

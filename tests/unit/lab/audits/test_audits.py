@@ -40,7 +40,8 @@ def test_problems_take_precedence_over_unknowns() -> None:
     assert Assessment("fine").value == "valid"
     assert Assessment("fine", unknowns=("n1: off",)).value == "unknown"
     both = Assessment("fine", ("broken", "broken"), ("n1: off",))
-    assert (both.value, both.detail) == ("invalid", "broken; n1: off")
+    assert both.value == "invalid"
+    assert both.detail == "broken; n1: off"
 
 
 def test_error_summary_prefers_the_error_line_to_the_usage_text() -> None:
@@ -55,14 +56,16 @@ def test_crashing_audit_is_unknown() -> None:
         raise ZeroDivisionError("by zero")
 
     found = runner._evaluate(Audit("broken", crash), Evidence(NODES))
-    assert (found.value, found.detail) == ("unknown", "the audit crashed: ZeroDivisionError: by zero")
+    assert found.value == "unknown"
+    assert found.detail == "the audit crashed: ZeroDivisionError: by zero"
 
 
 @pytest.mark.parametrize(("timeout", "rounds"), [(10.0, 4), (2.0, 2), (0.0, 1)])
 def test_slow_first_round_does_not_use_up_the_time_for_retries(
     monkeypatch: pytest.MonkeyPatch, timeout: float, rounds: int
 ) -> None:
-    now, calls = [0.0], []
+    now = [0.0]
+    calls = []
 
     def gather(*_: object) -> Evidence:
         now[0] += 2 if calls else 20
@@ -120,6 +123,7 @@ HISTORY = (
 
 
 def crm_mon(
+    *,
     agent: str = "ocf:quorate:galera",
     roles: tuple[str, ...] = ("Started", "Started", "Started"),
     power: tuple[str, ...] = ("n1",),
@@ -214,12 +218,12 @@ def test_a_healthy_cluster_is_valid() -> None:
             "galera is active 2 times on n3",
         ),
         (
-            crm_mon("ocf:heartbeat:galera", ("Promoted", "Promoted", "Unpromoted")),
+            crm_mon(agent="ocf:heartbeat:galera", roles=("Promoted", "Promoted", "Unpromoted")),
             cib(PROMOTABLE.format(3)),
             "galera-clone is Promoted on 2 of 3 nodes",
         ),
         (
-            crm_mon("ocf:heartbeat:galera", ("Promoted", "Promoted", "Unpromoted")),
+            crm_mon(agent="ocf:heartbeat:galera", roles=("Promoted", "Promoted", "Unpromoted")),
             cib(PROMOTABLE.format(1)),
             "galera-clone is promoted on n1, n2: more than 1",
         ),
@@ -232,7 +236,7 @@ def test_misplaced_resources_are_invalid(mon: str, config: str, message: str) ->
 
 
 def test_heartbeat_galera_is_valid_when_all_instances_are_promoted() -> None:
-    mon = crm_mon("ocf:heartbeat:galera", ("Promoted", "Promoted", "Promoted"))
+    mon = crm_mon(agent="ocf:heartbeat:galera", roles=("Promoted", "Promoted", "Promoted"))
     assert pacemaker.resources(cluster_evidence(mon, cib(PROMOTABLE.format(3)))).value == "valid"
 
 
@@ -244,13 +248,15 @@ def test_instance_on_a_powered_off_node_is_reported() -> None:
 def test_two_dcs_are_invalid() -> None:
     responses = (Response("n1", out=crm_mon(dc="n1")), Response("n2", out=crm_mon()), Response("n3", out=crm_mon()))
     assessment = pacemaker.membership(evidence(pacemaker.CRM_MON, *responses))
-    assert (assessment.value, assessment.detail) == ("invalid", "more than one DC: n1, n2")
+    assert assessment.value == "invalid"
+    assert assessment.detail == "more than one DC: n1, n2"
 
 
 def test_other_nodes_are_audited_when_one_is_powered_off() -> None:
     responses = (Response("n1", error="unreachable, the node is off"), Response("n2", out=crm_mon()))
     assessment = pacemaker.membership(evidence(pacemaker.CRM_MON, *responses))
-    assert (assessment.value, assessment.detail) == ("unknown", "n1: unreachable, the node is off")
+    assert assessment.value == "unknown"
+    assert assessment.detail == "n1: unreachable, the node is off"
     assert pacemaker.maintenance(evidence(pacemaker.CRM_MON, *responses)).value == "valid"
 
 
@@ -362,7 +368,8 @@ def test_different_configuration_is_invalid_regardless_of_num_updates() -> None:
 
 
 def test_outdated_admin_epoch_is_invalid() -> None:
-    new, old = version(7, 75).replace('admin_epoch="0"', 'admin_epoch="1"'), version(9, 75)
+    new = version(7, 75).replace('admin_epoch="0"', 'admin_epoch="1"')
+    old = version(9, 75)
     first = copies(new, new, old)
     assert pacemaker.cib_consistency(copies(new, new, old, earlier=first)).value == "invalid"
 
@@ -435,7 +442,8 @@ def test_one_unclustered_broker_is_reported() -> None:
 def test_stopped_broker_is_invalid() -> None:
     output = "Error: this command requires the 'rabbit' app to be running on the target node.\n"
     assessment = rabbitmq.cluster(evidence(rabbitmq.STATUS, Response("n3", 64, err=output)))
-    assert (assessment.value, "the 'rabbit' app" in assessment.detail) == ("invalid", True)
+    assert assessment.value == "invalid"
+    assert "the 'rabbit' app" in assessment.detail
 
 
 @pytest.mark.parametrize(("mirrors", "broken", "rc"), [(True, 0, 0), (False, 0, 0), (True, 69, 69)])
@@ -507,7 +515,8 @@ def test_equal_nodes_of_one_component_are_valid() -> None:
 )
 def test_galera_node_outside_the_synced_primary_component_is_invalid(text: str, message: str) -> None:
     assessment = galera.component(galera_evidence(state(), state(), text))
-    assert (assessment.value, assessment.detail) == ("invalid", message)
+    assert assessment.value == "invalid"
+    assert assessment.detail == message
 
 
 def test_unreachable_database_is_invalid() -> None:
@@ -569,10 +578,8 @@ def test_node_that_catches_up_is_valid() -> None:
 def test_persistent_checksum_mismatch_during_writes_is_invalid() -> None:
     earlier = galera_evidence(state(10), state(12), state(14, table="1"))
     still = galera.data(galera_evidence(state(15), state(17), state(19, table="1"), earlier=earlier))
-    assert (still.value, still.detail) == (
-        "invalid",
-        "table chaos_set.numbers differs: n1 2048426882, n2 2048426882, n3 1",
-    )
+    assert still.value == "invalid"
+    assert still.detail == "table chaos_set.numbers differs: n1 2048426882, n2 2048426882, n3 1"
     moving = galera.data(galera_evidence(state(15), state(17), state(19, table="2"), earlier=earlier))
     assert moving.value == "unknown"
 

@@ -38,7 +38,9 @@ def remote() -> FakeRemote:
         (Restraint(allows_stops=True), "n1", "quorate-sentinel", status("evict"), INVALID),
     ],
 )
-def test_verdict(remote: FakeRemote, restraint: Restraint, node: str, command: str, answer: str, expected: str) -> None:
+def test_verdict(
+    *, remote: FakeRemote, restraint: Restraint, node: str, command: str, answer: str, expected: str
+) -> None:
     cluster = fake_cluster(remote)
     before = {name: snapshot(cluster, name) for name in cluster.nodes}
     remote.on(command, answer, node=node)

@@ -13,6 +13,7 @@ from quorate.lab.faults.incidents import Incident
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Maintenance, Refresh, Restart, RollingRestart
 from quorate.lab.faults.schedule import Schedule
+from quorate.lab.faults.selection import ONE_RANDOM_NODE, NodesAt
 from quorate.lab.faults.sick import Slow
 from quorate.lab.workloads.rpc import RPC, STOCK_RPC
 
@@ -27,7 +28,7 @@ def hits_one_controller(scenario: Scenario) -> bool:
     if isinstance(fault, Incident) and fault.is_shared:
         return False
     nodes = fault.crash if isinstance(fault, Incident) else getattr(fault, "which", None)
-    return nodes in (None, 1) or (isinstance(nodes, tuple) and len(nodes) == 1)
+    return nodes in (None, ONE_RANDOM_NODE) or (isinstance(nodes, NodesAt) and len(nodes.positions) == 1)
 
 
 def shortcomings(scenario: Scenario) -> list[str]:
@@ -47,7 +48,7 @@ def shortcomings(scenario: Scenario) -> list[str]:
 
 @pytest.mark.parametrize("group", [group for group in scenarios.GROUPS if group != "harmless"])
 def test_every_fault_of_one_controller_is_judged(group: str) -> None:
-    _, members = scenarios.GROUPS[group]
+    members = scenarios.GROUPS[group].scenarios
     judged = [scenario for scenario in members if hits_one_controller(scenario)]
     assert judged
     assert [text for scenario in judged for text in shortcomings(scenario)] == []

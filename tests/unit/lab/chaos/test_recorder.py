@@ -231,7 +231,7 @@ def test_pinned_call_is_not_retried_on_other_nodes(tmp_path: Path) -> None:
     ],
 )
 def test_exceptions_map_to_outcomes(
-    tmp_path: Path, f: str, error: Exception, outcome: str, result: object, message: str
+    *, tmp_path: Path, f: str, error: Exception, outcome: str, result: object, message: str
 ) -> None:
     calls = (Call(f) for _ in itertools.count())
     history = drive(FakeWorkload(fail_with(error), LoadProfile(rate=50), calls), tmp_path, 0.1)

@@ -42,7 +42,7 @@ def wait_for_recovery(host: BusyHost, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "time", SimpleNamespace(monotonic=lambda: host.now, sleep=host.sleep))
     monkeypatch.setattr(health, "health_problems", lambda _: ("stopped",) * host.is_before(host.problems_end))
     cluster = Mock(nodes=("n1",), health=lambda: Mock(has_pending_actions=host.is_before(host.actions_end)))
-    run = runner._Run(cluster, Mock(), 1, Mock(), Mock(), Mock())
+    run = runner._Run(cluster, Mock(), seed=1, log=Mock(), progress=Mock(), interrupts=Mock())
     run._wait_for_recovery(TIMEOUT, Injected(("n1",), "n1 is off"))
 
 
@@ -70,6 +70,6 @@ def test_hosts_start_while_the_other_workloads_are_prepared() -> None:
 
     loads = [workload("rpc", hosts=lambda _: nullcontext(())), workload("galera")]
     scenario = Mock(profiles={load.name: LoadProfile(rate=1) for load in loads})
-    run = runner._Run(Mock(endpoints=lambda _: ()), scenario, 1, Mock(), Mock(), Mock())
+    run = runner._Run(Mock(endpoints=lambda _: ()), scenario, seed=1, log=Mock(), progress=Mock(), interrupts=Mock())
     with ExitStack() as hosts:
         assert [recorder.workload for recorder in run._prepare_all(loads, hosts)] == loads

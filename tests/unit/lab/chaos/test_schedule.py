@@ -12,7 +12,8 @@ CANDIDATES = [each for each in SCENARIOS if is_eligible(each.fault)]
 
 
 def test_seed_determines_the_schedule_at_any_duration() -> None:
-    hour, short = plan(CANDIDATES, 7, 3600), plan(CANDIDATES, 7, 600)
+    hour = plan(CANDIDATES, 7, 3600)
+    short = plan(CANDIDATES, 7, 600)
     assert short == hour[: len(short)]
     assert hour != plan(CANDIDATES, 8, 3600)
 

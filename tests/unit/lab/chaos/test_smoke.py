@@ -93,11 +93,12 @@ def test_powered_off_node_must_be_fenced() -> None:
 
 
 def test_only_the_last_scenario_is_audited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    builder, restorer = HistoryBuilder("ping-keystone"), MagicMock()
+    builder = HistoryBuilder("ping-keystone")
+    restorer = MagicMock()
     (tmp_path / runner.CIB_BEFORE).touch()
 
     def run(scenario: Scenario, *_: object, **__: object) -> runner.Outcome:
-        return runner.Outcome(scenario, 0, tmp_path, builder.history, ())
+        return runner.Outcome(scenario=scenario, seed=0, folder=tmp_path, history=builder.history, verdicts=())
 
     monkeypatch.setattr(runner, "run", run)
     list(suite.run_all(SMOKE, running(paths.DEFAULT_TOPOLOGY, tmp_path), tmp_path, restorer))

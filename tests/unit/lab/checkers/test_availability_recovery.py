@@ -33,11 +33,16 @@ def without(builder: HistoryBuilder, start: float, end: float) -> HistoryBuilder
 
 def test_nothing_failed() -> None:
     verdict = available(steady())
-    assert (verdict.value, verdict.offending) == (VALID, ())
+    assert verdict.value == VALID
+    assert verdict.offending == ()
     metrics = verdict.metrics
-    assert (metrics["operations"], metrics["failed"], metrics[FAILOVER_TIME]) == (200, 0, 0.0)
+    assert metrics["operations"] == 200
+    assert metrics["failed"] == 0
+    assert metrics[FAILOVER_TIME] == 0.0
     assert metrics["rate (/s)"] == pytest.approx(10, rel=0.02)
-    assert (metrics["ok before"], metrics["ok during"], metrics["ok after"]) == (50, 70, 80)
+    assert metrics["ok before"] == 50
+    assert metrics["ok during"] == 70
+    assert metrics["ok after"] == 80
 
 
 def test_failures_are_counted_by_kind_and_node() -> None:
@@ -45,10 +50,14 @@ def test_failures_are_counted_by_kind_and_node() -> None:
     builder.info("get", at=5.15, took=1.0, node="n2").ok("get", at=6.5).fail("get", at=7.5, took=0.25, node="n1")
     verdict = available(builder)
     metrics = verdict.metrics
-    assert (verdict.value, metrics["failed"], metrics["indeterminate"]) == (VALID, 3, 1)
+    assert verdict.value == VALID
+    assert metrics["failed"] == 3
+    assert metrics["indeterminate"] == 1
     assert metrics[FAILOVER_TIME] == pytest.approx(2.9)
-    assert (metrics["failed in flight"], metrics["failed late"]) == (2, 1)
-    assert (metrics["failed at n1"], metrics["failed at n2"]) == (2, 1)
+    assert metrics["failed in flight"] == 2
+    assert metrics["failed late"] == 1
+    assert metrics["failed at n1"] == 2
+    assert metrics["failed at n2"] == 1
     assert len(verdict.offending) == 3
     assert verdict.offending[-1].endswith("at n1, 7.500-7.750 s: fail")
 
@@ -56,7 +65,8 @@ def test_failures_are_counted_by_kind_and_node() -> None:
 def test_a_failure_that_overlaps_the_fault_counts_and_one_before_it_does_not() -> None:
     builder = steady().fail("get", at=1.0).fail("get", at=4.9, took=0.2)
     metrics = available(builder).metrics
-    assert (metrics["failed"], metrics["failed before the fault"]) == (1, 1)
+    assert metrics["failed"] == 1
+    assert metrics["failed before the fault"] == 1
     assert metrics["bad"] == 1
 
 
@@ -66,7 +76,8 @@ def test_requests_that_fail_until_the_end_have_no_failover_time() -> None:
         dead.fail("get", at=tick / 10, took=0.01)
     metrics = available(dead).metrics
     assert metrics[FAILOVER_TIME] is None
-    assert (metrics["ok during"], metrics["ok after"]) == (0, 0)
+    assert metrics["ok during"] == 0
+    assert metrics["ok after"] == 0
     assert "p50 during (s)" not in metrics
 
 
@@ -88,20 +99,24 @@ def test_latencies_are_those_of_successes_in_their_phase() -> None:
     assert [metrics[f"p{p} before (s)"] for p in (50, 95, 99)] == pytest.approx([0.05, 0.095, 0.099])
     assert [metrics[f"p{p} during (s)"] for p in (50, 95, 99)] == pytest.approx([0.5, 0.9, 0.9])
     assert metrics["p99 after (s)"] == pytest.approx(0.01)
-    assert (metrics["ok before"], metrics["ok during"], metrics["ok after"]) == (100, 5, 1)
+    assert metrics["ok before"] == 100
+    assert metrics["ok during"] == 5
+    assert metrics["ok after"] == 1
 
 
 def test_run_without_recovery_has_no_after_phase() -> None:
     builder = steady()
     builder.marks = [mark for mark in builder.marks if mark.name != RECOVERED]
     metrics = available(builder).metrics
-    assert (metrics["ok during"], metrics["ok after"]) == (150, 0)
+    assert metrics["ok during"] == 150
+    assert metrics["ok after"] == 0
 
 
 def test_final_reads_are_ignored() -> None:
     builder = steady().ok("get", at=60.0, final=True).fail("get", at=61.0, final=True)
     metrics = available(builder).metrics
-    assert (metrics["operations"], metrics["failed"]) == (200, 0)
+    assert metrics["operations"] == 200
+    assert metrics["failed"] == 0
     assert metrics["bad"] == 0
 
 
@@ -112,7 +127,8 @@ def test_limits() -> None:
     assert verdict.value == INVALID
     assert "the failover time of 2.8 s is above the limit of 2 s" in verdict.message
     verdict = available(builder, max_failed=1)
-    assert (verdict.value, "more than 1 operations failed" in verdict.message) == (INVALID, True)
+    assert verdict.value == INVALID
+    assert "more than 1 operations failed" in verdict.message
     assert available(steady(), max_failover=0.2, max_failed=0).value == VALID
 
 
@@ -128,7 +144,8 @@ def test_too_little_traffic() -> None:
 def test_no_failure_is_late_without_a_confirmed_injection() -> None:
     builder = steady().fail("get", at=9.0)
     builder.marks = [mark for mark in builder.marks if mark.name != INJECTED]
-    assert (available(builder).metrics["failed late"], available(builder).metrics["failed in flight"]) == (0, 1)
+    assert available(builder).metrics["failed late"] == 0
+    assert available(builder).metrics["failed in flight"] == 1
 
 
 class TestRecovery:
@@ -213,18 +230,21 @@ class TestRecovery:
         verdict = self.check(
             HistoryBuilder().mark(FAULT).mark(HARNESS_ERROR, message="there was no process").mark(RECOVERED)
         )
-        assert (verdict.value, verdict.message) == (UNKNOWN, "the fault was not injected: there was no process")
+        assert verdict.value == UNKNOWN
+        assert verdict.message == "the fault was not injected: there was no process"
 
     def test_recovery_timeout_is_invalid(self) -> None:
         builder = HistoryBuilder().fault().event("failed").mark(HEALED).mark(GAVE_UP, message="recovery timed out")
         verdict = self.check(builder)
-        assert (verdict.value, verdict.message) == (INVALID, "recovery timed out")
+        assert verdict.value == INVALID
+        assert verdict.message == "recovery timed out"
         assert "fault to detected (s)" in verdict.metrics
 
     def test_recovery_timeout_is_reported_instead_of_its_consequences(self) -> None:
         builder = HistoryBuilder().fault().mark(HEALED).mark(HARNESS_ERROR, message="a final read timed out")
         verdict = self.check(builder.mark(GAVE_UP, message="recovery timed out"))
-        assert (verdict.value, verdict.message) == (INVALID, "recovery timed out")
+        assert verdict.value == INVALID
+        assert verdict.message == "recovery timed out"
 
     def test_aborted_run_is_unknown(self) -> None:
         assert (

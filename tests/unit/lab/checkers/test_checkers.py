@@ -18,6 +18,7 @@ from quorate.lab.checkers.tokens import TokenChecker
 from quorate.lab.checkers.violations import MIN_SUCCESSES, Violations, conclude, index_by_value, low_traffic_reason
 from quorate.lab.history import AUDIT, History
 from tests.support.histories import LOAD, HistoryBuilder
+from tests.support.verdicts import kinds
 
 ALL: tuple[Checker, ...] = (
     Audits(),
@@ -29,11 +30,6 @@ ALL: tuple[Checker, ...] = (
     SetChecker(LOAD, "insert", "read"),
     TokenChecker(LOAD),
 )
-
-
-def kinds(verdict: Verdict) -> set[str]:
-    """Return the kinds of violations that *verdict* quotes."""
-    return {text.partition(":")[0] for text in verdict.offending}
 
 
 @pytest.mark.parametrize("checker", ALL, ids=lambda checker: type(checker).__name__)
@@ -69,7 +65,8 @@ class CrashingChecker:
 
 def test_crashing_checker_is_unknown() -> None:
     verdict = run_checker(CrashingChecker(), HistoryBuilder().history)
-    assert (verdict.value, verdict.message) == (UNKNOWN, "the checker crashed: KeyError: 'f'")
+    assert verdict.value == UNKNOWN
+    assert verdict.message == "the checker crashed: KeyError: 'f'"
 
 
 def test_malformed_result_is_unknown() -> None:
@@ -89,11 +86,14 @@ def test_only_successes_completed_before_the_fault_count_as_traffic() -> None:
 def test_violations_take_precedence_over_inconclusive_reasons() -> None:
     violations = Violations({"lost": "are lost", "stale": "are stale"})
     good = conclude("c", violations, ["", ""], "passed", {"n": 1})
-    assert (good.value, good.message, good.metrics) == (VALID, "passed", {"n": 1, "lost": 0, "stale": 0})
+    assert good.value == VALID
+    assert good.message == "passed"
+    assert good.metrics == {"n": 1, "lost": 0, "stale": 0}
     assert conclude("c", violations, ["", "not read"], "passed", {}).value == UNKNOWN
     violations.add("stale", "it is old", *HistoryBuilder().ok("read", 1).ops)
     verdict = conclude("c", violations, ["not read"], "passed", {})
-    assert (verdict.value, verdict.message) == (INVALID, "1 are stale; not read")
+    assert verdict.value == INVALID
+    assert verdict.message == "1 are stale; not read"
     assert verdict.offending == ("stale: it is old: #1 load read 1 at n1, 0.000-0.010 s: ok",)
 
 
@@ -128,7 +128,5 @@ def test_audits() -> None:
     assert Audits().check(builder.history).value == UNKNOWN
     builder.mark(AUDIT, name="firewall", value=INVALID, message="a rule is left on n1")
     verdict = Audits().check(builder.history)
-    assert (verdict.value, verdict.offending) == (
-        INVALID,
-        ("rabbitmq: n2 did not answer", "firewall: a rule is left on n1"),
-    )
+    assert verdict.value == INVALID
+    assert verdict.offending == ("rabbitmq: n2 did not answer", "firewall: a rule is left on n1")

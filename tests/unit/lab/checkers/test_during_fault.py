@@ -24,14 +24,16 @@ def test_every_sample_needs_a_verdict() -> None:
     built = held().mark(STATUS, at=12, verdict="WARNING", summary="slow")
     assert GivesVerdict().check(built.history).value == VALID
     verdict = GivesVerdict().check(built.mark(STATUS, at=16, verdict="UNKNOWN", summary="no answer").history)
-    assert (verdict.value, verdict.offending) == (INVALID, ("no answer",))
+    assert verdict.value == INVALID
+    assert verdict.offending == ("no answer",)
 
 
 def test_status_must_name_every_cause() -> None:
     built = held().mark(STATUS, at=12, problems=[]).mark(STATUS, at=16, problems=["WARNING: galera on n1: The Disk"])
     assert NamesCause(("galera on n1: .*disk",)).check(built.history).metrics == {"fault to cause named (s)": 6}
     verdict = NamesCause(("disk", "lock")).check(built.history)
-    assert (verdict.value, verdict.offending) == (INVALID, ("WARNING: galera on n1: The Disk",))
+    assert verdict.value == INVALID
+    assert verdict.offending == ("WARNING: galera on n1: The Disk",)
 
 
 @pytest.mark.parametrize(
@@ -45,4 +47,5 @@ def test_missing_row_must_be_in_the_kept_copy_and_precede_the_detection(
     for node in NODES:
         built.ok("read", [0, 10], [1], node=node, final=True)
     verdict = SetChecker(LOAD, "add", "read").check(built.history)
-    assert (verdict.value, verdict.metrics.get("only in the kept copy")) == (expected, 1 if expected == VALID else None)
+    assert verdict.value == expected
+    assert verdict.metrics.get("only in the kept copy") == (1 if expected == VALID else None)

@@ -15,8 +15,10 @@ from quorate.lab.checkers.failover import Grade, judged_requests
 from quorate.lab.history import FAIL, FAULT, HEALING, INJECTED, MISSED, OK, SATURATED
 from tests.support.histories import LOAD, HistoryBuilder
 
-LIMIT, HOLD = 15.0, 45.0
-START, END = -40.0, 90.0
+LIMIT = 15.0
+HOLD = 45.0
+START = -40.0
+END = 90.0
 MACHINES = ("hv1", "hv2", "hv3")
 RATES = (0.7, 1, 4, 30)
 When = Callable[[float], bool]

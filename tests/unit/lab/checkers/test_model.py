@@ -106,7 +106,8 @@ SET = SetChecker(LOAD, "insert", "read")
 
 
 def set_history(rng: Random) -> HistoryBuilder:
-    model, present = Model(rng), set()
+    model = Model(rng)
+    present = set()
     for n in range(40):
         model.invoke("insert", n, lambda n=n: (OK, present.add(n)))
     builder = model.apply_effects()
@@ -154,7 +155,9 @@ QUEUE = QueueChecker(LOAD)
 
 def queue_history(rng: Random) -> tuple[HistoryBuilder, int]:
     """Return a history and the number of confirmed messages that indeterminate consumers removed."""
-    model, queue, unrecorded = Model(rng), [], []
+    model = Model(rng)
+    queue = []
+    unrecorded = []
 
     def consume() -> tuple[str, Any]:
         return (OK, queue.pop(0)) if queue else (OK, None)
@@ -244,7 +247,9 @@ REGISTER = RegisterChecker(LOAD)
 
 
 def register_history(rng: Random) -> HistoryBuilder:
-    model, keys, numbers = Model(rng), {}, dict.fromkeys("abc", 0)
+    model = Model(rng)
+    keys = {}
+    numbers = dict.fromkeys("abc", 0)
 
     def write(key: str, n: int) -> tuple[str, Any]:
         keys[key] = max(n, keys.get(key, 0))
@@ -313,7 +318,9 @@ TOKENS = TokenChecker(LOAD, lag=0.5)
 
 
 def token_history(rng: Random) -> HistoryBuilder:
-    model, issued, revoked = Model(rng), set(), {}
+    model = Model(rng)
+    issued = set()
+    revoked = {}
     known: list[int] = []
 
     def issue(n: int) -> tuple[str, Any]:
@@ -339,7 +346,8 @@ def token_history(rng: Random) -> HistoryBuilder:
         model.invoke("issue", n, lambda n=n: issue(n))
         known.append(n)
         for _ in range(3):
-            now, which = when(), rng.choice(known)
+            now = when()
+            which = rng.choice(known)
             if rng.random() < 0.25:
                 model.invoke("revoke", which, lambda w=which, now=now: revoke(w, now))
             else:
@@ -390,7 +398,8 @@ CATALOGUE = CatalogueChecker(LOAD)
 
 
 def catalogue_history(rng: Random) -> HistoryBuilder:
-    model, present = Model(rng), set()
+    model = Model(rng)
+    present = set()
 
     def delete(name: str) -> tuple[str, Any]:
         if name not in present:

@@ -6,7 +6,7 @@ from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.checkers.queue import QueueChecker
 from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW
 from tests.support.histories import LOAD, HistoryBuilder
-from tests.unit.lab.checkers.test_checkers import kinds
+from tests.support.verdicts import kinds
 
 
 def check(builder: HistoryBuilder) -> Verdict:
@@ -28,9 +28,13 @@ def drain(run: HistoryBuilder, *rest: int) -> HistoryBuilder:
 
 def test_everything_arrives() -> None:
     verdict = check(drain(base_history().ok("consume", None, 0).ok("consume").ok("consume", None, 1), 2, 3, 4))
-    assert (verdict.value, verdict.offending) == (VALID, ())
+    assert verdict.value == VALID
+    assert verdict.offending == ()
     metrics = verdict.metrics
-    assert (metrics["confirmed"], metrics["consumed"], metrics["drained"], metrics["lost"]) == (5, 2, 3, 0)
+    assert metrics["confirmed"] == 5
+    assert metrics["consumed"] == 2
+    assert metrics["drained"] == 3
+    assert metrics["lost"] == 0
 
 
 def test_the_order_does_not_matter() -> None:
@@ -39,7 +43,9 @@ def test_the_order_does_not_matter() -> None:
 
 def test_lost() -> None:
     verdict = check(drain(base_history().ok("consume", None, 0), 1, 2, 4))
-    assert (verdict.value, verdict.metrics["lost"], kinds(verdict)) == (INVALID, 1, {"lost"})
+    assert verdict.value == INVALID
+    assert verdict.metrics["lost"] == 1
+    assert kinds(verdict) == {"lost"}
     assert "publish 3" in verdict.offending[0]
 
 
@@ -72,19 +78,22 @@ def test_last_operation_must_be_a_successful_empty_drain() -> None:
 
 def test_message_that_was_never_published_is_unexpected() -> None:
     verdict = check(drain(base_history(), 0, 1, 2, 3, 4, 77))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"unexpected"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"unexpected"}
 
 
 def test_delivery_of_a_rejected_message_is_unexpected() -> None:
     verdict = check(drain(base_history().fail("publish", 5), 0, 1, 2, 3, 4, 5))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"unexpected"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"unexpected"}
     assert check(drain(base_history().fail("publish", 5), 0, 1, 2, 3, 4)).value == VALID
 
 
 def test_delivery_before_the_publish_is_unexpected() -> None:
     run = base_history().ok("consume", None, 5).ok("publish", 5)
     verdict = check(drain(run, 0, 1, 2, 3, 4))
-    assert (verdict.value, "delivered before" in verdict.offending[0]) == (INVALID, True)
+    assert verdict.value == INVALID
+    assert "delivered before" in verdict.offending[0]
     overlapping = base_history().ok("publish", 5, at=9.0, took=1.0).ok("consume", None, 5, at=9.5, took=0.1)
     overlapping.now = 11.0
     assert check(drain(overlapping, 0, 1, 2, 3, 4)).value == VALID
@@ -93,14 +102,16 @@ def test_delivery_before_the_publish_is_unexpected() -> None:
 def test_unconfirmed_message_is_optional() -> None:
     assert check(drain(base_history().info("publish", 5), 0, 1, 2, 3, 4)).value == VALID
     verdict = check(drain(base_history().info("publish", 5), 0, 1, 2, 3, 4, 5))
-    assert (verdict.value, verdict.metrics["recovered"]) == (VALID, 1)
+    assert verdict.value == VALID
+    assert verdict.metrics["recovered"] == 1
 
 
 def test_message_with_an_indeterminate_acknowledgement_counts_as_delivered() -> None:
     assert check(drain(base_history().info("consume", None, 0), 1, 2, 3, 4)).value == VALID
     verdict = check(drain(base_history().info("consume", None, 0), 0, 1, 2, 3, 4))
     assert verdict.value == VALID
-    assert (verdict.metrics["redelivered"], verdict.metrics["duplicated"]) == (1, 0)
+    assert verdict.metrics["redelivered"] == 1
+    assert verdict.metrics["duplicated"] == 0
     verdict = check(
         drain(base_history(), 4).info("drain", None, [0, 1, 2, 3], final=True).ok("drain", None, [], final=True)
     )
@@ -116,32 +127,40 @@ def test_result_of_a_failed_consume_is_ignored() -> None:
 def test_delivery_after_the_acknowledgement_is_a_duplicate() -> None:
     verdict = check(drain(base_history().ok("consume", None, 0).ok("consume", None, 0), 0, 1, 2, 3, 4))
     assert verdict.value == VALID
-    assert (verdict.metrics["redelivered"], verdict.metrics["duplicated"]) == (0, 2)
+    assert verdict.metrics["redelivered"] == 0
+    assert verdict.metrics["duplicated"] == 2
 
 
 def test_concurrent_deliveries_are_a_redelivery() -> None:
     run = base_history().ok("consume", None, 0, at=9.0, took=1.0).ok("consume", None, 0, at=9.5, took=1.0)
     run.now = 11.0
     verdict = check(drain(run, 1, 2, 3, 4))
-    assert (verdict.metrics["redelivered"], verdict.metrics["duplicated"]) == (1, 0)
+    assert verdict.metrics["redelivered"] == 1
+    assert verdict.metrics["duplicated"] == 0
 
 
 def test_indeterminate_consume_explains_at_most_one_missing_message() -> None:
     verdict = check(drain(base_history().info("consume").info("consume"), 1, 3, 4))
-    assert (verdict.value, verdict.metrics["uncertain"], verdict.metrics["lost"]) == (UNKNOWN, 2, 0)
+    assert verdict.value == UNKNOWN
+    assert verdict.metrics["uncertain"] == 2
+    assert verdict.metrics["lost"] == 0
     verdict = check(drain(base_history().info("consume").info("consume"), 3, 4))
-    assert (verdict.value, verdict.metrics["uncertain"], verdict.metrics["lost"]) == (INVALID, 2, 1)
+    assert verdict.value == INVALID
+    assert verdict.metrics["uncertain"] == 2
+    assert verdict.metrics["lost"] == 1
     assert check(drain(base_history().info("consume"), 0, 1, 2, 3, 4)).value == VALID
 
 
 def test_indeterminate_consume_does_not_explain_a_much_later_message() -> None:
     run = base_history().info("consume").wait(LATE_EFFECT_WINDOW + 1).ok("publish", 5)
     verdict = check(drain(run, 0, 1, 2, 3, 4))
-    assert (verdict.value, verdict.metrics["lost"]) == (INVALID, 1)
+    assert verdict.value == INVALID
+    assert verdict.metrics["lost"] == 1
     # An early consume explains only the early message.
     run = base_history().info("consume").wait(LATE_EFFECT_WINDOW + 1).ok("publish", 5)
     verdict = check(drain(run, 0, 1, 2, 3))
-    assert (verdict.metrics["lost"], verdict.metrics["uncertain"]) == (1, 1)
+    assert verdict.metrics["lost"] == 1
+    assert verdict.metrics["uncertain"] == 1
     assert "publish 5" in verdict.offending[0]
     # Two early consumes do not explain the late message either.
     run = base_history().info("consume").info("consume").wait(LATE_EFFECT_WINDOW + 1).ok("publish", 5)
@@ -154,7 +173,9 @@ def test_indeterminate_consume_does_not_explain_a_much_later_message() -> None:
 def test_indeterminate_drain_explains_many_missing_messages() -> None:
     assert check(drain(base_history().info("drain", final=True))).value == UNKNOWN
     verdict = check(drain(base_history().info("drain", 2, final=True), 4))
-    assert (verdict.value, verdict.metrics["uncertain"], verdict.metrics["lost"]) == (INVALID, 2, 2)
+    assert verdict.value == INVALID
+    assert verdict.metrics["uncertain"] == 2
+    assert verdict.metrics["lost"] == 2
     assert (
         check(drain(base_history().ok("consume", None, 0).ok("consume", None, 1).info("drain", 2), 4)).value == UNKNOWN
     )
@@ -163,4 +184,5 @@ def test_indeterminate_drain_explains_many_missing_messages() -> None:
 def test_insufficient_traffic_is_unknown() -> None:
     assert check(drain(HistoryBuilder().warm().fault())).value == UNKNOWN
     verdict = check(drain(HistoryBuilder().fault().ok("publish", 0), 0))
-    assert (verdict.value, "before the fault" in verdict.message) == (UNKNOWN, True)
+    assert verdict.value == UNKNOWN
+    assert "before the fault" in verdict.message

@@ -11,7 +11,7 @@ from quorate.lab.checkers.register import RegisterChecker
 from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW
 from quorate.lab.history import FAIL, INFO, OK, Op
 from tests.support.histories import LOAD, NODES, HistoryBuilder
-from tests.unit.lab.checkers.test_checkers import kinds
+from tests.support.verdicts import kinds
 
 
 def check(builder: HistoryBuilder) -> Verdict:
@@ -31,14 +31,17 @@ def final_reads(run: HistoryBuilder, n: int | None, *nodes: str) -> HistoryBuild
 
 def test_reading_the_latest_write_is_valid() -> None:
     verdict = check(final_reads(base_history().ok("read", "k", 2).ok("read", "other"), 2))
-    assert (verdict.value, verdict.offending) == (VALID, ())
-    assert (verdict.metrics["writes"], verdict.metrics["reads"]) == (2, 5)
+    assert verdict.value == VALID
+    assert verdict.offending == ()
+    assert verdict.metrics["writes"] == 2
+    assert verdict.metrics["reads"] == 5
 
 
 @pytest.mark.parametrize("old", [1, None])
 def test_stale(old: int | None) -> None:
     verdict = check(final_reads(base_history().ok("read", "k", old, node="n3"), 2))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"stale"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"stale"}
     assert "write ['k', 2]" in verdict.offending[0]
     assert "at n3" in verdict.offending[0]
 
@@ -57,7 +60,8 @@ def test_reads_must_be_monotonic() -> None:
     run = HistoryBuilder().warm().ok("write", ["k", 1]).fault().ok("write", ["k", 2], at=5.0, took=1.0)
     run.ok("read", "k", 2, at=5.1, took=0.1, node="n2").ok("read", "k", 1, at=5.3, took=0.1, node="n3")
     verdict = check(final_reads(run, 2))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"backwards"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"backwards"}
     run.ops[-len(NODES) - 1 :] = []
     run.ok("read", "k", 1, at=5.15, took=0.1, node="n3")
     assert check(final_reads(run, 2)).value == VALID
@@ -69,7 +73,8 @@ def test_slow_read_of_an_old_value_does_not_lower_the_bound() -> None:
     )
     run.ok("read", "k", 2, at=11.0)
     verdict = check(final_reads(run, 3))
-    assert (verdict.value, verdict.metrics["backwards"]) == (INVALID, 1)
+    assert verdict.value == INVALID
+    assert verdict.metrics["backwards"] == 1
 
 
 def test_indeterminate_write_may_take_effect_at_any_time_or_never() -> None:
@@ -87,8 +92,10 @@ def test_indeterminate_write_must_not_overwrite_a_later_write() -> None:
 
 def test_a_lost_update() -> None:
     verdict = check(final_reads(final_reads(base_history().wait(LATE_EFFECT_WINDOW + 1), 2, "n1", "n3"), 1, "n2"))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"lost"})
-    assert (verdict.metrics["lost"], verdict.metrics["stale"]) == (1, 0)
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"lost"}
+    assert verdict.metrics["lost"] == 1
+    assert verdict.metrics["stale"] == 0
 
 
 def test_value_that_was_read_but_is_missing_at_the_end_is_lost() -> None:
@@ -110,17 +117,20 @@ def test_value_that_was_never_written_is_unexpected() -> None:
 
 def test_a_value_that_was_not_written_yet() -> None:
     verdict = check(final_reads(base_history().ok("read", "k", 3).ok("write", ["k", 3]), 3))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"unexpected"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"unexpected"}
 
 
 def test_nodes_that_disagree_at_the_end() -> None:
     run = base_history().info("write", ["k", 3]).wait(LATE_EFFECT_WINDOW + 1)
     run.ok("read", "k", 2, node="n1", final=True)
     verdict = check(final_reads(run, 3, "n2", "n3"))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"diverged"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"diverged"}
     hung = base_history().info("write", ["k", 3]).ok("read", "k", 2, node="n1", final=True)
     verdict = check(final_reads(hung, 3, "n2", "n3"))
-    assert (verdict.value, "late write" in verdict.message) == (UNKNOWN, True)
+    assert verdict.value == UNKNOWN
+    assert "late write" in verdict.message
 
 
 def test_a_key_that_was_not_read_on_every_node() -> None:
@@ -144,7 +154,8 @@ def test_insufficient_traffic_is_unknown() -> None:
 
 def test_reused_number_is_unknown() -> None:
     verdict = check(final_reads(base_history().info("write", ["k", 2]), 2))
-    assert (verdict.value, "crashed" in verdict.message) == (UNKNOWN, True)
+    assert verdict.value == UNKNOWN
+    assert "crashed" in verdict.message
 
 
 TIMES = st.integers(0, 6)

@@ -55,11 +55,14 @@ def calls(rounds: int) -> Iterator[tuple[str, str, Any, Any]]:
 def write(path: Path, operations: int) -> int:
     """Write a valid history of about *operations* operations and return the exact number."""
     rounds = operations // 10
-    index, t, lines = 0, 0.0, [{"type": "run", "nodes": list(NODES), "workloads": [c.name for c in CHECKERS]}]
+    index = 0
+    t = 0.0
+    lines = [{"type": "run", "nodes": list(NODES), "workloads": [c.name for c in CHECKERS]}]
 
-    def add(workload: str, f: str, value: Any, result: Any, node: str = "n1", final: bool = False) -> None:
+    def add(workload: str, f: str, value: Any, result: Any, *, node: str = "n1", final: bool = False) -> None:
         nonlocal index, t
-        index, t = index + 1, round(t + 0.001, 6)
+        index += 1
+        t = round(t + 0.001, 6)
         first = {"type": "invoke", "i": index, "w": workload, "p": 1, "f": f, "v": value, "t": t, "wall": 1e9 + t}
         lines.append({**first, "final": True} if final else first)
         t = round(t + 0.001, 6)
@@ -81,10 +84,17 @@ def write(path: Path, operations: int) -> int:
     add("queue", "drain", None, [], final=True)
     for node in NODES:
         for start in range(0, rounds, 5000):
-            add("set", "read", [start, start + 5000], list(range(start, min(rounds, start + 5000))), node, True)
+            add(
+                "set",
+                "read",
+                [start, start + 5000],
+                list(range(start, min(rounds, start + 5000))),
+                node=node,
+                final=True,
+            )
         for key in range(12):
-            add("register", "read", key, len(range(key, rounds, 12)), node, True)
-        add("catalogue", "list-keypairs", None, [f"k{m}" for m in range(rounds - KEPT, rounds)], node, True)
+            add("register", "read", key, len(range(key, rounds, 12)), node=node, final=True)
+        add("catalogue", "list-keypairs", None, [f"k{m}" for m in range(rounds - KEPT, rounds)], node=node, final=True)
     path.write_text("".join(json.dumps(line) + "\n" for line in lines), encoding="utf-8")
     return index
 

@@ -25,20 +25,24 @@ def finish(
 def test_clean_run() -> None:
     run = HistoryBuilder().warm().ok("create", "s", "id").ok("list", None, [["id", "s", "ACTIVE", ""]])
     verdict = finish(run.ok("delete", "id").fault(), [])
-    assert (verdict.value, verdict.metrics["booted"], verdict.metrics["boots again after"]) == (VALID, 2, 2.1)
+    assert verdict.value == VALID
+    assert verdict.metrics["booted"] == 2
+    assert verdict.metrics["boots again after"] == 2.1
 
 
 @pytest.mark.parametrize("kind", OUTCOMES)
 def test_server_requested_after_the_fault_must_boot(kind: str) -> None:
     verdict = finish(HistoryBuilder().warm().fault().ok("create", "s", "id"), OUTCOMES[kind])
-    assert (verdict.value, verdict.metrics[kind]) == (INVALID, 1)
+    assert verdict.value == INVALID
+    assert verdict.metrics[kind] == 1
 
 
 @pytest.mark.parametrize("kind", OUTCOMES)
 @pytest.mark.parametrize(("strict", "value", "counted"), [(False, VALID, 1), (True, INVALID, 0)])
 def test_server_in_flight_is_only_counted(kind: str, strict: bool, value: str, counted: int) -> None:
     verdict = finish(HistoryBuilder().warm().ok("create", "s", "id").fault(), OUTCOMES[kind], strict=strict)
-    assert (verdict.value, verdict.metrics["in flight"]) == (value, counted)
+    assert verdict.value == value
+    assert verdict.metrics["in flight"] == counted
 
 
 @pytest.mark.parametrize(("before", "kind"), [("ACTIVE", "missing"), ("ACTIVE", "error"), ("ERROR", "error")])
@@ -60,7 +64,8 @@ def test_duplicate() -> None:
 def test_deletion_must_complete(servers: list[list[str]], kind: str) -> None:
     run = HistoryBuilder().warm().fault().ok("create", "s", "id").ok("list", None, [["id", "s", "ACTIVE", ""]])
     verdict = finish(run.ok("delete", "id"), servers, ["id"])
-    assert (verdict.value, verdict.metrics[kind]) == (INVALID, 1)
+    assert verdict.value == INVALID
+    assert verdict.metrics[kind] == 1
 
 
 def test_no_verdict_without_final_reads() -> None:

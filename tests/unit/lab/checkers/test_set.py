@@ -6,7 +6,7 @@ from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.checkers.violations import LATE_EFFECT_WINDOW
 from tests.support.histories import LOAD, NODES, HistoryBuilder
-from tests.unit.lab.checkers.test_checkers import kinds
+from tests.support.verdicts import kinds
 
 
 def check(builder: HistoryBuilder) -> Verdict:
@@ -32,7 +32,8 @@ def read_all(run: HistoryBuilder, *present: int) -> HistoryBuilder:
 
 def test_all_elements_on_all_nodes_is_valid() -> None:
     verdict = check(read_all(base_history(), 0, 1, 2, 3))
-    assert (verdict.value, verdict.offending) == (VALID, ())
+    assert verdict.value == VALID
+    assert verdict.offending == ()
     assert verdict.metrics["acknowledged"] == 4
     assert verdict.metrics["nodes read"] == 3
 
@@ -40,7 +41,8 @@ def test_all_elements_on_all_nodes_is_valid() -> None:
 def test_lost_on_one_node_is_lost() -> None:
     run = read(read(read(base_history(), 0, 1, 2, 3), 0, 1, 3, node="n2"), 0, 1, 2, 3, node="n3")
     verdict = check(run)
-    assert (verdict.value, verdict.metrics["lost"]) == (INVALID, 1)
+    assert verdict.value == INVALID
+    assert verdict.metrics["lost"] == 1
     assert "missing on n2" in verdict.offending[0]
     assert "insert 2" in verdict.offending[0]
 
@@ -51,25 +53,29 @@ def test_lost_on_all_nodes_is_lost_once() -> None:
 
 def test_element_that_was_never_added_is_unexpected() -> None:
     verdict = check(read_all(base_history(), 0, 1, 2, 3, 9))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"unexpected"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"unexpected"}
 
 
 def test_rejected_element_is_unexpected() -> None:
     verdict = check(read_all(base_history().fail("insert", 7), 0, 1, 2, 3, 7))
-    assert (verdict.value, verdict.metrics["unexpected"]) == (INVALID, 1)
+    assert verdict.value == INVALID
+    assert verdict.metrics["unexpected"] == 1
     assert check(read_all(base_history().fail("insert", 7), 0, 1, 2, 3)).value == VALID
 
 
 def test_twice_in_one_read() -> None:
     verdict = check(read_all(base_history(), 0, 1, 1, 2, 3))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"duplicated"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"duplicated"}
 
 
 def test_indeterminate_element_is_optional() -> None:
     run = base_history().info("insert", 4)
     assert check(read_all(run, 0, 1, 2, 3)).value == VALID
     verdict = check(read_all(base_history().info("insert", 4), 0, 1, 2, 3, 4))
-    assert (verdict.value, verdict.metrics["recovered"]) == (VALID, 1)
+    assert verdict.value == VALID
+    assert verdict.metrics["recovered"] == 1
 
 
 def test_nodes_must_agree_on_an_indeterminate_element() -> None:
@@ -77,13 +83,15 @@ def test_nodes_must_agree_on_an_indeterminate_element() -> None:
     for node in ("n2", "n3"):
         read(run, 0, 1, 2, 3, 4, node=node)
     verdict = check(run)
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"diverged"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"diverged"}
 
 
 def test_indeterminate_element_must_not_disappear() -> None:
     run = read(read(base_history().info("insert", 4), 0, 1, 2, 3, 4), 0, 1, 2, 3, node="n2")
     verdict = check(read(run, 0, 1, 2, 3, 4, node="n3"))
-    assert (verdict.value, kinds(verdict)) == (INVALID, {"diverged"})
+    assert verdict.value == INVALID
+    assert kinds(verdict) == {"diverged"}
 
 
 def test_late_add_between_final_reads_is_unknown() -> None:
@@ -91,7 +99,8 @@ def test_late_add_between_final_reads_is_unknown() -> None:
     for node in ("n2", "n3"):
         read(run, 0, 1, 2, 3, 4, node=node)
     verdict = check(run)
-    assert (verdict.value, "late write" in verdict.message) == (UNKNOWN, True)
+    assert verdict.value == UNKNOWN
+    assert "late write" in verdict.message
 
 
 def test_a_node_that_was_not_read() -> None:
@@ -113,7 +122,8 @@ def test_a_range_that_was_not_read() -> None:
     for node in NODES:
         read(run, 0, 1, node=node, end=2)
     verdict = check(run)
-    assert (verdict.value, verdict.message) == (UNKNOWN, "2 elements were not read on every node at the end")
+    assert verdict.value == UNKNOWN
+    assert verdict.message == "2 elements were not read on every node at the end"
     for node in NODES:
         read(run, 2, 3, node=node, start=2, end=4)
     assert check(run).value == VALID
@@ -141,7 +151,8 @@ def test_add_concurrent_with_the_final_read_is_not_lost() -> None:
 def test_insufficient_traffic_is_unknown() -> None:
     assert check(read_all(HistoryBuilder().warm().fault())).value == UNKNOWN
     verdict = check(read_all(HistoryBuilder().fault().ok("insert", 0), 0))
-    assert (verdict.value, "before the fault" in verdict.message) == (UNKNOWN, True)
+    assert verdict.value == UNKNOWN
+    assert "before the fault" in verdict.message
 
 
 def test_loss_is_invalid_even_with_insufficient_traffic() -> None:

@@ -8,7 +8,7 @@ from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, run_chec
 from quorate.lab.checkers.catalogue import CatalogueChecker
 from quorate.lab.checkers.tokens import TokenChecker
 from tests.support.histories import LOAD, HistoryBuilder
-from tests.unit.lab.checkers.test_checkers import kinds
+from tests.support.verdicts import kinds
 
 
 class TestTokens:
@@ -20,12 +20,16 @@ class TestTokens:
 
     def test_valid_until_revoked(self) -> None:
         verdict = self.check(self.base_history().ok("revoke", 1).ok("validate", 1, "gone"))
-        assert (verdict.value, verdict.offending) == (VALID, ())
-        assert (verdict.metrics["accepted"], verdict.metrics["refused"], verdict.metrics["revoked"]) == (1, 1, 1)
+        assert verdict.value == VALID
+        assert verdict.offending == ()
+        assert verdict.metrics["accepted"] == 1
+        assert verdict.metrics["refused"] == 1
+        assert verdict.metrics["revoked"] == 1
 
     def test_lost(self) -> None:
         verdict = self.check(self.base_history().ok("validate", 1, "gone", node="n3"))
-        assert (verdict.value, kinds(verdict)) == (INVALID, {"lost"})
+        assert verdict.value == INVALID
+        assert kinds(verdict) == {"lost"}
         assert "at n3" in verdict.offending[0]
 
     def test_refusal_is_valid_only_after_a_revocation_that_may_have_succeeded(self) -> None:
@@ -46,10 +50,12 @@ class TestTokens:
     def test_revoked_token_may_be_accepted_within_the_cache_lifetime(self) -> None:
         run = self.base_history().ok("revoke", 1).wait(34).ok("validate", 1, "valid")
         verdict = self.check(run)
-        assert (verdict.value, verdict.metrics["accepted after revocation"]) == (VALID, 1)
+        assert verdict.value == VALID
+        assert verdict.metrics["accepted after revocation"] == 1
         assert 34 < verdict.metrics["longest acceptance (s)"] < 34.1
         verdict = self.check(run, lag=30.0)
-        assert (verdict.value, kinds(verdict)) == (INVALID, {"stale"})
+        assert verdict.value == INVALID
+        assert kinds(verdict) == {"stale"}
         run.wait(2).ok("validate", 1, "valid")
         assert self.check(run).value == INVALID
 
@@ -71,7 +77,8 @@ class TestTokens:
     def test_token_whose_issue_timed_out_is_recovered(self) -> None:
         for run in (self.base_history().info("issue", 2), self.base_history().fail("issue", 2)):
             verdict = self.check(run.ok("validate", 2, "valid"))
-            assert (verdict.value, verdict.metrics["recovered"]) == (VALID, 1)
+            assert verdict.value == VALID
+            assert verdict.metrics["recovered"] == 1
 
     def test_failed_validation_is_ignored(self) -> None:
         run = self.base_history().op("fail", "validate", 1, "gone")
@@ -100,19 +107,25 @@ class TestCatalogue:
     def test_object_is_listed_from_create_until_delete(self) -> None:
         run = self.list(self.base_history(), ["k1"]).ok("delete-keypair", "k1").ok("create-keypair", "k2")
         verdict = self.check(self.list(run, ["k2"]))
-        assert (verdict.value, verdict.offending) == (VALID, ())
-        assert (verdict.metrics["created"], verdict.metrics["deleted"], verdict.metrics["lists"]) == (3, 1, 4)
+        assert verdict.value == VALID
+        assert verdict.offending == ()
+        assert verdict.metrics["created"] == 3
+        assert verdict.metrics["deleted"] == 1
+        assert verdict.metrics["lists"] == 4
 
     def test_lost(self) -> None:
         verdict = self.check(self.list(self.base_history(), []))
-        assert (verdict.value, kinds(verdict)) == (INVALID, {"lost"})
+        assert verdict.value == INVALID
+        assert kinds(verdict) == {"lost"}
         assert "k1" in verdict.offending[0]
         verdict = self.check(self.list(self.base_history(), ["k1"], ()))
-        assert (verdict.value, verdict.metrics["lost"]) == (INVALID, 1)
+        assert verdict.value == INVALID
+        assert verdict.metrics["lost"] == 1
 
     def test_lost_from_one_list_only(self) -> None:
         verdict = self.check(self.list(self.list(self.list(self.base_history(), ["k1"]), []), ["k1"]))
-        assert (verdict.value, kinds(verdict)) == (INVALID, {"lost"})
+        assert verdict.value == INVALID
+        assert kinds(verdict) == {"lost"}
 
     def test_lost_object_is_counted_once(self) -> None:
         verdict = self.check(self.list(self.list(self.list(self.base_history(), []), []), []))
@@ -149,7 +162,8 @@ class TestCatalogue:
     def test_resurrected(self) -> None:
         run = self.list(self.base_history().ok("delete-keypair", "k1"), [])
         verdict = self.check(self.list(run, ["k1"]))
-        assert (verdict.value, kinds(verdict)) == (INVALID, {"resurrected"})
+        assert verdict.value == INVALID
+        assert kinds(verdict) == {"resurrected"}
         assert self.check(self.list(self.base_history().ok("delete-keypair", "k1"), ["k1"])).value == INVALID
 
     def test_lists_may_be_stale_within_the_lag(self) -> None:
@@ -157,7 +171,8 @@ class TestCatalogue:
             run = self.base_history().ok("delete-keypair", "k1", at=5.0, took=1.0)
             run.ok("list-keypairs", None, ["k1"], at=6.0 + after, took=0.1).wait(9)
             verdict = self.check(self.list(run, []), lag=1.0)
-            assert (verdict.value, verdict.metrics["stale"]) == (value, stale)
+            assert verdict.value == value
+            assert verdict.metrics["stale"] == stale
         for after, value in ((0.3, VALID), (1.2, INVALID)):
             run = self.base_history().ok("create-keypair", "k2", at=5.0, took=1.0)
             run.ok("list-keypairs", None, ["k1"], at=6.0 + after, took=0.1).wait(9)
@@ -177,7 +192,8 @@ class TestCatalogue:
         run = self.base_history().info("create-keypair", "k2")
         assert self.check(self.list(run, ["k1"])).value == VALID
         verdict = self.check(self.list(run, ["k1", "k2"]))
-        assert (verdict.value, verdict.metrics["recovered"]) == (VALID, 1)
+        assert verdict.value == VALID
+        assert verdict.metrics["recovered"] == 1
         assert kinds(self.check(self.list(run, ["k1"]))) == {"lost"}
 
     def test_object_that_was_never_created_is_unexpected(self) -> None:
@@ -203,7 +219,8 @@ class TestCatalogue:
 
     def test_listed_twice(self) -> None:
         verdict = self.check(self.list(self.base_history(), ["k1", "k1"]))
-        assert (verdict.value, kinds(verdict)) == (INVALID, {"duplicated"})
+        assert verdict.value == INVALID
+        assert kinds(verdict) == {"duplicated"}
 
     def test_change_without_a_later_list_is_unknown(self) -> None:
         run = self.list(self.base_history(), ["k1"])

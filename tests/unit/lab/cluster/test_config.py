@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import dataclasses
+import io
 import re
+import tarfile
 from pathlib import Path
 
 import pytest
@@ -117,11 +119,12 @@ def test_compared_topologies_have_the_same_workers(name: str) -> None:
 
 
 def test_archive_uses_the_uids_and_gids_of_the_image() -> None:
-    import io
-    import tarfile
 
     accounts = archive.parse_accounts("root:x:0:0::/:\nnova:x:64060:64060::/:\n", "root:x:0:\nnova:x:64061:a,b\n")
-    packed = archive.pack([File("/etc/nova/nova.conf", b"x", "root", "nova", 0o640)], accounts)
+    packed = archive.pack([File("/etc/nova/nova.conf", b"x", owner="root", group="nova", mode=0o640)], accounts)
     with tarfile.open(fileobj=io.BytesIO(packed)) as tar:
         (entry,) = tar.getmembers()
-    assert (entry.name, entry.uid, entry.gid, entry.mode) == ("etc/nova/nova.conf", 0, 64061, 0o640)
+    assert entry.name == "etc/nova/nova.conf"
+    assert entry.uid == 0
+    assert entry.gid == 64061
+    assert entry.mode == 0o640

@@ -57,9 +57,24 @@ SENTINEL_CIB = cib(
 
 def test_status_is_parsed() -> None:
     status = sentinels.parse_status(json.dumps(STATUS))
-    assert (status.node, status.pid, status.since, status.stalls, status.reported) == ("n1", 99, 1790000000.5, 2, 1)
-    assert status.of("keystone") == Watch("keystone", "keystone", 123, "alive", 0, "", 0.4, 1)
-    assert status.of("haproxy") == Watch("haproxy", "", 123, "alive", 0, "", None, 0)
+    assert status.node == "n1"
+    assert status.pid == 99
+    assert status.since == 1790000000.5
+    assert status.stalls == 2
+    assert status.reported == 1
+    assert status.of("keystone") == Watch(
+        instance="keystone",
+        agent="keystone",
+        pid=123,
+        state="alive",
+        failed_checks=0,
+        detail="",
+        last_check=0.4,
+        reports=1,
+    )
+    assert status.of("haproxy") == Watch(
+        instance="haproxy", agent="", pid=123, state="alive", failed_checks=0, detail="", last_check=None, reports=0
+    )
     assert status.of("galera") is None
     assert status.reports == (FailureReport(1790000100.25, "keystone", "the process ended", "reported"),)
 

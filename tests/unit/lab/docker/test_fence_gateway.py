@@ -14,6 +14,7 @@ from types import ModuleType
 from typing import Any
 
 import pytest
+from lxml import etree
 
 from quorate.lab import paths
 from quorate.lab.docker import fence_gateway
@@ -225,11 +226,12 @@ def test_agent_errors_name_the_cause(
 
 def test_the_agent_reads_the_fencers_options(fence: ModuleType) -> None:
     read = fence.parse(["# comment\n", "option=status\n", "port=n2\n", "nodename=n2\n", "ipport=\n", "noise\n"])
-    assert (read["action"], read["plug"], read["ipport"]) == ("status", "n2", "7421")
+    assert read["action"] == "status"
+    assert read["plug"] == "n2"
+    assert read["ipport"] == "7421"
 
 
 def test_the_metadata_is_complete(fence: ModuleType) -> None:
-    from lxml import etree
 
     root = etree.fromstring(fence.METADATA.encode())
     assert {a.get("name") for a in root.iterfind("actions/action")} == set(fence.ACTIONS)

@@ -77,7 +77,8 @@ def test_running_nodes_are_found_without_running_a_command(lab: Lab, client: Mag
         return existing[name]
 
     client.containers.get.side_effect = get
-    assert (lab.running(), lab.any_node()) == (("n3",), "n3")
+    assert lab.running() == ("n3",)
+    assert lab.any_node() == "n3"
     client.api.exec_create.assert_not_called()
 
 

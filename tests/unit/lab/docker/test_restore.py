@@ -54,7 +54,8 @@ class World:
 
     def recreate(self) -> None:
         self.calls.append("recreated")
-        self.quorate, self.found = True, (PASSED,)
+        self.quorate = True
+        self.found = (PASSED,)
 
     def run_all(self, selected: list[Scenario], folder: Path, progress: Progress | None = None) -> list[run.Outcome]:
         restorer = restore.LabRestorer(self.cluster, self.recreate, progress)
@@ -291,7 +292,7 @@ def test_a_signal_while_logs_are_collected_ends_the_suite(
 ) -> None:
     """The signal is deferred during collection, and no later step of that run would raise it."""
 
-    def collect_evidence(*arguments: object) -> None:
+    def collect_evidence(*arguments: object, **options: object) -> None:
         signal.raise_signal(signal.SIGTERM)
 
     monkeypatch.setattr(run._Run, "execute", lambda *arguments: None)

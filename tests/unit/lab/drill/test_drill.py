@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import random
 import re
@@ -16,14 +15,12 @@ from contextlib import nullcontext
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
 from quorate.admin.workstation.progress import Progress
 from quorate.agents.rabbitmq.server import cluster_status
-from quorate.cib.formats.safe_xml import parse_xml
-from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.sources.document import document_of
 from quorate.cli import drill
 from quorate.cli.chaos import chaos
@@ -37,33 +34,16 @@ from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.drill.discovery import Client
 from quorate.lab.drill.targets import Targets
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.faults.process import Signal
+from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.logs import events
 from quorate.lab.services import service
 from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
+from tests.support.drill_cluster import FOREIGN, NODES, STOPPED, real, view
 from tests.support.lab.fake_cluster import crm_mon_xml, run_here
 from tests.support.remote import Call, FakeRemote
 
-NODES = ("n1", "n2", "n3")
-CMAP = "".join(f"runtime.members.{n}.ip (str) = r(0) ip(192.0.2.1{n}) \n" for n in (1, 3, 5))
-STOPPED = '<meta_attributes id="m"><nvpair id="m1" name="target-role" value="Stopped"/></meta_attributes>'
-FOREIGN = f"""<cib><configuration>
-<crm_config><cluster_property_set id="o"><nvpair id="o1" name="cluster-name" value="shop"/></cluster_property_set></crm_config>
-<nodes><node id="5" uname="n3"/><node id="1" uname="n1"/><node id="3" uname="n2"/></nodes>
-<resources>
-<primitive id="ipmi" class="stonith" type="fence_ipmilan"/>
-<master id="ms_db"><primitive id="p_db" class="ocf" provider="heartbeat" type="galera"/></master>
-<clone id="cl_mq"><primitive id="p_mq" class="ocf" provider="heartbeat" type="rabbitmq-cluster"/></clone>
-<clone id="cl_identity"><primitive id="identity" class="systemd" type="openstack-keystone.service"/></clone>
-<clone id="cl_compute"><primitive id="compute" class="systemd" type="nova-api"/></clone>
-<clone id="cl_web">{STOPPED}<primitive id="web" class="systemd" type="apache2"/></clone>
-<clone id="cl_lb"><primitive id="lb" class="systemd" type="haproxy"/></clone>
-<primitive id="glance-api" class="systemd" type="glance-api"/>
-</resources>
-<constraints><rsc_location id="l" rsc="cl_compute" node="n3" score="-INFINITY"/></constraints>
-</configuration><status/></cib>"""  # noqa: E501
 NOVA = {
     "/etc/nova/nova.conf": "[DEFAULT]\ntransport_url = rabbit://guest:@localhost\n[database]\nconnection = sqlite:///x",
     "/etc/nova/nova.conf.d/60.conf": """[DEFAULT]
@@ -78,37 +58,8 @@ rabbit_quorum_queue = True""",
 }
 
 
-def view(text: str) -> CibView:
-    return read_cib(parse_xml(text))
-
-
 def owner(host: str) -> str:
     return {"192.0.2.11": "n1", "192.0.2.13": "n2"}.get(host, "")
-
-
-class Remote(FakeRemote):
-    def reach(self, endpoint: Endpoint, through: Sequence[str]) -> list[Endpoint]:
-        return [endpoint]
-
-
-def real(cib: str = FOREIGN, *, cloud: bool = True, cmap: str = CMAP) -> tuple[RealCluster, Remote]:
-    """A healthy cluster without OpenStack's configuration files, on which every process exists."""
-
-    def python(call: Call) -> str:
-        return "{}" if "-c" in call.argv or "paths" in json.loads(call.argv[-1]) else "[[7, 7]]"
-
-    remote: Any = Remote(default="")
-    clones = discovery.clones_on_all_nodes(view(cib))
-    status = crm_mon_xml(NODES, [(clone, node) for clone in clones for node in NODES])
-    remote.on("cibadmin", cib).on("corosync-cmapctl", cmap).on("/usr/bin/python3", python)
-    remote.on("crm_mon", status.replace('id="ms_db" role="Started"', 'id="p_db" role="Promoted"'))
-    remote.on("rabbitmqctl version", "4.0.5\n").on("mariadb", "3306\tNULL\n")
-    cluster = RealCluster(
-        remote, Cloud(Login.named("u", "p", "p"), {"identity": "http://192.0.2.10/v3"}) if cloud else None
-    )
-    cluster._catalog = [("compute", "public", "http://192.0.2.11:8774/v2.1")] * cloud
-    cluster.foreign_cloud = ""
-    return cluster, remote
 
 
 @pytest.mark.parametrize("path", [paths.HEARTBEAT_TOPOLOGY, paths.DEFAULT_TOPOLOGY], ids=lambda path: path.stem)
@@ -124,13 +75,24 @@ def test_only_enabled_clones_on_all_nodes_are_services() -> None:
     cluster, _ = real()
     assert cluster.services == {"galera": "ms_db", "rabbitmq": "cl_mq", "keystone": "cl_identity"}
     assert cluster.clones() == {"ms_db": 1, "cl_mq": 0, "cl_identity": 0, "cl_lb": 0}
-    assert (cluster.name, cluster.nodes, cluster.address("n3")) == ("shop", NODES, "192.0.2.15")
+    assert cluster.name == "shop"
+    assert cluster.nodes == NODES
+    assert cluster.address("n3") == "192.0.2.15"
     assert cluster.by_corosync_id[:5] == ["n1", "2", "n2", "4", "n3"]
 
 
 def test_the_last_fragment_decides_how_a_service_connects() -> None:
     brokers = (("192.0.2.11", 5673), ("2001:db8::1", 5671))
-    expected = Client("nova", "n1", ("127.0.0.1", 3307), "/etc/ca.pem", brokers, "system", "cell/1", True)
+    expected = Client(
+        project="nova",
+        node="n1",
+        database=("127.0.0.1", 3307),
+        database_ca="/etc/ca.pem",
+        brokers=brokers,
+        broker_ca="system",
+        vhost="cell/1",
+        quorum_queues=True,
+    )
     assert list(discovery.clients_on("n1", NOVA, ["nova-api"])) == [expected]
     assert list(discovery.clients_on("n1", NOVA, ["galera"])) == [expected]
     assert list(discovery.clients_on("n1", NOVA, ["keystone"])) == []
@@ -154,11 +116,16 @@ def test_queues_are_mirrored_only_by_the_winning_policy_before_rabbitmq_4() -> N
     assert [len(list(review.queues([each], {"/": False}))) for each in clients] == [0, 1]
 
 
-def select(
-    names: Sequence[str], *allowed: str, cluster: RealCluster | None = None
-) -> tuple[dict[str, Any], dict[str, str]]:
+class Selection(NamedTuple):
+    """By scenario name: the workloads of those that run, and the reason for those that do not."""
+
+    runs: dict[str, Any]
+    skipped: dict[str, str]
+
+
+def select(names: Sequence[str], *allowed: str, cluster: RealCluster | None = None) -> Selection:
     runs, skipped = plan.select(scenarios.select(names), cluster or real()[0], allowed)
-    return {each.name: each.workloads for each in runs}, skipped
+    return Selection({each.name: each.workloads for each in runs}, skipped)
 
 
 def test_the_default_drill_leaves_out_power_faults_and_absent_services() -> None:
@@ -167,14 +134,14 @@ def test_the_default_drill_leaves_out_power_faults_and_absent_services() -> None
     assert runs["kill-keystone"] == ("keystone", "nova-api", "ping-keystone", "sql-set")
     assert runs["kill-rabbitmq"] == ("queue-quorum", "ping-keystone", "nova-api", "sql-set")
     assert [name for name, reason in skipped.items() if plan.POWER in reason] == ["power-off", "partition-isolate"]
-    assert select(["drill"], plan.POWER)[0].keys() - runs.keys() == {"power-off", "partition-isolate"}
+    assert select(["drill"], plan.POWER).runs.keys() - runs.keys() == {"power-off", "partition-isolate"}
 
 
 def test_an_outage_needs_its_own_option() -> None:
     names = ["kill-galera-on-all", "kill-galera-on-1-2", "restart-galera", "partition-total", "loss-10"]
-    assert select(names, plan.POWER)[0] == {}
-    assert list(select(names, plan.OUTAGE)[0]) == names[:3]
-    assert list(select(names, plan.OUTAGE, plan.POWER)[0]) == names
+    assert select(names, plan.POWER).runs == {}
+    assert list(select(names, plan.OUTAGE).runs) == names[:3]
+    assert list(select(names, plan.OUTAGE, plan.POWER).runs) == names
 
 
 def test_no_option_allows_damage_or_faults_that_cannot_be_undone() -> None:
@@ -201,7 +168,7 @@ def test_only_the_sick_faults_that_a_timer_can_undo_are_offered() -> None:
 
 
 def test_a_standby_needs_no_option() -> None:
-    assert list(select(["standby-on-holder"])[0]) == ["standby-on-holder"]
+    assert list(select(["standby-on-holder"]).runs) == ["standby-on-holder"]
 
 
 def cmap_with_links(*prefixes: str) -> str:
@@ -221,13 +188,13 @@ def test_the_second_link_is_found_and_can_be_cut() -> None:
     cluster, _ = real(cmap=cmap)
     assert [node.address for node in cluster.topology.nodes] == ["172.30.77.11", "172.30.77.13", "172.30.77.15"]
     assert [node.ring1_address for node in cluster.topology.nodes] == ["172.28.77.11", "172.28.77.13", "172.28.77.15"]
-    assert select(["partition-isolate"], plan.POWER, cluster=cluster)[1] == {}
+    assert select(["partition-isolate"], plan.POWER, cluster=cluster).skipped == {}
 
 
 @pytest.mark.parametrize("further", [("fd00::",), ("172.28.77.", "172.27.77.")], ids=["ipv6", "third-link"])
 def test_a_partition_that_would_miss_a_link_is_skipped(further: tuple[str, ...]) -> None:
     cluster, _ = real(cmap=cmap_with_links("172.30.77.", *further))
-    assert "first two links" in select(["partition-isolate"], plan.POWER, cluster=cluster)[1]["partition-isolate"]
+    assert "first two links" in select(["partition-isolate"], plan.POWER, cluster=cluster).skipped["partition-isolate"]
 
 
 def test_a_second_link_on_ipv6_does_not_reach_iptables() -> None:
@@ -253,7 +220,7 @@ def test_the_plan_names_weak_points_and_the_wrong_name_is_refused(
     with pytest.raises(Failed, match=r"nothing was changed.*galera component"):
         drill.show_plan(cluster, scenarios.select(["drill"]), allow_power=False, allow_outage=False)
     monkeypatch.setattr(leftovers, "audit", lambda *_, **__: ())
-    *_, weaknesses = drill.show_plan(cluster, scenarios.select(["drill"]), allow_power=False, allow_outage=False)
+    weaknesses = drill.show_plan(cluster, scenarios.select(["drill"]), allow_power=False, allow_outage=False).weaknesses
     assert [each.code for each in weaknesses] == ["endpoint-on-one-node"]
     assert "Clients of galera connect to 192.0.2.11:3306, 192.0.2.13:3306" in capsys.readouterr().out
     drill.confirm(cluster, "shop")
@@ -289,11 +256,12 @@ def with_property(name: str, value: str) -> str:
 )
 def test_a_fault_that_the_cluster_would_not_recover_from_is_skipped(cib: str, refused: set[str]) -> None:
     names = ["kill-keystone", "hang-keystone", "power-off", "partition-isolate"]
-    assert select(names, plan.POWER, cluster=real(cib)[0])[1].keys() == refused
+    assert select(names, plan.POWER, cluster=real(cib)[0]).skipped.keys() == refused
 
 
 def test_a_hang_outlasts_the_monitor_and_fences_only_with_permission() -> None:
-    cluster, hang = real(keystone_with(MONITOR))[0], scenarios.select(["hang-keystone"])
+    cluster = real(keystone_with(MONITOR))[0]
+    hang = scenarios.select(["hang-keystone"])
     assert plan.select(hang, cluster, [])[0] == []
     assert plan.select(hang, cluster, [plan.POWER])[0][0].hold > 80
 
@@ -302,13 +270,13 @@ def test_the_services_and_the_fencing_must_work_before_every_fault(monkeypatch: 
     cluster, remote = real()
     remote.on("mariadb --batch", "WSREP_READY\tON\n").on("stonith_admin", Result(1, "", "Timer expired"))
     monkeypatch.setattr("quorate.lab.cluster.health.RECOVERY_TIMEOUT", 0)
-    caretaker = leftovers.Caretaker(cluster, Progress())
+    restorer = leftovers.DrillRestorer(cluster, Progress())
     with pytest.raises(Failed, match=r"no further fault.*galera component"):
-        caretaker.restore(audited=True)
+        restorer.restore(audited=True)
     with pytest.raises(Failed):
         cluster.power.off("n1")
     with pytest.raises(Failed, match=r"no further fault.*fence device of n1"):
-        caretaker.restore()
+        restorer.restore()
 
 
 def test_a_queue_without_a_usable_replica_is_noticed() -> None:
@@ -395,12 +363,12 @@ def test_faults_follow_the_roles_and_hit_a_node_once_for_all_of_its_roles() -> N
     targets = Targets(cluster, scenarios.select(["kill-galera", "power-off", "partition-isolate"]))
     kill, address, database, dc, partition = targets.scenarios
     assert targets.describe(dc).endswith("the DC, now n1")
-    assert targets.at_target(kill).fault.name == "kill-galera-on-2"
-    assert targets.at_target(address).fault.name == "power-off-on-2"
+    assert targets.with_target(kill).fault.name == "kill-galera-on-2"
+    assert targets.with_target(address).fault.name == "power-off-on-2"
     assert targets.covered == {database.name}
     place("n1", dc="n3")
-    assert targets.at_target(dc).fault.name == "power-off-on-3"
-    assert targets.at_target(partition).fault.first == "n1"
+    assert targets.with_target(dc).fault.name == "power-off-on-3"
+    assert targets.with_target(partition).fault.first == "n1"
 
 
 def test_a_foreign_cloud_fails_the_drill_before_anything_is_created(
@@ -411,13 +379,13 @@ def test_a_foreign_cloud_fails_the_drill_before_anything_is_created(
     monkeypatch.setattr(arrival, "arrives", lambda *_: False)
     monkeypatch.setattr(drill, "connect", lambda **_: cluster)
     monkeypatch.setattr(drill, "require_healthy", lambda *_: None)
-    monkeypatch.setattr(leftovers.Caretaker, "locked", nullcontext)
+    monkeypatch.setattr(leftovers.DrillRestorer, "locked", nullcontext)
     assert chaos.main(["run", "--host=n1", "--confirm=shop", f"--report={tmp_path}/out"], standalone_mode=False) == 1
     for name in ("index.html", "junit.xml"):
         assert "clouds.yaml does not lead to" in (tmp_path / "out" / name).read_text()
     assert not any("add_user" in line for line in remote.lines())
     with pytest.raises(Failed, match="does not lead to"):
-        leftovers.Caretaker(cluster, Progress())._clean_cloud()
+        leftovers.DrillRestorer(cluster, Progress())._clean_cloud()
 
 
 @pytest.mark.parametrize("evidence", ["connection", "log", "none"])
@@ -451,13 +419,13 @@ def test_an_address_that_waits_for_fencing_is_named_and_still_tested(requires: s
     cib = FOREIGN.replace("<resources>", f"<resources>{address}").replace("<constraints>", f"<constraints>{colocation}")
     cluster, _ = real(cib)
     assert ("address-waits-for-fencing" in [weakness.code for weakness in cluster.weaknesses]) == named
-    assert select(["power-off"], plan.POWER, cluster=cluster)[1] == {}
+    assert select(["power-off"], plan.POWER, cluster=cluster).skipped == {}
 
 
 def test_the_only_node_of_a_resource_is_not_powered_off() -> None:
     cluster, _ = real()
     cluster.stranded_resources = {"vip": "vip has nowhere else to run"}
-    assert plan.OUTAGE in select(["power-off"], plan.POWER, cluster=cluster)[1]["power-off"]
+    assert plan.OUTAGE in select(["power-off"], plan.POWER, cluster=cluster).skipped["power-off"]
     assert "nowhere-else-to-run" in [weakness.code for weakness in cluster.weaknesses]
 
 
@@ -468,14 +436,14 @@ def here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeRemote:
     (tmp_path / "systemd-run").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setattr(undo, "DIRECTORY", str(tmp_path / "timers"))
-    monkeypatch.setattr(undo, "LEASE", 2)
+    monkeypatch.setattr(undo, "LEASE", 4)
     monkeypatch.setattr(undo, "_RENEWAL_INTERVAL", 0.2)
     return FakeRemote(default=run_here)
 
 
 def test_a_timer_acts_only_when_the_runner_is_gone(here: FakeRemote, tmp_path: Path) -> None:
     timer = undo.UndoTimer(here, ["n1"], f"touch {tmp_path}/undone")
-    time.sleep(3)
+    time.sleep(undo.LEASE + 1)
     assert not (tmp_path / "undone").exists()
     here.unreachable.add("n1")
     timer.close()
@@ -500,7 +468,7 @@ def test_closing_a_timer_acts_at_once_and_cancelling_does_not(here: FakeRemote, 
     [
         ("smoke", 3, "the lab needs the Python package docker"),
         ("--host n1 --ssh false", 1, "cannot log in"),
-        ("--host n1 --max-failover nan", 2, "--max-failover must be a number"),
+        pytest.param("--host n1 --max-failover nan", 2, "--max-failover must be a number", marks=pytest.mark.slow),
         pytest.param("smoke --allow-power", 2, "--allow-power needs --host", marks=pytest.mark.slow),
         pytest.param("--host n1 --db ndb", 2, "--db applies only to the lab", marks=pytest.mark.slow),
     ],
@@ -509,7 +477,8 @@ def test_the_command_works_without_docker(arguments: str, rc: int, message: str,
     code = "import sys; sys.modules['docker'] = None; from quorate.cli.main import main; main()"
     argv = [sys.executable, "-c", code, "chaos", "run", *arguments.split()]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert (done.returncode, message in done.stderr) == (rc, True), done.stderr
+    assert done.returncode == rc, done.stderr
+    assert message in done.stderr, done.stderr
 
 
 def test_two_nodes_need_the_option_for_an_outage() -> None:
@@ -517,12 +486,12 @@ def test_two_nodes_need_the_option_for_an_outage() -> None:
     runs, skipped = select(["drill"], plan.POWER, cluster=cluster)
     assert list(runs) == ["kill-keystone", "kill-nova-api", "hang-keystone"]
     assert all(plan.OUTAGE in skipped[name] for name in ("kill-galera", "kill-rabbitmq", "power-off"))
-    assert "kill-galera" in select(["drill"], plan.OUTAGE, cluster=cluster)[0]
+    assert "kill-galera" in select(["drill"], plan.OUTAGE, cluster=cluster).runs
 
 
 def test_a_node_is_not_powered_off_if_a_service_cannot_lose_it() -> None:
     cluster, _ = real(FOREIGN.replace('rsc="cl_compute"', 'rsc="cl_mq"'))
-    assert "two members of rabbitmq" in select(["power-off"], plan.POWER, cluster=cluster)[1]["power-off"]
+    assert "two members of rabbitmq" in select(["power-off"], plan.POWER, cluster=cluster).skipped["power-off"]
 
 
 @pytest.mark.parametrize("mark", ["environment", "pid file"])
@@ -530,7 +499,8 @@ def test_a_process_that_only_has_the_services_name_gets_no_signal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, mark: str
 ) -> None:
     # With the real name, a regression would kill this machine's web server.
-    name, pid_file = f"web{os.getpid()}", tmp_path / "pid"
+    name = f"web{os.getpid()}"
+    pid_file = tmp_path / "pid"
     monkeypatch.setattr("quorate.lab.faults.process.service", lambda _: replace(service("dashboard"), commands=(name,)))
     apache = f"""class="ocf" provider="heartbeat" type="apache"><instance_attributes id="i">
         <nvpair id="p" name="pidfile" value="{pid_file}"/></instance_attributes></primitive>"""
@@ -544,8 +514,9 @@ def test_a_process_that_only_has_the_services_name_gets_no_signal(
     ):
         if mark == "pid file":
             pid_file.write_text(f"{own.pid}\n")
-        with Signal("KILL", "dashboard").inject(cluster, random.Random(0)):
-            assert (own.wait(10), unrelated.poll()) == (-9, None)
+        with Signal(SignalName.KILL, "dashboard").inject(cluster, random.Random(0)):
+            assert own.wait(10) == -9
+            assert unrelated.poll() is None
 
 
 @pytest.mark.parametrize("name", ["../../.ssh", "x&#10;EOF&#10;reboot", "--force"])

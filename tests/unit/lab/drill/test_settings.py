@@ -12,10 +12,11 @@ from quorate.lab import paths
 from quorate.lab.cluster import config, secrets
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.layout import read_topology
+from tests.support.drill_cluster import NODES, real
 from tests.support.remote import Call
-from tests.unit.lab.drill.test_drill import NODES, real
 
-NOVA, HAPROXY = "/etc/nova/nova.conf", "/etc/haproxy/haproxy.cfg"
+NOVA = "/etc/nova/nova.conf"
+HAPROXY = "/etc/haproxy/haproxy.cfg"
 HORIZON = "/etc/openstack-dashboard/local_settings"
 NAMES = {"db.example": ["10.1.0.1"], "ctl1": ["192.0.2.11"], "all.example": ["192.0.2.11", "192.0.2.15"]}
 PROXY = "listen rabbitmq\n bind 127.0.0.1:5672\n server n1 192.0.2.11:5672\n server n3 192.0.2.15:5672 backup\n"

@@ -199,5 +199,6 @@ def test_oom_killer_ends_only_the_chosen_process(init: subprocess.Popen[bytes], 
     with subprocess.Popen([sys.executable, "-IS", "-c", allocate]) as victim:
         (cgroup / "cgroup.procs").write_text(str(victim.pid))
         limits.exhaust_memory(cgroup, [victim.pid])
-    assert (victim.returncode, init.poll()) == (-9, None)
+    assert victim.returncode == -9
+    assert init.poll() is None
     assert [each for each in cgroup.iterdir() if each.is_dir()] == []

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.lab import faults, workloads
 from quorate.lab.chaos import scenarios
-from quorate.lab.faults import helpers
+from quorate.lab.faults.selection import ALL_NODES, NodesAt, RandomNodes
 from quorate.lab.healing import healed_by
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Failed, Problem, with_notes
@@ -103,11 +103,10 @@ def test_every_node_subset_has_every_fault_type() -> None:
 
 
 def test_nodes_are_selected_by_position_or_by_count() -> None:
-    lab, rng = fake_cluster(FakeRemote(("a", "b", "c"))), random.Random(1)
-    assert helpers.choose(lab, rng, (3, 1)) == ("a", "c")
-    assert helpers.choose(lab, rng, helpers.ALL) == lab.nodes
-    assert len(helpers.choose(lab, rng, 2)) == 2
-    assert helpers.node_count_problem(lab, (1, 3)) == ""
-    assert (
-        helpers.node_count_problem(fake_cluster(FakeRemote(("a",))), (2,)) == "requires 2 nodes, but the cluster has 1"
-    )
+    lab = fake_cluster(FakeRemote(("a", "b", "c")))
+    rng = random.Random(1)
+    assert NodesAt(3, 1).choose(lab, rng) == ("a", "c")
+    assert ALL_NODES.choose(lab, rng) == lab.nodes
+    assert len(RandomNodes(2).choose(lab, rng)) == 2
+    assert NodesAt(1, 3).unavailable_reason(lab) == ""
+    assert NodesAt(2).unavailable_reason(fake_cluster(FakeRemote(("a",)))) == "requires 2 nodes, but the cluster has 1"

@@ -11,8 +11,8 @@ import pytest
 from quorate.lab.chaos.health import HEALTH
 from quorate.lab.chaos.scenarios import SCENARIOS
 from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
-from quorate.lab.faults.helpers import WRITER
 from quorate.lab.faults.incidents import Incident, command_for
+from quorate.lab.faults.roles import Role
 from quorate.lib.system.host import Result
 from tests.support.lab.fake_cluster import fake_cluster, run_here
 from tests.support.remote import FakeRemote
@@ -33,15 +33,26 @@ def test_no_disk_recovers_before_its_scenario_heals_it() -> None:
 @pytest.mark.parametrize(("ending", "finding"), [("true", ""), ("echo noise >&2; echo why >&2; false", "n2: why")])
 def test_expectation_runs_after_the_correction(tmp_path: Path, ending: str, finding: str) -> None:
     rows = tmp_path / "rows"
-    fault = Incident("x", "x", "galera", 2, f"echo 1 >{rows}", f"echo 2 >>{rows}", expectation=f"cat {rows}; {ending}")
+    fault = Incident(
+        name="x",
+        description="x",
+        service="galera",
+        position=2,
+        cause=f"echo 1 >{rows}",
+        correction=f"echo 2 >>{rows}",
+        expectation=f"cat {rows}; {ending}",
+    )
     with fault.inject(fake_cluster(FakeRemote().on("sh", run_here)), random.Random(0)) as injected:
         assert injected.findings == []
-    assert (injected.findings, injected.set_aside) == ([finding], [1, 2])
+    assert injected.findings == [finding]
+    assert injected.set_aside == [1, 2]
 
 
 def test_fault_that_ends_with_the_boot_is_healed_by_fencing() -> None:
     cluster = fake_cluster(FakeRemote().on("sh", run_here))
-    with Incident("x", "x", "galera", 1, "true", "false", ends_with_boot=True).inject(cluster, random.Random(0)):
+    with Incident(
+        name="x", description="x", service="galera", position=1, cause="true", correction="false", ends_with_boot=True
+    ).inject(cluster, random.Random(0)):
         cluster.power.off("n1")
 
 
@@ -58,7 +69,9 @@ def test_files_are_damaged_and_their_process_is_killed(tmp_path: Path, damage: s
 def test_fault_hits_the_writer_and_notices_a_restart() -> None:
     output = ["galera-writer,n1,0", "galera-writer,n2,1", "keystone.pid:1"]
     cluster = fake_cluster(FakeRemote().on("sh", lambda *_: Result(0, "\n".join(output), "")))
-    fault = Incident("x", "x", "galera", WRITER, "true", restarts_nothing=True)
+    fault = Incident(
+        name="x", description="x", service="galera", position=Role.WRITER, cause="true", restarts_nothing=True
+    )
     with fault.inject(cluster, random.Random(0)) as injected:
         output[-1] = "keystone.pid:2"
     assert injected.nodes == ("n2",)

@@ -53,14 +53,16 @@ def test_isolate_keeps_the_other_nodes_connected(nodes: list[str]) -> None:
 @given(nodes=clusters)
 def test_halves_are_two_components_and_at_most_one_is_a_majority(nodes: list[str]) -> None:
     cut = partitions.halves(nodes)
-    small, large = nodes[: len(nodes) // 2], nodes[len(nodes) // 2 :]
+    small = nodes[: len(nodes) // 2]
+    large = nodes[len(nodes) // 2 :]
     assert len(small) <= len(large)
     assert cut == partitions.between(small, large)
 
 
 @given(nodes=clusters)
 def test_inbound_and_outbound_are_one_way_and_add_up_to_isolate(nodes: list[str]) -> None:
-    inbound, outbound = partitions.inbound(nodes), partitions.outbound(nodes)
+    inbound = partitions.inbound(nodes)
+    outbound = partitions.outbound(nodes)
     assert {destination for _, destination in inbound} == {nodes[0]} == {source for source, _ in outbound}
     assert not inbound & outbound
     assert inbound | outbound == partitions.isolate(nodes)

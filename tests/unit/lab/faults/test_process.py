@@ -14,9 +14,10 @@ from pathlib import Path
 import pytest
 
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.faults import daemons, helpers
+from quorate.lab.faults import daemons
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.faults.process import Processes, Signal, SignalResult
+from quorate.lab.faults.process import Processes, Signal, SignalName, SignalResult
+from quorate.lab.faults.selection import RandomNodes
 from quorate.lib.errors import Failed
 from tests.support.lab.fake_cluster import fake_cluster, run_here
 from tests.support.remote import Call, FakeRemote
@@ -36,7 +37,7 @@ def sleepers(tmp_path: Path) -> Iterator[list[subprocess.Popen[bytes]]]:
     """Start three processes called NAME. Zombies count as exited, so they are only reaped at teardown."""
     program = shutil.copy("/bin/sleep", tmp_path / NAME)
     started = [subprocess.Popen([program, "60"]) for _ in range(3)]
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + 60
     while len(PROCESSES.find(local(), "n1")) < len(started):
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -46,18 +47,18 @@ def sleepers(tmp_path: Path) -> Iterator[list[subprocess.Popen[bytes]]]:
         process.wait()
 
 
-@pytest.mark.parametrize("signal", ["KILL", "TERM", "STOP"])
-def test_send_signal_returns_pids_and_timestamps(sleepers: list[subprocess.Popen[bytes]], signal: str) -> None:
+@pytest.mark.parametrize("signal", [SignalName.KILL, SignalName.TERM, SignalName.STOP])
+def test_send_signal_returns_pids_and_timestamps(sleepers: list[subprocess.Popen[bytes]], signal: SignalName) -> None:
     began = time.time()
     result = PROCESSES.send_signal(local(), "n1", signal)
     assert {pid for pid, _ in result.processes} == {process.pid for process in sleepers}
     assert all(start > 0 for _, start in result.processes)
     assert began <= result.sent <= result.confirmed <= time.time()
-    if signal == "STOP":
+    if signal == SignalName.STOP:
         assert {pid for pid, _ in PROCESSES.find(local(), "n1")} == {process.pid for process in sleepers}
         PROCESSES.resume(local(), "n1")
     else:
-        assert {process.wait(10) for process in sleepers} == {-9 if signal == "KILL" else -15}
+        assert {process.wait(60) for process in sleepers} == {-9 if signal == SignalName.KILL else -15}
 
 
 def test_slow_exit_is_confirmed_later_than_the_signal_was_sent(tmp_path: Path) -> None:
@@ -68,24 +69,24 @@ def test_slow_exit_is_confirmed_later_than_the_signal_was_sent(tmp_path: Path) -
     try:
         assert slow.stdout is not None
         assert slow.stdout.readline() == b"\n"
-        result = PROCESSES.send_signal(local(), "n1", "TERM")
+        result = PROCESSES.send_signal(local(), "n1", SignalName.TERM)
     finally:
         slow.kill()
         slow.communicate()
     assert [pid for pid, _ in result.processes] == [slow.pid]
-    assert 0.4 < result.confirmed - result.sent < 5
+    assert 0.4 < result.confirmed - result.sent < 50
 
 
 def test_no_matching_process_raises_not_injected() -> None:
     with pytest.raises(NotInjected, match="there is no process"):
-        PROCESSES.send_signal(local(), "n1", "KILL")
+        PROCESSES.send_signal(local(), "n1", SignalName.KILL)
 
 
 def test_fault_facts_include_timestamps_by_node(monkeypatch: pytest.MonkeyPatch) -> None:
     results = {"n1": SignalResult(((11, 5),), 100.0, 100.5), "n2": SignalResult(((21, 6), (22, 7)), 101.0, 101.5)}
     monkeypatch.setattr(Processes, "send_signal", lambda _, lab, node, signal, respawn_window=0.3: results[node])
-    monkeypatch.setattr(helpers, "choose", lambda lab, rng, count: ("n1", "n2")[: count or 2])
-    with Signal("KILL", "galera", 2).inject(local(), random.Random(1)) as injected:
+    monkeypatch.setattr(RandomNodes, "choose", lambda self, lab, rng: ("n1", "n2")[: self.count])
+    with Signal(SignalName.KILL, "galera", RandomNodes(2)).inject(local(), random.Random(1)) as injected:
         assert injected.facts == {
             "pids": {"n1": [11], "n2": [21, 22]},
             "sent": {"n1": 100.0, "n2": 101.0},

@@ -9,8 +9,9 @@ import pytest
 
 from quorate.lab import layout, paths
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.faults import helpers, roles
+from quorate.lab.faults import roles
 from quorate.lab.faults.roles import Role
+from quorate.lab.faults.selection import NodesAt
 from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
 from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_cluster
@@ -55,9 +56,9 @@ def test_each_role_is_found() -> None:
 def test_a_role_is_looked_up_for_each_fault() -> None:
     remote = remote_with(holder="n3", writer="n2", dc="n1")
     cluster = vip_cluster(remote)
-    assert helpers.choose(cluster, random.Random(1), (Role.HOLDER,)) == ("n3",)
+    assert NodesAt(Role.HOLDER).choose(cluster, random.Random(1)) == ("n3",)
     give_address(remote, "n1")
-    assert helpers.choose(cluster, random.Random(1), (Role.HOLDER,)) == ("n1",)
+    assert NodesAt(Role.HOLDER).choose(cluster, random.Random(1)) == ("n1",)
 
 
 def test_with_dns_aliases_the_holder_is_the_writer() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -39,10 +40,9 @@ def test_another_mirror_or_release_changes_every_layer() -> None:
 @pytest.fixture
 def copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a temporary copy of the project that a test may modify."""
-    import shutil
 
     for name in ("lib", "agents", "admin", "debian"):
-        shutil.copytree(paths.PROJECT / name, tmp_path / name)
+        shutil.copytree(paths.PROJECT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copytree(paths.IMAGE, tmp_path / "image")
     shutil.copy(contents.SOURCE / "__init__.py", tmp_path)
     monkeypatch.setattr(contents, "SOURCE", tmp_path)

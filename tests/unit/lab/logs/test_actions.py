@@ -56,7 +56,8 @@ def test_recovery_after_a_reported_failure() -> None:
 def test_recovery_after_a_failed_monitor_ends_with_the_promote() -> None:
     """The notify action does not begin the recovery, and a started but unpromoted instance is not up."""
     unpromoted = recovery_times(read(PROMOTABLE), "galera", "n1", SENT)
-    assert (unpromoted.reported, unpromoted.up) == (None, None)
+    assert unpromoted.reported is None
+    assert unpromoted.up is None
     assert unpromoted.begun == pytest.approx(SENT + 7.2)
     assert recovery_times(read(PROMOTABLE + PROMOTED), "galera", "n1", SENT).up == pytest.approx(SENT + 24.5)
 
@@ -72,13 +73,18 @@ def test_other_resources_other_nodes_and_earlier_events_are_ignored() -> None:
 def test_an_action_of_the_same_millisecond_as_the_signal_counts() -> None:
     """Log timestamps are truncated to milliseconds."""
     assert (
-        recovery_times([Event(SENT, "stop", "n1", "stop of galera", "galera")], "galera", "n1", SENT + 0.0007).begun
+        recovery_times(
+            [Event(SENT, "stop", "n1", text="stop of galera", subject="galera")], "galera", "n1", SENT + 0.0007
+        ).begun
         == SENT
     )
 
 
 def test_clone_instance_number_is_ignored() -> None:
-    events = [Event(SENT, "stop", "n1", "stop of web:1", "web:1"), Event(SENT + 2, "started", "n1", "web:1", "web:1")]
+    events = [
+        Event(SENT, "stop", "n1", text="stop of web:1", subject="web:1"),
+        Event(SENT + 2, "started", "n1", text="web:1", subject="web:1"),
+    ]
     assert recovery_times(events, "web", "n1", SENT) == RecoveryTimes(None, SENT, SENT + 2)
 
 

@@ -102,7 +102,8 @@ def test_a_degraded_service_has_not_failed() -> None:
         "update 90, graph action unconfirmed; call=76 key=galera_monitor_10000 rc=190\n"
     )
     kind, node, text = parse(line)[0]
-    assert (kind, node) == ("degraded", "n2")
+    assert kind == "degraded"
+    assert node == "n2"
     assert text == ("monitor of galera: OCF_DEGRADED (the node is outside the primary component (non-Primary) for 0 s)")
 
 
@@ -346,10 +347,10 @@ def test_repeated_operation_is_not_merged() -> None:
 
 def test_setting_change_is_reported_once_even_if_a_node_logs_it_late() -> None:
     events = [
-        Event(10.0, "maintenance", "", "maintenance-mode is true", "maintenance-mode"),
-        Event(10.5, "maintenance", "", "maintenance-mode is true", "maintenance-mode"),
-        Event(40.0, "maintenance", "", "maintenance-mode is true", "maintenance-mode"),
-        Event(50.0, "maintenance", "", "maintenance-mode is removed", "maintenance-mode"),
-        Event(60.0, "maintenance", "", "maintenance-mode is true", "maintenance-mode"),
+        Event(10.0, "maintenance", "", text="maintenance-mode is true", subject="maintenance-mode"),
+        Event(10.5, "maintenance", "", text="maintenance-mode is true", subject="maintenance-mode"),
+        Event(40.0, "maintenance", "", text="maintenance-mode is true", subject="maintenance-mode"),
+        Event(50.0, "maintenance", "", text="maintenance-mode is removed", subject="maintenance-mode"),
+        Event(60.0, "maintenance", "", text="maintenance-mode is true", subject="maintenance-mode"),
     ]
     assert [event.wall for event in merge(events)] == [10.0, 50.0, 60.0]

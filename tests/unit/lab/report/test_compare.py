@@ -18,14 +18,16 @@ from quorate.lab.report.model import write_atomically
 from quorate.lib.errors import Problem
 from tests.support import chaos_runs as runs
 
-KILL, POWER = replace(runs.KILL, rate=5.0), replace(runs.POWER, rate=5.0)
+KILL = replace(runs.KILL, rate=5.0)
+POWER = replace(runs.POWER, rate=5.0)
 HEARTBEAT_HEADER = replace(runs.HEADER, agents={name: f"ocf:heartbeat:{name}" for name in runs.HEADER.agents})
 
 
 @pytest.fixture(scope="module")
 def comparison(tmp_path_factory: pytest.TempPathFactory) -> Comparison:
     a, b = (tmp_path_factory.mktemp(name) for name in "ab")
-    only_a, only_b = replace(KILL, name="only-in-a"), replace(KILL, name="only-in-b")
+    only_a = replace(KILL, name="only-in-a")
+    only_b = replace(KILL, name="only-in-b")
     runs.save(a, [runs.outcome(plan, a) for plan in (KILL, POWER, only_a)])
     worse = replace(KILL, all_recovered_s=28.6, verdicts=(runs.LOST,))
     runs.save(b, [runs.outcome(plan, b) for plan in (only_b, POWER, worse)], HEARTBEAT_HEADER)
@@ -37,14 +39,19 @@ def test_common_scenarios_keep_the_order_of_the_first_report(comparison: Compari
         ("kill-galera", "valid", "invalid"),
         ("power-off", "valid", "valid"),
     ]
-    assert (comparison.a.only, comparison.b.only) == (("only-in-a",), ("only-in-b",))
+    assert comparison.a.only == ("only-in-a",)
+    assert comparison.b.only == ("only-in-b",)
 
 
 def test_metrics_have_both_values_and_a_ratio(comparison: Comparison) -> None:
     kill, power = comparison.pairs
     recovery = kill.recovery_time
-    assert (recovery.a, recovery.b, recovery.ratio, recovery.trend) == (14.3, 28.6, 2.0, 1)
-    assert (kill.metric("lost").a, kill.metric("lost").b) == (0, 12)
+    assert recovery.a == 14.3
+    assert recovery.b == 28.6
+    assert recovery.ratio == 2.0
+    assert recovery.trend == 1
+    assert kill.metric("lost").a == 0
+    assert kill.metric("lost").b == 12
     assert {metric.trend for metric in power.metrics} == {0}
     assert [metric.name for metric in kill.metrics][8:14] == [
         f"keystone: {name}"
@@ -66,7 +73,9 @@ def test_rounds_give_medians_but_never_hide_a_loss(tmp_path: Path) -> None:
         runs.save(tmp_path / name, [runs.outcome(plan, tmp_path / name)])
     comparison = compare(tmp_path / "a", tmp_path / "b")
     (pair,) = comparison.pairs
-    assert (pair.b, pair.recovery_time.b, pair.metric("lost").b) == ("invalid", 20.0, 12)
+    assert pair.b == "invalid"
+    assert pair.recovery_time.b == 20.0
+    assert pair.metric("lost").b == 12
     assert "A has 1 round and B has 3." in render_comparison(comparison)
 
 

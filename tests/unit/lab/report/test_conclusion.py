@@ -41,7 +41,8 @@ def failed(entry: Entry, verdict: Verdict) -> Entry:
     ],
 )
 def test_limits_decide_the_verdict(limits: dict[str, float | None], invalid: set[str]) -> None:
-    scenario, history = with_limits(scenarios.find("kill-galera"), **limits), runs.history(runs.KILL)
+    scenario = with_limits(scenarios.find("kill-galera"), **limits)
+    history = runs.history(runs.KILL)
     checkers = [each for each in runner.checkers(scenario, [make("sql-set")]) if each.name != "sql-set"]
     assert {each.name for each in checkers if each.check(history).value == INVALID} == invalid
 
@@ -64,7 +65,8 @@ def test_only_a_complete_run_without_weak_points_passes(entry: Entry) -> None:
 
 
 def test_likely_causes(entry: Entry) -> None:
-    lost, slow = failed(entry, runs.LOST), failed(entry, Verdict("availability of sql-set", INVALID, ""))
+    lost = failed(entry, runs.LOST)
+    slow = failed(entry, Verdict("availability of sql-set", INVALID, ""))
     assert likely_cause(lost, [ONE_BROKER]) == ONE_BROKER.message
     assert "no synchronised replica" in likely_cause(lost)
     assert "noticed the fault after 3.9" in likely_cause(slow, [ONE_BROKER])
@@ -90,7 +92,13 @@ def test_an_interrupted_run_is_not_a_failure_to_recover(entry: Entry) -> None:
 
 def test_the_page_and_the_junit_file_have_every_result(entry: Entry, tmp_path: Path) -> None:
     entries = (entry, replace(failed(entry, runs.LOST), name="lossy\x1b"), replace(entry, name="cut", value="unknown"))
-    report = Report(runs.HEADER, entries, (ONE_BROKER,), {"pause": "needs Docker"}, ("reset",))
+    report = Report(
+        header=runs.HEADER,
+        entries=entries,
+        weaknesses=(ONE_BROKER,),
+        skipped={"pause": "needs Docker"},
+        unfinished=("reset",),
+    )
     write_report(tmp_path, report)
     assert read_report(tmp_path).weaknesses == (ONE_BROKER,)
     write.rebuild(tmp_path)

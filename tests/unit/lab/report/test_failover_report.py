@@ -96,7 +96,8 @@ def test_the_conclusion_names_the_limit_and_the_goal(
 def test_the_picture_follows_the_verdict_and_the_versions_come_last(tmp_path: Path) -> None:
     runs.save(tmp_path, [sick(tmp_path, outage=12), runs.outcome(replace(runs.KILL, rate=2.0), tmp_path)])
     page = lxml.html.parse(tmp_path / write.PAGE).getroot()
-    picture, versions = page.get_element_by_id("failover"), page.get_element_by_id("versions")
+    picture = page.get_element_by_id("failover")
+    versions = page.get_element_by_id("versions")
     assert picture.getprevious().get("class") == "lead"
     assert versions.getnext() is None
     assert runs.HEADER.versions["pacemaker"] in versions.text_content()

@@ -19,7 +19,8 @@ from quorate.lab.report.model import ClusterEvent
 from quorate.lab.report.track import offline_periods, track
 from tests.support import chaos_runs as runs
 
-KILL, POWER = replace(runs.KILL, rate=5.0), replace(runs.POWER, rate=5.0)
+KILL = replace(runs.KILL, rate=5.0)
+POWER = replace(runs.POWER, rate=5.0)
 BAD = replace(
     POWER,
     name="power-off-with-losses",
@@ -130,7 +131,8 @@ def test_run_aborted_before_the_load_has_a_page(tmp_path: Path) -> None:
 
 
 def test_lab_rebuild_is_mentioned_in_the_following_scenario(tmp_path: Path) -> None:
-    first, second = runs.outcome(KILL, tmp_path), runs.outcome(POWER, tmp_path)
+    first = runs.outcome(KILL, tmp_path)
+    second = runs.outcome(POWER, tmp_path)
     tree = parsed(
         page(tmp_path, first, replace(second, lab_rebuilt_reason="after kill-galera: galera data: a table differs"))
     )
@@ -154,7 +156,7 @@ def test_the_axis_counts_from_the_fault_and_leaves_the_warm_up_out(tmp_path: Pat
     labels = [label for _, label in axis.ticks()]
     assert "0" in labels
     assert labels == sorted(labels, key=float)
-    late = Axis(0.0, 4000.0, 0.0, 0.0, 100.0)
+    late = Axis(start=0.0, end=4000.0, zero=0.0, left=0.0, right=100.0)
     assert len(list(late.ticks())) < 4
     longer = History(
         history.header, history.ops, tuple(replace(m, t=m.t + 40) if m.name == "fault" else m for m in history.marks)
@@ -176,7 +178,12 @@ def test_timeline_has_a_lane_per_workload_and_a_track_per_node(tmp_path: Path) -
 
 
 def test_an_unknown_kind_of_event_is_drawn_too() -> None:
-    drawn, height = track("n1", [ClusterEvent(1.0, "novelty", "n1", "something new")], Axis(0, 10, 0, 0, 100), 0.0)
+    drawn, height = track(
+        "n1",
+        [ClusterEvent(1.0, "novelty", "n1", "something new")],
+        Axis(start=0, end=10, zero=0, left=0, right=100),
+        0.0,
+    )
     assert "+1.00 s novelty: something new" in [shape.tooltip for shape in drawn]
     assert height > 0
 

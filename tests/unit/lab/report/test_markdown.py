@@ -15,7 +15,8 @@ from quorate.lab.report.markdown import markdown
 from quorate.lab.report.model import Entry, Report, read_report
 from tests.support import chaos_runs as runs
 
-KILL, POWER = replace(runs.KILL, rate=5.0), replace(runs.POWER, rate=5.0)
+KILL = replace(runs.KILL, rate=5.0)
+POWER = replace(runs.POWER, rate=5.0)
 
 
 def build_entry(folder: Path, plan: runs.Plan) -> Entry:
@@ -27,7 +28,8 @@ def rows(text: str) -> list[list[str]]:
 
 
 def test_a_row_for_each_scenario(tmp_path: Path) -> None:
-    kill, power = build_entry(tmp_path, KILL), build_entry(tmp_path, POWER)
+    kill = build_entry(tmp_path, KILL)
+    power = build_entry(tmp_path, POWER)
     lost = replace(kill, name="lost", value=INVALID, verdicts=(runs.LOST,), all_recovered_s=None)
     head, rule, *table = rows(markdown(Report(runs.HEADER, (kill, power, lost))))
     assert head == [
@@ -41,7 +43,8 @@ def test_a_row_for_each_scenario(tmp_path: Path) -> None:
         "lost / duplicated",
     ]
     assert rule == ["---", "---", *["--:"] * 6]
-    bad, requests = sum(load.bad for load in power.workloads), sum(load.judged for load in power.workloads)
+    bad = sum(load.bad for load in power.workloads)
+    requests = sum(load.judged for load in power.workloads)
     assert bad > 0
     assert table[1] == [
         "power-off",
@@ -96,7 +99,8 @@ def test_recorded_text_is_escaped(tmp_path: Path) -> None:
 
 
 def test_lab_rebuild_is_mentioned(tmp_path: Path) -> None:
-    kill, power = build_entry(tmp_path, KILL), build_entry(tmp_path, POWER)
+    kill = build_entry(tmp_path, KILL)
+    power = build_entry(tmp_path, POWER)
     assert "rebuilt" not in markdown(Report(runs.HEADER, (kill, power)))
     rebuilt = replace(power, lab_rebuilt_reason="after kill-galera: galera data: table a differs")
     assert markdown(Report(runs.HEADER, (kill, rebuilt))).endswith("\n\nThe lab was rebuilt before power-off.\n")

@@ -21,7 +21,8 @@ from tests.support import chaos_runs as runs
 from tests.support.lab.fake_cluster import fake_cluster
 from tests.support.remote import FakeRemote
 
-KILL, POWER = replace(runs.KILL, rate=5.0), replace(runs.POWER, rate=5.0)
+KILL = replace(runs.KILL, rate=5.0)
+POWER = replace(runs.POWER, rate=5.0)
 
 
 def report(folder: Path) -> Report:
@@ -46,10 +47,16 @@ def test_output_is_deterministic_and_the_page_can_be_rebuilt(tmp_path: Path) -> 
 
 def test_entry_has_the_metrics_of_the_checkers(tmp_path: Path) -> None:
     entry = report(tmp_path).entries[1]
-    assert (entry.name, entry.folder, entry.value, entry.expected) == ("power-off", "power-off", VALID, True)
-    assert (entry.detected_s, entry.first_recovered_s, entry.all_recovered_s) == (3.6, 13.9, 48.7)
+    assert entry.name == "power-off"
+    assert entry.folder == "power-off"
+    assert entry.value == VALID
+    assert entry.expected is True
+    assert entry.detected_s == 3.6
+    assert entry.first_recovered_s == 13.9
+    assert entry.all_recovered_s == 48.7
     assert entry.injected == "power: n2 is off"
-    assert (entry.lost, entry.duplicated) == (0, 1)
+    assert entry.lost == 0
+    assert entry.duplicated == 1
     workloads = {load.workload: load for load in entry.workloads}
     assert tuple(workloads) == tuple(runs.LOADS)
     assert workloads["dashboard"].errors == 0
@@ -60,7 +67,9 @@ def test_entry_has_the_metrics_of_the_checkers(tmp_path: Path) -> None:
 def test_unchecked_losses_are_none_rather_than_zero(tmp_path: Path) -> None:
     plan = replace(KILL, verdicts=(Verdict("recovery", UNKNOWN, "who knows"),))
     entry = write.build_entry(runs.outcome(plan, tmp_path), tmp_path)
-    assert (entry.lost, entry.duplicated, entry.value) == (None, None, UNKNOWN)
+    assert entry.lost is None
+    assert entry.duplicated is None
+    assert entry.value == UNKNOWN
 
 
 def test_a_scenario_outside_of_the_folder_is_refused(tmp_path: Path) -> None:
@@ -172,16 +181,25 @@ def test_a_key_that_is_missing_is_named(tmp_path: Path) -> None:
 
 
 def op(index: int, began: float, ended: float, outcome: str = OK) -> Op:
-    return Op(index, "sql-set", 1, "insert", index, began, ended, outcome)
+    return Op(
+        index=index, workload="sql-set", worker=1, f="insert", value=index, began=began, ended=ended, outcome=outcome
+    )
 
 
 def test_errors_before_the_fault_are_counted_separately() -> None:
     ops = [op(n, n / 10, n / 10 + 0.01, INFO if n == 3 else OK) for n in range(30)]
     ops.append(op(30, 3.05, 3.9, INFO))
     load = metrics.workload_stats(History({}, tuple(ops), (Mark(FAULT, 3.0, 3.0),)), "sql-set")
-    assert (load.requests, load.failed_before_fault, load.failed, load.unknown, load.errors) == (31, 1, 0, 1, 1)
-    assert (load.before.ok, load.during.ok) == (29, 0)
-    assert (load.judged, load.bad, load.failover_s) == (1, 1, None)
+    assert load.requests == 31
+    assert load.failed_before_fault == 1
+    assert load.failed == 0
+    assert load.unknown == 1
+    assert load.errors == 1
+    assert load.before.ok == 29
+    assert load.during.ok == 0
+    assert load.judged == 1
+    assert load.bad == 1
+    assert load.failover_s is None
 
 
 def test_empty_history_has_empty_metrics() -> None:
@@ -233,7 +251,10 @@ def unreachable() -> ClusterUnderTest:
 
 def test_header_tolerates_an_unreachable_lab(tmp_path: Path) -> None:
     result = header.header(unreachable(), [runs.outcome(KILL, tmp_path)])
-    assert (result.machine.engine, result.versions, result.agents, result.seed) == ("unknown", {}, {}, 7)
+    assert result.machine.engine == "unknown"
+    assert result.versions == {}
+    assert result.agents == {}
+    assert result.seed == 7
     assert result.machine.cores >= 1
     assert result.machine != Machine(0, 0.0, "", "")
 

@@ -24,7 +24,8 @@ def verdict_after(*states: State) -> Verdict:
     """Delete a server, and run the final reads. Each list finds the next of *states*, and the last one stays."""
     run = HistoryBuilder().warm().fault().ok("create", "s", "id").ok("list", None, [["id", "s", "ACTIVE", ""]])
     run.ok("delete", "id")
-    remaining, (listed, consumers) = iter(states), GONE
+    remaining = iter(states)
+    listed, consumers = GONE
     final = servers.Servers().final()
     call = next(final)
     while True:

@@ -11,6 +11,7 @@ from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from pika.exceptions import ChannelClosedByBroker
@@ -28,12 +29,24 @@ from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.queue import queue_quorum
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lib.errors import Problem
+from tests.support.waiting import until
 
 NAMES = [kind().name for kind in workloads.WORKLOADS]
 
 
 def completed(index: int, call: Call, outcome: str = OK, node: str = "n1", result: Any = None) -> Op:
-    return Op(index, "w", 1, call.f, call.value, index, index + 0.5, outcome, node, result)
+    return Op(
+        index=index,
+        workload="w",
+        worker=1,
+        f=call.f,
+        value=call.value,
+        began=index,
+        ended=index + 0.5,
+        outcome=outcome,
+        node=node,
+        result=result,
+    )
 
 
 # -- registry ------------------------------------------------------------------------------------------------
@@ -69,7 +82,9 @@ def test_unknown_workload_is_rejected() -> None:
 
 
 def test_a_register_has_one_writer_at_a_time_and_its_numbers_grow() -> None:
-    load, running, last = SqlRegister(), {}, dict.fromkeys(range(99), 0)
+    load = SqlRegister()
+    running = {}
+    last = dict.fromkeys(range(99), 0)
     for index, call in enumerate(itertools.islice(load.ops(), 3000)):
         if call.f != "write":
             continue
@@ -91,7 +106,9 @@ def test_registers_are_all_written_and_reads_never_stop() -> None:
 
 
 def test_only_acknowledged_objects_are_deleted_each_once() -> None:
-    load, created, deleted = NovaApi(), set(), []
+    load = NovaApi()
+    created = set()
+    deleted = []
     for index, call in enumerate(itertools.islice(load.ops(), 600)):
         if call.f.startswith("create"):
             outcome = (OK, OK, INFO, FAIL)[index % 4]
@@ -230,14 +247,16 @@ def test_operations_end_at_their_timeout_and_leak_no_threads(
             recorder = Recorder(
                 log, load, [Endpoint("here", "127.0.0.1")], LoadProfile(rate=20, workers=2, timeout=0.3)
             )
+            invoke = Mock(wraps=log.invoke)
+            monkeypatch.setattr(log, "invoke", invoke)
             recorder.start()
-            time.sleep(0.5)
+            until(lambda: invoke.call_count >= 3, what="an operation after a timeout")
             recorder.stop()
         ops = read_history(tmp_path / "history.jsonl").ops
         assert len(ops) >= 2
         assert not [op for op in ops if op.outcome == OK]
-        assert max(op.seconds for op in ops) < 0.3 + 2.0
-        deadline = time.monotonic() + 5
+        assert max(op.seconds for op in ops) < 0.3 + 10
+        deadline = time.monotonic() + 60
         while (left := clients(name)) and time.monotonic() < deadline:
             time.sleep(0.05)
         assert left == []

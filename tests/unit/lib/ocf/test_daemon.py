@@ -252,7 +252,8 @@ def test_monitor_with_the_main_process_gone_and_workers_left(host: FakeHost) -> 
     worker = host.add("worker", {TAG: "r1"}, session=process.pid)
     process.end(-9)
     rc, reason = run_action(Service, host, "monitor")
-    assert (rc, reason) == (ERR_GENERIC, f"the main process has exited, leaving orphans: worker (pid {worker.pid})")
+    assert rc == ERR_GENERIC
+    assert reason == f"the main process has exited, leaving orphans: worker (pid {worker.pid})"
 
 
 def test_helpers_alone_are_not_the_service(host: FakeHost) -> None:
@@ -269,7 +270,8 @@ def test_monitor_of_a_suspended_process_fails_without_connecting(host: FakeHost)
     process.signalled(SIGSTOP)
     host.connections.clear()
     rc, reason = run_action(Service, host, "monitor")
-    assert (rc, reason) == (ERR_GENERIC, f"served (pid {process.pid}) is suspended by SIGSTOP or a debugger")
+    assert rc == ERR_GENERIC
+    assert reason == f"served (pid {process.pid}) is suspended by SIGSTOP or a debugger"
     assert host.connections == []
 
 
@@ -365,7 +367,8 @@ def test_monitor_names_a_hung_disk(host: FakeHost) -> None:
     host.files.put(f"{thread}/schedstat", "5 5 1")
     host.files.put(f"{thread}/stat", "7 (served) D 1")
     rc, reason = run_action(Service, host, "monitor")
-    assert (rc, reason[:9]) == (ERR_GENERIC, "Hung disk")
+    assert rc == ERR_GENERIC
+    assert reason[:9] == "Hung disk"
 
 
 # --- the stop after a fault that the sentinel has found
@@ -400,5 +403,6 @@ def test_stop_fails_while_the_disk_holds_the_killed_process(host: FakeHost, monk
 def test_any_other_stop_is_graceful(host: FakeHost, reply: bytes) -> None:
     process = started(host)
     assert stop_after(host, reply) == SUCCESS
-    assert (process.signals[0], SIGKILL in process.signals) == (SIGTERM, False)
+    assert process.signals[0] == SIGTERM
+    assert SIGKILL not in process.signals
     assert not any("--kill" in argv for argv in host.ran)

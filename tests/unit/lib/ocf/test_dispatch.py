@@ -124,7 +124,8 @@ def test_each_action_reaches_its_handler(action: str, environ: dict[str, str], c
 @pytest.mark.parametrize("action", ["start", "validate-all", "reload-agent", "monitor"])
 def test_a_missing_required_parameter_is_err_configured(action: str) -> None:
     rc, reason = call(RecordingAgent, action, {}, FakeHost())
-    assert (rc, reason) == (ERR_CONFIGURED, "parameter must is required and has no value")
+    assert rc == ERR_CONFIGURED
+    assert reason == "parameter must is required and has no value"
     assert RecordingAgent.called == []
 
 
@@ -164,7 +165,8 @@ def test_real_agents_on_a_bare_machine(agent: type[Agent]) -> None:
 @pytest.mark.parametrize("level", ["deep", "-1", "1.5", "²"])
 def test_non_numeric_check_level_is_rejected(level: str) -> None:
     rc, reason = call(RecordingAgent, "monitor", {**GOOD, "OCF_CHECK_LEVEL": level}, FakeHost())
-    assert (rc, reason) == (ERR_ARGS, f"OCF_CHECK_LEVEL must be a number, not '{level}'")
+    assert rc == ERR_ARGS
+    assert reason == f"OCF_CHECK_LEVEL must be a number, not '{level}'"
 
 
 def test_stop_ignores_an_invalid_check_level() -> None:
@@ -239,10 +241,15 @@ def test_the_context() -> None:
     }
     context = context_from(RecordingAgent, "monitor", environ, FakeHost())
     # The clone suffix is dropped, because 'x:0' may become 'x:1' after a restart.
-    assert (context.instance, context.timeout, context.probe, context.node) == ("x", 90, True, "n2")
+    assert context.instance == "x"
+    assert context.timeout == 90
+    assert context.probe is True
+    assert context.node == "n2"
     assert not context_from(RecordingAgent, "stop", environ, FakeHost()).probe
     bare = context_from(RecordingAgent, "start", {}, FakeHost())
-    assert (bare.instance, bare.timeout, bare.probe) == ("recording", 33, False)
+    assert bare.instance == "recording"
+    assert bare.timeout == 33
+    assert bare.probe is False
 
 
 def test_pacemakers_probe_has_no_interval() -> None:

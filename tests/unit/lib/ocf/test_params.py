@@ -84,8 +84,11 @@ def test_error_names_the_invalid_parameter(name: str, value: str, message: str) 
 
 def test_good_values_are_typed() -> None:
     params = read(port="8080", wait="2m", flag="Yes", mode="none")
-    assert (params.number("port"), params.seconds("wait"), params.flag("flag")) == (8080, 120, True)
-    assert (params.text("mode"), params.number("least")) == ("none", 80)
+    assert params.number("port") == 8080
+    assert params.seconds("wait") == 120
+    assert params.flag("flag") is True
+    assert params.text("mode") == "none"
+    assert params.number("least") == 80
 
 
 @pytest.mark.parametrize("text", ["true", "TRUE", "yes", "on", "1", "y"])

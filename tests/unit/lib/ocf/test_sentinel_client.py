@@ -41,7 +41,9 @@ class FakeSentinel:
 class _SentinelSocket(FakeSocket):
     def __init__(self, host: FakeHost, sentinel: FakeSentinel, on_request: Callable[[str], object]) -> None:
         super().__init__(host.clock, [b"ok\n"], closes=True)
-        self._host, self._sentinel, self._on_request = host, sentinel, on_request
+        self._host = host
+        self._sentinel = sentinel
+        self._on_request = on_request
 
     def sendall(self, data: bytes, /) -> None:
         self._sentinel.requests.append(data.decode())
@@ -68,7 +70,8 @@ def record(host: FakeHost, path: str = PATH) -> watch_records.WatchRecord:
 
 
 def test_the_paths_are_those_that_the_sentinel_reads() -> None:
-    assert (f"{RUN_DIR}/sentinel", SOCKET) == (WATCH_RECORD.directory(), watch_records.SOCKET)
+    assert f"{RUN_DIR}/sentinel" == WATCH_RECORD.directory()
+    assert SOCKET == watch_records.SOCKET
 
 
 # --- register
@@ -78,7 +81,10 @@ def test_start_registers_the_main_process_and_parameters(host: FakeHost) -> None
     sentinel = FakeSentinel(host)
     process = started(host, check_timeout="3s")
     found = record(host)
-    assert (found.instance, found.agent, found.pid, found.start) == ("r1", "service", process.pid, process.start)
+    assert found.instance == "r1"
+    assert found.agent == "service"
+    assert found.pid == process.pid
+    assert found.start == process.start
     # Defaults are not recorded.
     assert found.parameters == {"owner": "me", "check_timeout": "3s"}
     assert host.files.modes[PATH] == 0o600

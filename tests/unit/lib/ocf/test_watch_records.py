@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -42,7 +43,8 @@ def write(directory: Path, name: str, data: bytes = WATCHED.encode(), mode: int 
 
 
 def test_paths_are_stable() -> None:
-    assert (WATCH_RECORD.directory(), SOCKET) == ("/run/quorate/sentinel", "/run/quorate/sentinel.sock")
+    assert WATCH_RECORD.directory() == "/run/quorate/sentinel"
+    assert SOCKET == "/run/quorate/sentinel.sock"
 
 
 def test_a_record_is_read_as_it_was_written() -> None:
@@ -119,7 +121,7 @@ def test_directory_is_read_without_temporary_files(directory: Path) -> None:
     # Left by an unfinished atomic write.
     write(directory, "nova-api.77.new", b"{")
     found, refused = read_all(str(directory))
-    assert {name: record.key for name, record in found.items()} == {"nova-api": ("nova-api", 123, 45678)}
+    assert {name: record.fields for name, record in found.items()} == {"nova-api": WATCHED.fields}
     assert refused == {}
 
 
@@ -157,8 +159,6 @@ def test_record_of_another_user_is_rejected(directory: Path) -> None:
 
 
 def test_a_socket_is_refused(directory: Path) -> None:
-    import socket
-
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(directory / "sock"))
         with pytest.raises(InvalidRecordError, match="cannot be opened"):

@@ -1,6 +1,8 @@
-"""The AMQP client, against a broker that uses pika's codec."""
+"""Test messages and their deadlines, with pika and a fake broker."""
 
 from __future__ import annotations
+
+from contextlib import ExitStack, suppress
 
 import pytest
 from pika import frame, spec
@@ -24,7 +26,9 @@ class Client:
         return Deadline(self.host.clock, 2)
 
     def connect(self) -> amqp.Session:
-        return amqp.Session(self.host, ENDPOINT, amqp.Login("probe", "sésame", "/nova"), "q", self.deadline())
+        return amqp.Session(
+            self.host, ENDPOINT, amqp.Login("probe", "sésame", "/nova"), queue="q", deadline=self.deadline()
+        )
 
 
 @pytest.fixture
@@ -38,8 +42,9 @@ def test_persistent_messages_go_through_an_exclusive_queue_with_confirms(client:
     session.round_trip(client.deadline())
     session.close(client.deadline())
     start, *rest = broker.received
-    assert (start.mechanism, start.response) == ("PLAIN", "\0probe\0sésame".encode())
-    assert start.client_properties["capabilities"] == {"authentication_failure_close": True, "connection.blocked": True}
+    assert start.mechanism == "PLAIN"
+    assert start.response == "\0probe\0sésame".encode()
+    assert start.client_properties["connection_name"] == "quorate readiness"
     message = [
         spec.Basic.Publish(routing_key="q"),
         spec.BasicProperties(delivery_mode=2),
@@ -48,13 +53,14 @@ def test_persistent_messages_go_through_an_exclusive_queue_with_confirms(client:
     ]
     assert rest == [
         spec.Connection.TuneOk(2047, 131072, 0),
-        spec.Connection.Open("/nova"),
+        spec.Connection.Open("/nova", insist=True),
         spec.Channel.Open(),
-        spec.Confirm.Select(),
+        spec.Confirm.Select(nowait=True),
         spec.Queue.Declare(queue="q", exclusive=True, arguments={"x-queue-type": "classic"}),
         *message,
         *message,
-        spec.Connection.Close(200, "", 0, 0),
+        spec.Channel.Close(200, "Normal shutdown", 0, 0),
+        spec.Connection.Close(200, "Normal shutdown", 0, 0),
     ]
     assert broker.connections[0].closed
 
@@ -62,11 +68,12 @@ def test_persistent_messages_go_through_an_exclusive_queue_with_confirms(client:
 @pytest.mark.parametrize(
     ("refused", "close"), [(spec.Connection.Open, spec.Connection.Close), (spec.Queue.Declare, spec.Channel.Close)]
 )
-def test_refusal_has_the_code_and_method(client: Client, refused: type, close: type) -> None:
+def test_refusal_has_the_reply_code(client: Client, refused: type, close: type) -> None:
     client.broker.instead[refused] = [close(403, "ACCESS_REFUSED", 50, 10)]
     with pytest.raises(amqp.Closed) as caught:
         client.connect().round_trip(client.deadline())
-    assert (caught.value.code, caught.value.method) == (403, (50, 10))
+    assert caught.value.code == 403
+    assert not caught.value.refuses_vhost
     assert caught.value.detail == "ACCESS_REFUSED (reply code 403)"
     assert client.broker.connections[0].closed == (refused is spec.Connection.Open)
 
@@ -112,4 +119,41 @@ def test_silent_broker_cannot_prevent_the_close(client: Client) -> None:
 def test_another_protocol_is_an_error(client: Client, reply: bytes) -> None:
     client.host.serve(ENDPOINT, reply, closes=True)
     with pytest.raises(HealthCheckError):
+        client.connect()
+
+
+@pytest.mark.parametrize("unanswered", REPLIES)
+def test_broker_that_freezes_at_any_point_costs_one_deadline(client: Client, unanswered: type) -> None:
+    client.broker.instead[unanswered] = []
+    deadline = client.deadline()
+    with suppress(HealthCheckError), ExitStack() as cleanup:
+        session = client.connect()
+        cleanup.callback(session.close, deadline)
+        session.round_trip(deadline)
+    assert client.host.clock.monotonic() == pytest.approx(deadline.end)
+    assert client.broker.connections[0].closed
+
+
+def test_trickling_broker_cannot_extend_the_deadline(client: Client) -> None:
+    session = client.connect()
+    client.broker.read_delay = 0.5
+    deadline = client.deadline()
+    with pytest.raises(HealthCheckError) as caught:
+        session.round_trip(deadline)
+    assert caught.value.timed_out
+    assert client.host.clock.monotonic() == pytest.approx(deadline.end)
+
+
+def test_frames_of_a_message_are_written_together(client: Client) -> None:
+    """Otherwise TCP would delay each check by 40 ms."""
+    session = client.connect()
+    session.round_trip(client.deadline())
+    client.broker.writes = 0
+    session.round_trip(client.deadline())
+    assert client.broker.writes == 2
+
+
+def test_endless_frame_is_not_buffered(client: Client) -> None:
+    client.host.serve(ENDPOINT, b"\x01" * 2 * spec.FRAME_MAX_SIZE)
+    with pytest.raises(HealthCheckError, match="invalid AMQP frame"):
         client.connect()

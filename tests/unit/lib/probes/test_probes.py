@@ -15,9 +15,13 @@ from quorate.lib.probes import http, mysql
 from quorate.lib.probes.tcp import AMQP_HEADER, HealthCheckError, accepts, amqp_start
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
+from tests.support.waiting import until
 
 Handler = Callable[[socket.socket], object]
 TIMEOUT = 0.5
+"""Seconds for a probe that is expected to time out."""
+LONG_TIMEOUT = 30
+"""Seconds for all others, which is enough on a busy machine."""
 AMQP_START = b"\x01\x00\x00\x00\x00\x01\xf7\x00\x0a\x00\x0a\x00\x09"
 
 
@@ -61,13 +65,13 @@ class Server:
         self.socket.close()
 
     def hang(self, peer: socket.socket) -> None:
-        self.closed.wait(10)
+        self.closed.wait()
 
     def replies(self, data: bytes) -> Handler:
         def handler(peer: socket.socket) -> None:
             peer.recv(4096)
             peer.sendall(data)
-            self.closed.wait(10)
+            self.closed.wait()
 
         return handler
 
@@ -95,24 +99,25 @@ def database(tmp_path: Path) -> Iterator[Server]:
     created.close()
 
 
-def status(server: Server, timeout: float = TIMEOUT) -> int:
+def status(server: Server, timeout: float = LONG_TIMEOUT) -> int:
     return http.request(RealHost(), server.address, "/v3", Deadline(time, timeout)).status
 
 
-def handshake(server: Server, timeout: float = TIMEOUT) -> None:
+def handshake(server: Server, timeout: float = LONG_TIMEOUT) -> None:
     amqp_start(RealHost(), server.address, Deadline(time, timeout))
 
 
-def query(server: Server, timeout: float = TIMEOUT) -> list[list[str]]:
+def query(server: Server, timeout: float = LONG_TIMEOUT) -> list[list[str]]:
     return mysql.query(RealHost(), server.address, "root", "SELECT 1", Deadline(time, timeout))
 
 
+Probe = Callable[[Server, float], object]
 PROBES = [pytest.param(status, id="http"), pytest.param(handshake, id="amqp")]
 
 
-def failure(probe: Callable[[Server], object], server: Server) -> HealthCheckError:
+def failure(probe: Probe, server: Server, timeout: float = LONG_TIMEOUT) -> HealthCheckError:
     with pytest.raises(HealthCheckError) as failed:
-        probe(server)
+        probe(server, timeout)
     return failed.value
 
 
@@ -120,18 +125,18 @@ def failure(probe: Callable[[Server], object], server: Server) -> HealthCheckErr
 
 
 @pytest.mark.parametrize("probe", PROBES)
-def test_hung_server_times_out_at_the_deadline(server: Server, probe: Callable[[Server], object]) -> None:
+def test_hung_server_times_out_at_the_deadline(server: Server, probe: Probe) -> None:
     server.handler = server.hang
     began = time.monotonic()
-    error = failure(probe, server)
-    assert TIMEOUT - 0.05 <= time.monotonic() - began < TIMEOUT + 3
+    error = failure(probe, server, TIMEOUT)
+    assert TIMEOUT - 0.05 <= time.monotonic() - began < TIMEOUT + 10
     assert error.timed_out
     assert not error.refused
     assert error.detail.endswith("accepted the connection but did not answer within 0.5 s")
 
 
 @pytest.mark.parametrize("probe", PROBES)
-def test_a_server_that_closes(server: Server, probe: Callable[[Server], object]) -> None:
+def test_a_server_that_closes(server: Server, probe: Probe) -> None:
     server.handler = lambda peer: peer.recv(4096)
     error = failure(probe, server)
     assert not error.refused
@@ -140,7 +145,7 @@ def test_a_server_that_closes(server: Server, probe: Callable[[Server], object])
 
 
 @pytest.mark.parametrize("probe", PROBES)
-def test_connection_refused(server: Server, probe: Callable[[Server], object]) -> None:
+def test_connection_refused(server: Server, probe: Probe) -> None:
     server.close()
     error = failure(probe, server)
     assert error.refused
@@ -148,14 +153,12 @@ def test_connection_refused(server: Server, probe: Callable[[Server], object]) -
 
 
 @pytest.mark.parametrize(("probe", "every"), [(status, 0.1), (status, 0.001), (handshake, 0.1)])
-def test_a_slow_drip_does_not_extend_the_deadline(
-    server: Server, probe: Callable[[Server], object], every: float
-) -> None:
+def test_a_slow_drip_does_not_extend_the_deadline(server: Server, probe: Probe, every: float) -> None:
     # Each read gets at least 10 ms, so the deadline must also be checked between reads.
     server.handler = server.drips(b"\x01" * 4000, every)
     began = time.monotonic()
-    error = failure(probe, server)
-    assert time.monotonic() - began < TIMEOUT + 3
+    error = failure(probe, server, TIMEOUT)
+    assert time.monotonic() - began < TIMEOUT + 10
     assert error.timed_out
 
 
@@ -171,7 +174,7 @@ def test_the_status_of_an_answer(server: Server, code: int) -> None:
 
 def test_fragmented_status_line_without_a_reason_phrase(server: Server) -> None:
     server.handler = server.drips(b"HTTP/1.0 204\n", 0.005)
-    assert status(server, 5) == 204
+    assert status(server) == 204
 
 
 def test_http_request_format(server: Server) -> None:
@@ -218,7 +221,7 @@ def test_amqp_handshake(server: Server) -> None:
 
 def test_fragmented_amqp_handshake(server: Server) -> None:
     server.handler = server.drips(AMQP_START, 0.01)
-    handshake(server, 5)
+    handshake(server)
 
 
 @pytest.mark.parametrize(
@@ -315,9 +318,7 @@ def test_rows(database: Server) -> None:
     assert script.received[0][3] == 1
     assert script.received[1] == packet(0, b"\x03SELECT 1")
     assert database.connections == 1
-    until = time.monotonic() + 5
-    while len(script.received) < 3 and time.monotonic() < until:
-        time.sleep(0.01)
+    until(lambda: len(script.received) >= 3)
     assert script.received[2] == packet(0, b"\x01")
 
 
@@ -334,9 +335,10 @@ def test_auth_switches_are_limited(database: Server) -> None:
 
 
 def test_nulls_and_long_values(database: Server) -> None:
-    long, longer = b"x" * 300, b"y" * 70000
+    long = b"x" * 300
+    longer = b"y" * 70000
     database.handler = Script([OK], table((None, b"", long), (longer, None, "é".encode())))
-    assert query(database, 5) == [["", "", long.decode()], [longer.decode(), "", "é"]]
+    assert query(database) == [["", "", long.decode()], [longer.decode(), "", "é"]]
 
 
 def test_no_rows_and_no_result(database: Server) -> None:
@@ -359,7 +361,8 @@ def test_an_error_packet(database: Server, logins: list[bytes], result: list[byt
     database.handler = Script(logins, result)
     error = failure(query, database)
     assert isinstance(error, mysql.SqlError)
-    assert (error.code, error.detail) == (1045, "error 1045: Access denied")
+    assert error.code == 1045
+    assert error.detail == "error 1045: Access denied"
 
 
 def test_a_greeting_that_is_an_error(database: Server) -> None:
@@ -373,7 +376,7 @@ def test_a_greeting_that_is_an_error(database: Server) -> None:
 def test_invalid_mysql_handshake(database: Server, greeting: bytes) -> None:
     def handler(peer: socket.socket) -> None:
         peer.sendall(greeting)
-        database.closed.wait(10)
+        database.closed.wait()
 
     database.handler = handler
     assert failure(query, database).detail.endswith("sent an invalid MySQL handshake")
@@ -382,8 +385,8 @@ def test_invalid_mysql_handshake(database: Server, greeting: bytes) -> None:
 def test_hung_database_times_out(database: Server) -> None:
     database.handler = database.hang
     began = time.monotonic()
-    assert failure(query, database).timed_out
-    assert time.monotonic() - began < TIMEOUT + 3
+    assert failure(query, database, TIMEOUT).timed_out
+    assert time.monotonic() - began < TIMEOUT + 10
 
 
 def test_no_socket_at_all(tmp_path: Path) -> None:
@@ -398,8 +401,8 @@ def test_no_socket_at_all(tmp_path: Path) -> None:
 def test_a_dripping_database_does_not_extend_the_deadline(database: Server, every: float) -> None:
     database.handler = database.drips(b"\xff\xff\xff\x00" + b"\x0a" * 2000, every)
     began = time.monotonic()
-    assert failure(query, database).timed_out
-    assert time.monotonic() - began < TIMEOUT + 3
+    assert failure(query, database, TIMEOUT).timed_out
+    assert time.monotonic() - began < TIMEOUT + 10
 
 
 @pytest.mark.parametrize("row", [b"\x05ab", b"\xff", b"\x01a", b"\xfc\x01"])

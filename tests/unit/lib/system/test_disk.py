@@ -22,7 +22,9 @@ def test_write_is_synced_and_leaves_no_file(tmp_path: Path, monkeypatch: pytest.
 
 
 def test_late_write_is_timed_and_no_second_one_begins(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    entered, thawed, writes = threading.Event(), threading.Event(), []
+    entered = threading.Event()
+    thawed = threading.Event()
+    writes = []
 
     def fsync(fd: int) -> None:
         writes.append(fd)

@@ -85,7 +85,8 @@ def test_planted_entry_is_refused_and_can_be_replaced(attack: str, uid: int, mod
         assert read_pid(path) == 0
         files.write(path, b"new")
         assert files.read(path) == b"new"
-        assert (secret.read(), os.fstat(secret.fileno()).st_uid) == (SECRET, 0)
+        assert secret.read() == SECRET
+        assert os.fstat(secret.fileno()).st_uid == 0
 
 
 @pytest.mark.parametrize("attack", ["symlink", "hard link", "fifo", "device"])

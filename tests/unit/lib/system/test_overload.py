@@ -9,7 +9,7 @@ from quorate.lib.system.process import Process
 from tests.support.fake_host import FakeHost
 
 THREAD = "/proc/50/task/51"
-SERVICE = [Process(50, "mariadbd", "S", 1, 50, 1)]
+SERVICE = [Process(50, "mariadbd", "S", parent=1, session=50, start=1)]
 
 
 def machine(state: str) -> FakeHost:

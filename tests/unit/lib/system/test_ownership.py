@@ -24,7 +24,10 @@ from quorate.lib.system.process import TAG
 from tests.support.calling import Service, run_action
 from tests.support.fake_host import HORIZON_SITE, HTTP_OK, FakeHost, FakeProcess
 
-MYSQL, RABBITMQ, WWW, NOBODY = 103, 105, 33, 65534
+MYSQL = 103
+RABBITMQ = 105
+WWW = 33
+NOBODY = 65534
 PARAMETERS = {"peers": "n1=127.0.0.1", "datadir": "/data"}
 SERVERS = {"galera": "mariadbd", "ndb-sql": "mysqld", "ndb-data": "ndbd", "ndb-mgmd": "ndb_mgmd"}
 

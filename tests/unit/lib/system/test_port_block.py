@@ -28,7 +28,8 @@ class FakeIptables:
         self.events: list[str] = []
 
     def __call__(self, argv: list[str]) -> Result:
-        verb, rule = argv[3], (argv[0], *argv[4:])
+        verb = argv[3]
+        rule = (argv[0], *argv[4:])
         if verb == "-S":
             return Result(0, "".join(f"-A {' '.join(each[1:])}\n" for each in self.rules if each[0] == argv[0]), "")
         if verb == "-I":

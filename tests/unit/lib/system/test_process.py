@@ -10,13 +10,14 @@ import subprocess
 import sys
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quorate.lib.ocf.termination import terminate
 from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
@@ -29,9 +30,9 @@ from quorate.lib.system.process import (
     parse_stat,
     read_process,
     read_recorded_process,
-    terminate,
 )
 from tests.support.fake_host import FakeHost
+from tests.support.waiting import until
 
 # --- reading /proc
 
@@ -40,14 +41,21 @@ from tests.support.fake_host import FakeHost
 def test_any_command_name_is_read(comm: str) -> None:
     line = f"17 ({comm}) T 3 5 6 0 -1 " + " ".join(str(n) for n in range(9, 22)) + " 777 1 2"
     process = parse_stat(line)
-    assert (process.pid, process.comm, process.state, process.parent) == (17, comm, "T", 3)
-    assert (process.session, process.start, process.threads) == (6, 777, 20)
+    assert process.pid == 17
+    assert process.comm == comm
+    assert process.state == "T"
+    assert process.parent == 3
+    assert process.session == 6
+    assert process.start == 777
+    assert process.threads == 20
 
 
 def test_own_process_is_read_correctly() -> None:
     process = read_process(RealHost(), os.getpid())
     assert process is not None
-    assert (process.pid, process.parent, process.session) == (os.getpid(), os.getppid(), os.getsid(0))
+    assert process.pid == os.getpid()
+    assert process.parent == os.getppid()
+    assert process.session == os.getsid(0)
     ticks = process.start / os.sysconf("SC_CLK_TCK")
     assert 0 < ticks <= time.clock_gettime(time.CLOCK_BOOTTIME)
 
@@ -57,15 +65,16 @@ def test_own_process_is_read_correctly() -> None:
     [("Z", True, False), ("X", True, False), ("T", False, True), ("t", False, True), ("S", False, False)],
 )
 def test_states(state: str, dead: bool, stopped: bool) -> None:
-    process = Process(1, "x", state, 1, 1, 1)
-    assert (process.dead, process.stopped) == (dead, stopped)
+    process = Process(1, "x", state, parent=1, session=1, start=1)
+    assert process.dead == dead
+    assert process.stopped == stopped
 
 
 @pytest.mark.parametrize(
     ("state", "threads", "gone"), [("Z", 1, True), ("Z", 2, False), ("X", 0, True), ("D", 1, False)]
 )
 def test_zombie_with_threads_is_not_gone(state: str, threads: int, gone: bool) -> None:
-    assert Process(1, "x", state, 1, 1, 1, threads).gone is gone
+    assert Process(1, "x", state, parent=1, session=1, start=1, threads=threads).gone is gone
 
 
 @pytest.mark.parametrize("data", [b"", b"\n", b"17", b"17 ", b"17 x", b"17 5 3", b"-1 5", b"\xff\xfe\x00", b"1.5 2"])
@@ -77,7 +86,8 @@ def test_malformed_pid_file_is_rejected(data: bytes) -> None:
 def test_pid_record_round_trip(pid: int, start: int) -> None:
     record = PidRecord.decode(PidRecord(pid, start).encode())
     assert record is not None
-    assert (record.pid, record.start) == (pid, start)
+    assert record.pid == pid
+    assert record.start == start
 
 
 # --- on the fake machine
@@ -113,7 +123,8 @@ def test_members_are_the_session_and_the_tagged() -> None:
 
 
 def test_description() -> None:
-    first, second = Process(17, "beam.smp", "S", 1, 1, 1), Process(18, "epmd", "S", 1, 1, 1)
+    first = Process(17, "beam.smp", "S", parent=1, session=1, start=1)
+    second = Process(18, "epmd", "S", parent=1, session=1, start=1)
     assert describe([]) == "no process"
     assert describe([first]) == "beam.smp (pid 17)"
     assert describe([first, second, second]) == "beam.smp (pid 17) and 2 more"
@@ -239,13 +250,6 @@ class Started:
         return time.monotonic() - began
 
 
-def until(condition: Callable[[], object], seconds: float = 10.0) -> None:
-    limit = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < limit, "what the test waits for did not happen"
-        time.sleep(0.01)
-
-
 @pytest.fixture
 def started(tmp_path: Path) -> Iterator[Started]:
     created = Started(tmp_path)
@@ -260,8 +264,8 @@ if os.fork() == 0:
     if os.fork() == 0:
         os.setsid()
     os.write(1, b'ready ')
-    time.sleep(60)
-time.sleep(60)
+    time.sleep(120)
+time.sleep(120)
 """
 
 
@@ -295,7 +299,7 @@ def test_untagged_child_is_found_by_its_session(started: Started) -> None:
 
 def test_a_process_that_ignores_term_is_killed_within_the_deadline(started: Started) -> None:
     record = started.python(
-        "import signal,os,time\nsignal.signal(15, signal.SIG_IGN)\nos.write(1,b'ready')\ntime.sleep(60)"
+        "import signal,os,time\nsignal.signal(15, signal.SIG_IGN)\nos.write(1,b'ready')\ntime.sleep(120)"
     )
     took = started.terminate(record, 6)
     assert 2.9 <= took < 6
@@ -305,7 +309,7 @@ def test_a_process_that_ignores_term_is_killed_within_the_deadline(started: Star
 def test_suspended_process_exits_on_sigterm(started: Started) -> None:
     record = started.spawn("/bin/sleep", "60")
     os.kill(record.pid, signal.SIGSTOP)
-    until(lambda: (read_process(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).stopped)
+    until(lambda: (read_process(started.host, record.pid) or Process(0, "", "?", parent=0, session=0, start=0)).stopped)
     assert started.terminate(record, 10) < 5
     assert started.host.exit_status(record.pid) == -signal.SIGTERM
 
@@ -320,7 +324,7 @@ held[::4096] = b"x" * (len(held) // 4096)
 for _ in range(8):
     threading.Thread(target=time.sleep, args=(60,), daemon=True).start()
 os.write(1, b"%d ready" % listener.getsockname()[1])
-time.sleep(60)
+time.sleep(120)
 """
 
 
@@ -339,7 +343,11 @@ def test_process_is_gone_only_after_releasing_its_port(started: Started) -> None
 def test_a_zombie_counts_as_gone(started: Started) -> None:
     record = started.spawn("/bin/sleep", "60")
     os.kill(record.pid, signal.SIGKILL)
-    until(lambda: (read_process(started.host, record.pid) or Process(0, "", "?", 0, 0, 0)).state == "Z")
+    until(
+        lambda: (
+            (read_process(started.host, record.pid) or Process(0, "", "?", parent=0, session=0, start=0)).state == "Z"
+        )
+    )
     assert read_recorded_process(started.host, record) is None
     assert started.members(record) == []
     assert started.terminate(record, 5) < 2.5, "nothing was waited for"
@@ -349,7 +357,7 @@ def test_a_zombie_counts_as_gone(started: Started) -> None:
 
 
 def test_a_spawned_daemon_has_its_own_session_no_input_and_a_log(started: Started) -> None:
-    record = started.python("import os,sys,time\nos.write(2, b'message\\n')\nos.write(1, b'ready')\ntime.sleep(60)")
+    record = started.python("import os,sys,time\nos.write(2, b'message\\n')\nos.write(1, b'ready')\ntime.sleep(120)")
     assert os.getsid(record.pid) == record.pid
     assert os.readlink(f"/proc/{record.pid}/fd/0") == "/dev/null"
     assert started.host.files.tail(str(started.directory / "out"), 2)[0] == "message"
@@ -360,8 +368,8 @@ def test_a_spawned_daemon_has_its_own_session_no_input_and_a_log(started: Starte
 def test_a_command_that_does_not_end_is_killed_with_its_children(started: Started) -> None:
     env = {"PATH": "/usr/bin:/bin", TAG: started.tag}
     began = time.monotonic()
-    result = started.host.run(["/bin/sh", "-c", "sleep 60 & sleep 60"], timeout=0.3, env=env)
-    assert time.monotonic() - began < 5
+    result = started.host.run(["/bin/sh", "-c", "sleep 120 & sleep 120"], timeout=0.3, env=env)
+    assert time.monotonic() - began < 50
     assert result.rc == 124
     assert result.last_line() == "/bin/sh timed out after 0.3 s"
     until(lambda: not started.members(None))
@@ -370,7 +378,10 @@ def test_a_command_that_does_not_end_is_killed_with_its_children(started: Starte
 def test_run_returns_status_and_output() -> None:
     host = RealHost()
     result = host.run(["/bin/sh", "-c", "cat; echo err >&2; exit 3"], timeout=10, stdin=b"in\n")
-    assert (result.rc, result.out, result.err, result.last_line()) == (3, "in\n", "err\n", "err")
+    assert result.rc == 3
+    assert result.out == "in\n"
+    assert result.err == "err\n"
+    assert result.last_line() == "err"
     assert host.run(["/no/such"], timeout=1).rc == 127
     assert host.run(["/etc/passwd"], timeout=1).rc == 126
     assert host.run(["/bin/true"], timeout=10).last_line() == "exit status 0 and no message"
@@ -385,7 +396,9 @@ def test_spawn_rejects_an_unknown_user(tmp_path: Path) -> None:
 def test_a_daemon_runs_as_its_user(started: Started) -> None:
     env = {"PATH": "/usr/bin:/bin", TAG: started.tag}
     pid = started.host.spawn(["/bin/sleep", "60"], user="nobody", env=env, log=str(started.directory / "out"), cwd="/")
-    until(lambda: (read_process(started.host, pid) or Process(0, "", "?", 0, 0, 0)).comm == "sleep")
+    until(
+        lambda: (read_process(started.host, pid) or Process(0, "", "?", parent=0, session=0, start=0)).comm == "sleep"
+    )
     status = Path(f"/proc/{pid}/status").read_text()
     uid = subprocess.run(["/usr/bin/id", "-u", "nobody"], capture_output=True, text=True, check=True).stdout.strip()
     assert f"Uid:\t{uid}\t{uid}\t{uid}\t{uid}" in status

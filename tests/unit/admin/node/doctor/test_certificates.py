@@ -4,26 +4,16 @@ from __future__ import annotations
 
 import subprocess
 import time
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
 
 from quorate.admin.node.doctor.certificates import CERTIFICATES
-from quorate.admin.node.doctor.model import ERROR, WARNING
+from quorate.admin.node.doctor.model import Severity
 from quorate.admin.node.doctor.resources import Resource
 from quorate.lib.system.certificates import expiry_times
-from tests.unit.admin.node.doctor.test_doctor import node_with
-
-
-def certificate(days: int) -> bytes:
-    key, name, now = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=a"), datetime.now(UTC)
-    builder = x509.CertificateBuilder(name, name, key.public_key(), 1).not_valid_before(now - timedelta(days=99))
-    signed = builder.not_valid_after(now + timedelta(days=days, hours=1)).sign(key, hashes.SHA256())
-    return signed.public_bytes(serialization.Encoding.PEM)
+from tests.support.doctor_node import node_with
+from tests.support.expiring_certificates import certificate
 
 
 def test_both_time_formats_and_version_1_are_read(tmp_path: Path) -> None:
@@ -37,12 +27,12 @@ def test_both_time_formats_and_version_1_are_read(tmp_path: Path) -> None:
     ("keyword", "content", "expected"),
     [
         ("crt", certificate(61), []),
-        ("crt", certificate(59), [WARNING]),
-        ("crt", certificate(900) + certificate(-1), [ERROR]),
+        ("crt", certificate(59), [Severity.WARNING]),
+        ("crt", certificate(900) + certificate(-1), [Severity.ERROR]),
         ("ca-file", certificate(900) + certificate(-1), []),
-        ("ca-file", certificate(10), [WARNING]),
-        ("crt", certificate(900)[:200] + b"\n-----END CERTIFICATE-----", [ERROR]),
-        ("crt", None, [ERROR]),
+        ("ca-file", certificate(10), [Severity.WARNING]),
+        ("crt", certificate(900)[:200] + b"\n-----END CERTIFICATE-----", [Severity.ERROR]),
+        ("crt", None, [Severity.ERROR]),
     ],
     ids=["valid", "expiring", "expired-chain", "old-ca", "expiring-ca", "truncated", "missing"],
 )

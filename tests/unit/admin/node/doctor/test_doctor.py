@@ -10,9 +10,16 @@ from xml.etree import ElementTree
 
 import pytest
 
-from quorate.admin.node.doctor import clock, command, galera, keys, units, visit
+from quorate.admin.node.doctor import clock, command, galera, keys, remote_inspection, units
 from quorate.admin.node.doctor.checks import CHECKS
-from quorate.admin.node.doctor.model import ERROR, UNKNOWN, WARNING, Check, Finding, Inspection, Report, inspect
+from quorate.admin.node.doctor.model import (
+    Check,
+    Finding,
+    Inspection,
+    Report,
+    Severity,
+    inspect,
+)
 from quorate.admin.node.doctor.node import Node, Request
 from quorate.admin.node.doctor.resources import Resource, resources_on
 from quorate.agents import registry
@@ -21,7 +28,9 @@ from quorate.cli import main
 from quorate.cli.doctor import topology_requests
 from quorate.lab import paths
 from quorate.lib.cluster.remote import TimedOut
+from quorate.lib.system import libraries
 from quorate.lib.system.host import RealHost, Result
+from tests.support.doctor_node import node_with
 from tests.support.fake_host import FakeHost
 from tests.support.remote import Call, FakeRemote, Reply
 
@@ -43,14 +52,9 @@ def quorate(*arguments: object) -> int:
     return ended.value.code
 
 
-def node_with(*resources: Resource) -> Node:
-    host = FakeHost()
-    host.files.directories.add("/run/systemd/system")
-    return Node(host, Request("n1", list(resources)), registry.BY_NAME)
-
-
 def test_the_topology_and_its_cib_place_the_same_services(tmp_path: Path) -> None:
-    topology, cib = tmp_path / "topology.yaml", tmp_path / "cib.xml"
+    topology = tmp_path / "topology.yaml"
+    cib = tmp_path / "cib.xml"
     topology.write_text(TOPOLOGY)
     assert quorate("cib", "generate", topology, "-o", cib) == 0
     requests = topology_requests(read_topology(str(topology)))
@@ -82,11 +86,11 @@ def test_location_constraints(location: str, optional: list[bool]) -> None:
 @pytest.mark.parametrize(
     ("resource", "unit", "severities"),
     [
-        (Resource("db", "ocf:quorate:galera"), "mariadb.service", [ERROR]),
+        (Resource("db", "ocf:quorate:galera"), "mariadb.service", [Severity.ERROR]),
         (Resource("db", "ocf:quorate:galera", {"supervisor": "direct"}), "mariadb.service", []),
-        (Resource("db", "ocf:heartbeat:galera"), "mariadb.service", [WARNING]),
-        (Resource("api", "ocf:quorate:keystone", {"binary": "/usr/sbin/httpd"}), "httpd.service", [ERROR]),
-        (Resource("cache", "systemd:memcached"), "memcached.service", [ERROR]),
+        (Resource("db", "ocf:heartbeat:galera"), "mariadb.service", [Severity.WARNING]),
+        (Resource("api", "ocf:quorate:keystone", {"binary": "/usr/sbin/httpd"}), "httpd.service", [Severity.ERROR]),
+        (Resource("cache", "systemd:memcached"), "memcached.service", [Severity.ERROR]),
     ],
 )
 def test_a_masked_unit_is_an_error_only_if_it_is_used(resource: Resource, unit: str, severities: list[str]) -> None:
@@ -140,8 +144,8 @@ def test_horizon_key(expression: str, key: bytes | None) -> None:
     ("offsets", "expected"),
     [
         ({"a": (500, 0.01), "b": (500.5, 0.01), "c": (499.6, 0.01)}, []),
-        ({"a": (-5, 0.01), "b": (0, 0.01), "c": (0.1, 0.01)}, [("a", ERROR)]),
-        ({"a": (0, 0.01), "b": (1.5, 0.8)}, [("b", UNKNOWN)]),
+        ({"a": (-5, 0.01), "b": (0, 0.01), "c": (0.1, 0.01)}, [("a", Severity.ERROR)]),
+        ({"a": (0, 0.01), "b": (1.5, 0.8)}, [("b", Severity.UNKNOWN)]),
     ],
 )
 def test_clock_skew_allows_for_the_round_trip(offsets: dict[str, object], expected: list[tuple[str, str]]) -> None:
@@ -151,7 +155,12 @@ def test_clock_skew_allows_for_the_round_trip(offsets: dict[str, object], expect
 
 @pytest.mark.parametrize(
     ("severities", "verdict"),
-    [([], "healthy"), ([WARNING], "healthy"), ([WARNING, UNKNOWN], "unknown"), ([UNKNOWN, ERROR], "unhealthy")],
+    [
+        ([], "healthy"),
+        ([Severity.WARNING], "healthy"),
+        ([Severity.WARNING, Severity.UNKNOWN], "unknown"),
+        ([Severity.UNKNOWN, Severity.ERROR], "unhealthy"),
+    ],
 )
 def test_verdict(severities: list[str], verdict: str) -> None:
     findings = [Finding("subject\x1b", "password=sesame \x1b[2J", "fix", severity) for severity in severities]
@@ -169,21 +178,37 @@ def test_a_crashing_check_is_unknown_and_quotes_nothing() -> None:
         node_with(), [Check("crash", crash), Check("next", lambda _: [Finding("second", "message", "fix")])]
     )
     assert [(each.check, each.severity) for each in result.findings] == [
-        ("crash", ERROR),
-        ("crash", UNKNOWN),
-        ("next", ERROR),
+        ("crash", Severity.ERROR),
+        ("crash", Severity.UNKNOWN),
+        ("next", Severity.ERROR),
     ]
     assert "sesame" not in repr(result)
 
 
-def test_the_code_runs_on_a_node_that_has_only_python() -> None:
-    def execute(call: Call) -> Result:
-        return RealHost().run(call.argv, timeout=call.timeout, stdin=call.stdin or b"")
+def test_a_check_that_lacks_a_library_names_its_package() -> None:
+    def crash(_: Node) -> list[Finding]:
+        raise ModuleNotFoundError(name="cryptography")
 
-    requests = {"n1": Request("n1", [Resource("x", "ocf:absent:agent")])}
-    report = command.examine(FakeRemote(["n1"], execute), requests, ["packages", "clock"])
-    assert report.sources == {"n1": "topology"}
+    (finding,) = inspect(node_with(), [Check("certificates", crash)]).findings
+    assert finding.severity == Severity.UNKNOWN
+    assert "install python3-cryptography" in finding.fix
+
+
+def test_the_code_runs_on_a_node_that_has_only_python() -> None:
+    hide_libraries = f"import sys; sys.modules.update(dict.fromkeys({list(libraries.PACKAGES)!r}))\n"
+
+    def execute(call: Call) -> Result:
+        argv = list(call.argv)
+        if argv[0] == "python3":
+            argv[-1] = hide_libraries + argv[-1]
+        return RealHost().run(argv, timeout=call.timeout, stdin=call.stdin or b"")
+
+    resources = [Resource(name, f"ocf:quorate:{name}") for name in registry.CLASSES]
+    requests = {"n1": Request("n1", [Resource("x", "ocf:absent:agent"), *resources])}
+    report = command.examine(FakeRemote(["n1"], execute), requests, ["packages", "clock", "queues"])
+    assert report.sources == {"n1": "topology"}, report.as_text()
     assert "/usr/lib/ocf/resource.d/absent" in [each.subject for each in report.findings]
+    assert "ModuleNotFoundError" not in report.as_text()
 
 
 def inspection(**fields: object) -> str:
@@ -204,20 +229,22 @@ def inspection(**fields: object) -> str:
 )
 def test_a_node_without_a_valid_result_is_unknown(reply: Reply) -> None:
     remote = FakeRemote(["n1"], reply).on("date", "nan")
-    found = visit.inspect_remote(remote, "n1", b"", Request(), 1)
-    assert (found.source, [each.severity for each in found.findings]) == ("", [UNKNOWN])
+    found = remote_inspection.inspect_remote(remote, "n1", b"", Request(), timeout=1)
+    assert found.source == ""
+    assert [each.severity for each in found.findings] == [Severity.UNKNOWN]
 
 
 def test_an_unreachable_node_gives_exit_code_4(capsys: pytest.CaptureFixture[str]) -> None:
     assert quorate("doctor", "--host", "n1", "--json", "--ssh", "false") == 4
     report = json.loads(capsys.readouterr().out)
-    assert (report["verdict"], report["nodes"]["n1"]["checked"]) == ("unknown", False)
+    assert report["verdict"] == "unknown"
+    assert report["nodes"]["n1"]["checked"] is False
 
 
 @pytest.mark.parametrize("check", ["keys", "galera", "ports"])
 def test_facts_of_the_wrong_shape_are_not_compared(check: str) -> None:
     report = Report({node: Inspection("cib", [], {check: 1}) for node in ("n1", "n2")}, CHECKS)
-    assert [(each.check, each.severity) for each in report.findings] == [(check, UNKNOWN)]
+    assert [(each.check, each.severity) for each in report.findings] == [(check, Severity.UNKNOWN)]
 
 
 @pytest.mark.parametrize(("before", "after"), [(0, 0), (0.12, 0), (0, 0.12)])
@@ -228,7 +255,7 @@ def test_the_true_clock_offset_is_within_the_uncertainty(before: float, after: f
         time.sleep(after)
         return f"{now - 90:.9f}\n"
 
-    offset, uncertainty = visit.clock_offset(FakeRemote().on("date", date), "n1")
+    offset, uncertainty = remote_inspection.clock_offset(FakeRemote().on("date", date), "n1")
     assert abs(offset + 90) <= uncertainty + 0.001
 
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 import pytest
 
 from quorate.admin.node.doctor import galera
-from quorate.admin.node.doctor.model import ERROR, UNKNOWN, WARNING
+from quorate.admin.node.doctor.model import Severity
 from quorate.lib.system.host import Result
 from tests.support.doctor_node import GALERA, FakeNode, examine, summary
 from tests.support.fake_sql import Answer, FakeSqlServer
 
-SERVER, SOCKET, PROVIDER = "/usr/sbin/mariadbd", "/run/mysqld/mysqld.sock", "/usr/lib/galera/libgalera_smm.so"
+SERVER = "/usr/sbin/mariadbd"
+SOCKET = "/run/mysqld/mysqld.sock"
+PROVIDER = "/usr/lib/galera/libgalera_smm.so"
 CORRECT = (
     f"--wsrep_on=ON --wsrep_provider={PROVIDER} --wsrep_cluster_address=gcomm://n1,n2,n3 --binlog_format=row "
     "--innodb_autoinc_lock_mode=2 --wsrep_ignore_apply_errors=0"
@@ -47,7 +49,7 @@ def node_with(options: str = "", *, name: str = "n1", usage: Result = HELP, defa
     ],
 )
 def test_option_files(options: str, subjects: list[str]) -> None:
-    assert summary(examine(galera.GALERA, node_with(options))) == [(subject, ERROR) for subject in subjects]
+    assert summary(examine(galera.GALERA, node_with(options))) == [(subject, Severity.ERROR) for subject in subjects]
 
 
 @pytest.mark.parametrize(
@@ -61,11 +63,13 @@ def test_option_files(options: str, subjects: list[str]) -> None:
 )
 def test_options_that_the_server_rejects(rc: int, stderr: str, quoted: str) -> None:
     findings = list(galera.GALERA.inspect(node_with(usage=Result(rc, "", stderr))))
-    assert summary(findings) == ([("options", ERROR)] if quoted else [])
+    assert summary(findings) == ([("options", Severity.ERROR)] if quoted else [])
     assert all(quoted in each.message and "sesame" not in each.message for each in findings)
 
 
-@pytest.mark.parametrize(("value", "expected"), [("TRUE", [("innodb_snapshot_isolation", WARNING)]), ("FALSE", [])])
+@pytest.mark.parametrize(
+    ("value", "expected"), [("TRUE", [("innodb_snapshot_isolation", Severity.WARNING)]), ("FALSE", [])]
+)
 def test_the_server_is_asked_for_a_default_that_depends_on_its_version(
     value: str, expected: list[tuple[str, str]]
 ) -> None:
@@ -75,7 +79,7 @@ def test_the_server_is_asked_for_a_default_that_depends_on_its_version(
 
 def test_unreadable_options_are_not_taken_for_defaults() -> None:
     node = node_with(defaults=Result(1, "", "Fatal error in defaults handling. Program aborted\n"))
-    assert summary(examine(galera.GALERA, node)) == [("options", UNKNOWN)]
+    assert summary(examine(galera.GALERA, node)) == [("options", Severity.UNKNOWN)]
 
 
 def test_a_missing_server_is_left_to_the_check_of_packages() -> None:
@@ -89,12 +93,12 @@ def test_a_missing_server_is_left_to_the_check_of_packages() -> None:
         (
             "",
             [("wsrep_provider_options", "pc.ignore_quorum = false; pc.ignore_sb = true; ")],
-            [("pc.ignore_sb", ERROR)],
+            [("pc.ignore_sb", Severity.ERROR)],
         ),
-        ("--binlog_format=MIXED", [("binlog_format", "MIXED")], [("binlog_format", ERROR)]),
-        ("", [("innodb_snapshot_isolation", "ON")], [("innodb_snapshot_isolation", WARNING)]),
-        ("", 1045, [("server", UNKNOWN)]),
-        ("", None, [("server", UNKNOWN)]),
+        ("--binlog_format=MIXED", [("binlog_format", "MIXED")], [("binlog_format", Severity.ERROR)]),
+        ("", [("innodb_snapshot_isolation", "ON")], [("innodb_snapshot_isolation", Severity.WARNING)]),
+        ("", 1045, [("server", Severity.UNKNOWN)]),
+        ("", None, [("server", Severity.UNKNOWN)]),
     ],
     ids=["correct", "set-global", "reported-once", "not-restarted-yet", "access-denied", "hung"],
 )
@@ -108,10 +112,13 @@ def test_the_running_server(options: str, answer: Answer, expected: list[tuple[s
 def test_the_socket_of_a_crashed_server_is_no_finding() -> None:
     node = node_with()
     node.host.files.put(SOCKET)
-    assert (examine(galera.GALERA, node), node.host.connections) == ([], [SOCKET])
+    assert examine(galera.GALERA, node) == []
+    assert node.host.connections == [SOCKET]
 
 
-@pytest.mark.parametrize(("name", "expected"), [("my_wsrep_cluster", []), ("cloud", [("wsrep_cluster_name", ERROR)])])
+@pytest.mark.parametrize(
+    ("name", "expected"), [("my_wsrep_cluster", []), ("cloud", [("wsrep_cluster_name", Severity.ERROR)])]
+)
 def test_the_cluster_name_is_compared_with_the_default(name: str, expected: list[tuple[str, str]]) -> None:
     assert summary(examine(galera.GALERA, node_with(f"--wsrep_cluster_name={name}"), node_with(name="n2"))) == expected
 
@@ -119,4 +126,4 @@ def test_the_cluster_name_is_compared_with_the_default(name: str, expected: list
 def test_ignoring_failed_ddl_statements_is_a_warning() -> None:
     """An error would stop the run of ``deploy`` that corrects it."""
     findings = examine(galera.GALERA, node_with("--wsrep_ignore_apply_errors=7"))
-    assert [(each.severity, each.subject) for each in findings] == [(WARNING, "wsrep_ignore_apply_errors")]
+    assert [(each.severity, each.subject) for each in findings] == [(Severity.WARNING, "wsrep_ignore_apply_errors")]

@@ -5,14 +5,17 @@ from __future__ import annotations
 import pytest
 
 from quorate.admin.node.doctor.keys import KEYS
-from quorate.admin.node.doctor.model import ERROR, UNKNOWN
+from quorate.admin.node.doctor.model import Severity
 from quorate.admin.node.doctor.node import COROSYNC_CONF, HORIZON
 from quorate.admin.node.doctor.resources import REMOTE, Resource
 from tests.support.doctor_node import ADDRESSES, RABBITMQ, FakeNode, examine, summary
 
-AUTHKEY, REMOTE_KEY = "/etc/corosync/authkey", "/etc/pacemaker/authkey"
-COOKIE, SETTINGS = "/var/lib/rabbitmq/.erlang.cookie", f"{HORIZON}/local_settings.py"
-FERNET, CREDENTIAL = "/etc/keystone/fernet-keys", "/srv/credential-keys"
+AUTHKEY = "/etc/corosync/authkey"
+REMOTE_KEY = "/etc/pacemaker/authkey"
+COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
+SETTINGS = f"{HORIZON}/local_settings.py"
+FERNET = "/etc/keystone/fernet-keys"
+CREDENTIAL = "/srv/credential-keys"
 FILES = {
     COROSYNC_CONF: "totem {\n\tversion: 2\n\tcrypto_cipher: aes256\n\tcrypto_hash: sha256\n}\n",
     "/etc/keystone/keystone.conf": f"[credential]\nkey_repository = {CREDENTIAL}/\n",
@@ -53,7 +56,9 @@ def node_with(changes: Changes, name: str = "n1") -> FakeNode:
 )
 def test_a_key_is_to_be_copied_from_the_majority(changes: Changes, subject: str, state: str) -> None:
     (finding,) = examine(KEYS, node_with(changes), node_with({}, "n2"), node_with({}, "n3"))
-    assert (finding.node, finding.subject, finding.severity) == ("", subject, ERROR)
+    assert finding.node == ""
+    assert finding.subject == subject
+    assert finding.severity == Severity.ERROR
     assert state in finding.message
     assert " n2" in finding.fix
 
@@ -96,11 +101,11 @@ def test_equivalent_keys_agree_and_stay_on_the_node(changes: Changes) -> None:
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [
-        ({COOKIE: None}, [(COOKIE, ERROR)]),
-        ({SETTINGS: None}, [(HORIZON, ERROR)]),
-        ({SETTINGS: "SECRET_KEY = os.environ['KEY']\n"}, [(SETTINGS, UNKNOWN)] * 3),
-        ({AUTHKEY: None}, [(AUTHKEY, ERROR)] * 3),
-        ({COROSYNC_CONF: "totem {\n\tsecauth: on\n\tkeyfile: /etc/key\n}\n"}, [("/etc/key", ERROR)] * 3),
+        ({COOKIE: None}, [(COOKIE, Severity.ERROR)]),
+        ({SETTINGS: None}, [(HORIZON, Severity.ERROR)]),
+        ({SETTINGS: "SECRET_KEY = os.environ['KEY']\n"}, [(SETTINGS, Severity.UNKNOWN)] * 3),
+        ({AUTHKEY: None}, [(AUTHKEY, Severity.ERROR)] * 3),
+        ({COROSYNC_CONF: "totem {\n\tsecauth: on\n\tkeyfile: /etc/key\n}\n"}, [("/etc/key", Severity.ERROR)] * 3),
         ({COROSYNC_CONF: "totem {\n\t# secauth: on\n\tcrypto_hash: none\n}\n", AUTHKEY: None}, []),
         ({"/etc/keystone/keystone.conf": None}, []),
     ],
@@ -113,4 +118,5 @@ def test_a_cookie_that_the_group_can_read_is_an_error() -> None:
     node = node_with({})
     node.host.files.modes[COOKIE] = 0o640
     (finding,) = examine(KEYS, node)
-    assert (finding.severity, finding.fix) == (ERROR, f"runuser -u rabbitmq -- chmod 400 {COOKIE}")
+    assert finding.severity == Severity.ERROR
+    assert finding.fix == f"runuser -u rabbitmq -- chmod 400 {COOKIE}"

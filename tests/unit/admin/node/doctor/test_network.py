@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from quorate.admin.node.doctor import network
-from quorate.admin.node.doctor.model import ERROR, UNKNOWN, WARNING
+from quorate.admin.node.doctor.model import Severity
 from quorate.admin.node.doctor.network import NAMES, PORTS
 from quorate.admin.node.doctor.resources import Resource
 from quorate.lib.system import addresses
@@ -31,10 +31,10 @@ REFUSED = OSError(errno.ECONNREFUSED, "Connection refused")
     [
         (RABBITMQ, ["192.0.2.2"], []),
         (RABBITMQ, ["198.51.100.2", "192.0.2.2"], []),
-        (GALERA, None, [(ERROR, "n2 does not resolve")]),
-        (GALERA, ["127.0.1.1", "192.0.2.2"], [(ERROR, "loopback address 127.0.1.1")]),
-        (GALERA, ["198.51.100.2"], [(WARNING, "resolves to 198.51.100.2")]),
-        (RABBITMQ, ["198.51.100.2"], [(ERROR, "resolves to 198.51.100.2")]),
+        (GALERA, None, [(Severity.ERROR, "n2 does not resolve")]),
+        (GALERA, ["127.0.1.1", "192.0.2.2"], [(Severity.ERROR, "loopback address 127.0.1.1")]),
+        (GALERA, ["198.51.100.2"], [(Severity.WARNING, "resolves to 198.51.100.2")]),
+        (RABBITMQ, ["198.51.100.2"], [(Severity.ERROR, "resolves to 198.51.100.2")]),
     ],
 )
 def test_names(
@@ -47,7 +47,8 @@ def test_names(
 
     monkeypatch.setattr(addresses, "lookup", lookup)
     for finding, (severity, text) in zip(examine(NAMES, FakeNode(resource)), expected, strict=True):
-        assert (finding.subject, finding.severity) == ("n2", severity)
+        assert finding.subject == "n2"
+        assert finding.severity == severity
         assert text in finding.message
         assert "'192.0.2.2 n2'" in finding.fix
 
@@ -58,7 +59,7 @@ def test_a_hung_resolver_leaves_the_names_unchecked(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(network, "TIMEOUT", 0)
     findings = examine(NAMES, FakeNode())
     answered.set()
-    assert {(name, UNKNOWN) for name in ADDRESSES} <= set(summary(findings))
+    assert {(name, Severity.UNKNOWN) for name in ADDRESSES} <= set(summary(findings))
 
 
 def test_a_single_node_needs_no_name(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -84,13 +85,13 @@ def test_only_ports_that_tolerate_an_empty_connection_are_probed() -> None:
 @pytest.mark.parametrize(
     ("ports", "error", "peer", "expected"),
     [
-        ([4567, 4369], DROPPED, "not examined", [(ERROR, "port 4567, 4369: timed out")]),
-        ([25672], REJECTED, "listening", [(ERROR, "port 25672: No route to host")]),
-        (CLUSTER_PORTS, DROPPED, "not examined", [(UNKNOWN, "cannot connect")]),
-        (CLUSTER_PORTS, DROPPED, "stopped", [(UNKNOWN, "cannot connect"), (ERROR, "n2 is up")]),
+        ([4567, 4369], DROPPED, "not examined", [(Severity.ERROR, "port 4567, 4369: timed out")]),
+        ([25672], REJECTED, "listening", [(Severity.ERROR, "port 25672: No route to host")]),
+        (CLUSTER_PORTS, DROPPED, "not examined", [(Severity.UNKNOWN, "cannot connect")]),
+        (CLUSTER_PORTS, DROPPED, "stopped", [(Severity.UNKNOWN, "cannot connect"), (Severity.ERROR, "n2 is up")]),
         (CLUSTER_PORTS, REFUSED, "stopped", []),
         ([5672], REFUSED, "not examined", []),
-        ([5672], REFUSED, "listening", [(ERROR, "listens on port 5672, but refuses")]),
+        ([5672], REFUSED, "listening", [(Severity.ERROR, "listens on port 5672, but refuses")]),
     ],
 )
 def test_unreachable_ports(ports: list[int], error: OSError, peer: str, expected: list[tuple[str, str]]) -> None:
@@ -99,12 +100,14 @@ def test_unreachable_ports(ports: list[int], error: OSError, peer: str, expected
         node.host.sockets["192.0.2.2", port] = Mock(side_effect=error)
     other = cluster_node("n3") if peer == "not examined" else cluster_node("n2", listening=peer == "listening")
     for finding, (severity, text) in zip(examine(PORTS, node, other), expected, strict=True):
-        assert (finding.node, finding.subject, finding.severity) == ("n1", "n2", severity)
+        assert finding.node == "n1"
+        assert finding.subject == "n2"
+        assert finding.severity == severity
         assert text in finding.message
 
 
 @pytest.mark.parametrize(
-    ("now", "severity", "text"), [("25:53", UNKNOWN, "the sentinel"), ("26:05", ERROR, "port 4567")]
+    ("now", "severity", "text"), [("25:53", Severity.UNKNOWN, "the sentinel"), ("26:05", Severity.ERROR, "port 4567")]
 )
 def test_the_sentinels_block_of_a_lost_node_is_no_firewall(now: str, severity: str, text: str) -> None:
     node = cluster_node("n1")
@@ -116,7 +119,8 @@ def test_the_sentinels_block_of_a_lost_node_is_no_firewall(now: str, severity: s
     for port in CLUSTER_PORTS:
         node.host.sockets["192.0.2.2", port] = Mock(side_effect=REFUSED if port in (25672, 4369) else DROPPED)
     (finding,) = examine(PORTS, node)
-    assert (finding.subject, finding.severity) == ("n2", severity)
+    assert finding.subject == "n2"
+    assert finding.severity == severity
     assert text in finding.message
 
 
@@ -137,7 +141,7 @@ def test_the_sentinels_block_of_a_lost_node_is_no_firewall(now: str, severity: s
     ],
 )
 def test_a_port_in_use(
-    resource: Resource, port: int, address: str, program: str, uid: int, unit: str, conflict: bool
+    *, resource: Resource, port: int, address: str, program: str, uid: int, unit: str, conflict: bool
 ) -> None:
     node = FakeNode(resource)
     node.host.uids["keystone"] = 120
@@ -147,4 +151,4 @@ def test_a_port_in_use(
     node.host.files.put("/proc/200/fd/3")
     node.host.files.links["/proc/200/fd/3"] = "socket:[7]"
     node.host.listening[port] = [Listener(address, uid, 7)]
-    assert summary(examine(PORTS, node)) == [(str(port), ERROR)] * conflict
+    assert summary(examine(PORTS, node)) == [(str(port), Severity.ERROR)] * conflict

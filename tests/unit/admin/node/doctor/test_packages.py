@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.node.doctor.model import ERROR, UNKNOWN, WARNING
+from quorate.admin.node.doctor.model import Severity
 from quorate.admin.node.doctor.packages import OCF_AGENTS, PACKAGES, PYTHON
 from quorate.admin.node.doctor.resources import Resource
 from quorate.lib.system.host import Result
@@ -13,11 +13,16 @@ from tests.support.doctor_node import GALERA, RABBITMQ, FakeNode, examine, summa
 CONDUCTOR = Resource("conductor", "ocf:quorate:nova-conductor")
 DIRECT_CONDUCTOR = Resource("conductor", "ocf:quorate:nova-conductor", {"supervisor": "direct"})
 WITH_ACCOUNT = Resource("db", "ocf:quorate:galera", {"credentials_file": "/etc/monitor.cnf"})
+NOVA_API = Resource("api", "ocf:quorate:nova-api")
+WITH_METRICS = Resource("sentinel", "ocf:quorate:sentinel", {"metrics_port": "9477"})
 VIP = Resource("vip", "ocf:heartbeat:IPaddr2")
 INSTALLED = (
     *(f"/usr/bin/{each}" for each in ("corosync", "pacemakerd", "iptables", "ss", "fence_xvm", "nova-conductor")),
     *(f"{OCF_AGENTS}/quorate/{each}" for each in ("galera", "rabbitmq", "nova-conductor", "dashboard")),
     f"{OCF_AGENTS}/heartbeat/IPaddr2",
+    f"{OCF_AGENTS}/quorate/nova-api",
+    f"{OCF_AGENTS}/quorate/sentinel",
+    "/usr/sbin/quorate-sentinel",
     "/usr/sbin/mariadbd",
     "/usr/sbin/rabbitmqctl",
     "/usr/lib/rabbitmq/bin/rabbitmq-server",
@@ -53,6 +58,11 @@ def node_without(absent: str, *resources: Resource, name: str = "n1") -> FakeNod
         (WITH_ACCOUNT, "monitor.cnf", "/etc/monitor.cnf", "parameter credentials_file"),
         (RABBITMQ, "rabbitmqctl", "/usr/sbin/rabbitmqctl", "install rabbitmq-server"),
         (CONDUCTOR, "nova.conf", "/etc/nova/nova.conf", "parameter config"),
+        (GALERA, "pymysql", "pymysql", "install python3-pymysql"),
+        (RABBITMQ, "pika", "pika", "install python3-pika"),
+        (NOVA_API, "keystoneauth1", "keystoneauth1", "install python3-keystoneauth1"),
+        (WITH_METRICS, "prometheus_client", "prometheus_client", "install python3-prometheus-client"),
+        (WITH_METRICS, "cryptography", "cryptography", "install python3-cryptography"),
         (CONDUCTOR, "pika", "pika", "install python3-pika"),
         (CONDUCTOR, "pymysql", "pymysql", "install python3-pymysql"),
         (DIRECT_CONDUCTOR, "bin/nova-conductor", "/usr/bin/nova-conductor", "parameter binary"),
@@ -61,7 +71,8 @@ def node_without(absent: str, *resources: Resource, name: str = "n1") -> FakeNod
 def test_something_that_is_needed_is_missing(resource: Resource, absent: str, subject: str, fix: str) -> None:
     assert examine(PACKAGES, node_without("nothing", resource)) == []
     (finding,) = examine(PACKAGES, node_without(absent, resource))
-    assert (finding.subject, finding.severity) == (subject, ERROR)
+    assert finding.subject == subject
+    assert finding.severity == Severity.ERROR
     assert fix in finding.fix
 
 
@@ -70,6 +81,7 @@ def test_something_that_is_needed_is_missing(resource: Resource, absent: str, su
     [
         (VIP, "iptables"),
         (GALERA, "pika"),
+        (Resource("sentinel", "ocf:quorate:sentinel"), "prometheus_client"),
         (CONDUCTOR, "bin/nova-conductor"),
         (DIRECT_CONDUCTOR, "nova-conductor.service"),
         (Resource("web", "ocf:quorate:dashboard", {"supervisor": "direct"}), "sbin/apache2"),
@@ -82,15 +94,15 @@ def test_something_that_is_not_needed_is_missing(resource: Resource, absent: str
 
 
 def test_a_remote_node_needs_only_pacemaker_remote() -> None:
-    assert summary(examine(PACKAGES, node_without("corosync", name="r1"))) == [("pacemaker-remoted", ERROR)]
+    assert summary(examine(PACKAGES, node_without("corosync", name="r1"))) == [("pacemaker-remoted", Severity.ERROR)]
 
 
 def test_missing_agents_are_a_warning_before_a_migration() -> None:
     node = node_without("quorate", Resource("db", "systemd:mariadb"))
-    assert summary(examine(PACKAGES, node)) == [(f"{OCF_AGENTS}/quorate", WARNING)]
+    assert summary(examine(PACKAGES, node)) == [(f"{OCF_AGENTS}/quorate", Severity.WARNING)]
 
 
 def test_without_python_the_modules_are_not_checked() -> None:
     node = node_without("nothing", CONDUCTOR)
     del node.host.commands[PYTHON]
-    assert summary(examine(PACKAGES, node)) == [("packages", UNKNOWN)]
+    assert summary(examine(PACKAGES, node)) == [("packages", Severity.UNKNOWN)]

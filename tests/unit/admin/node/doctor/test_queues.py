@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from quorate.admin.node.doctor.model import WARNING
+from quorate.admin.node.doctor.model import Severity
 from quorate.admin.node.doctor.node import Node, Request
 from quorate.admin.node.doctor.queues import QUEUES
 from quorate.admin.node.doctor.resources import Resource
@@ -24,12 +24,13 @@ QUORUM = CLASSIC | {"type": "quorum"}
 def is_reported(broker: RabbitNode) -> bool:
     resource = Resource("rabbitmq", "ocf:quorate:rabbitmq", PEERS | {"inject_code": "false"})
     node = Node(broker.host, Request("n1", [resource]), registry.BY_NAME)
-    findings, agent = examine(QUEUES, node), node.services()[0].agent
+    findings = examine(QUEUES, node)
+    agent = node.services()[0].agent
     assert isinstance(agent, RabbitMQ)
     # The readiness check would write to the real disk.
     with patch.object(RabbitMQ, "check_readiness"):
         *_, result = check(agent, node)
-    assert [(each.message, each.severity) for each in findings] == [(result.unreplicated, WARNING)] * bool(
+    assert [(each.message, each.severity) for each in findings] == [(result.unreplicated, Severity.WARNING)] * bool(
         result.unreplicated
     )
     return bool(findings)
@@ -51,7 +52,8 @@ def is_reported(broker: RabbitNode) -> bool:
 )
 def test_queue_with_too_few_replicas(release: str, row: dict[str, object], expected: bool) -> None:
     broker = started(FakeCluster(["n1", "n2", "n3"]), release)
-    broker.running, broker.queues = broker.members, [row]
+    broker.running = broker.members
+    broker.queues = [row]
     assert is_reported(broker) == expected
     broker.running = broker.members = ["rabbit@n1"]
     assert not is_reported(broker)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.node.doctor.model import ERROR
+from quorate.admin.node.doctor.model import Severity
 from quorate.admin.node.doctor.resources import Resource
 from quorate.admin.node.doctor.units import LIMITS, UNITS
 from tests.support.doctor_node import GALERA, RABBITMQ, FakeNode, examine, summary
@@ -24,7 +24,9 @@ def test_a_managed_service_must_not_start_at_boot(resource: Resource, unit: str)
     node = FakeNode(resource)
     assert examine(UNITS, node) == []
     node.properties[unit] = {"UnitFileState": "enabled"}
-    assert [(each.severity, each.fix) for each in examine(UNITS, node)] == [(ERROR, f"systemctl disable {unit}")]
+    assert [(each.severity, each.fix) for each in examine(UNITS, node)] == [
+        (Severity.ERROR, f"systemctl disable {unit}")
+    ]
 
 
 @pytest.mark.parametrize(
@@ -40,7 +42,7 @@ def test_a_managed_service_must_not_start_at_boot(resource: Resource, unit: str)
 def test_the_limit_of_the_unit(resource: Resource, state: str, limit: str, is_low: bool) -> None:
     node = FakeNode(resource)
     node.properties["mariadb.service"] = {"LoadState": state, "LimitNOFILESoft": limit}
-    assert summary(examine(LIMITS, node)) == [("mariadb.service", ERROR)] * is_low
+    assert summary(examine(LIMITS, node)) == [("mariadb.service", Severity.ERROR)] * is_low
 
 
 @pytest.mark.parametrize(
@@ -59,4 +61,6 @@ def test_the_limit_of_the_running_server(resource: Resource, command: str, limit
     node.host.add(command.split(maxsplit=1)[0].rpartition("/")[2], pid=200)
     node.host.files.put("/proc/200/cmdline", command.replace(" ", "\0") + "\0")
     node.host.files.put("/proc/200/limits", PROC_LIMITS.format(limit))
-    assert [(each.severity, fix in each.fix) for each in examine(LIMITS, node)] == ([(ERROR, True)] if fix else [])
+    assert [(each.severity, fix in each.fix) for each in examine(LIMITS, node)] == (
+        [(Severity.ERROR, True)] if fix else []
+    )

@@ -22,7 +22,7 @@ from quorate.admin.node.rabbitmq.forget import (
     parse_members,
     parse_replicas,
 )
-from quorate.admin.node.rabbitmq.pacemaker import PacemakerStatus, read_status
+from quorate.admin.node.rabbitmq.pacemaker import ActiveInstance, PacemakerStatus, read_status
 from quorate.cli.access import Access
 from quorate.cli.main import main, quorate_command
 from quorate.lib.cluster.gateway import Gateway
@@ -33,8 +33,14 @@ from tests.support.brokers import NODES, Brokers, status
 
 N3 = "rabbit@n3"
 MEMBERS = Members(NODES, NODES[:2])
-PACEMAKER = PacemakerStatus(True, True, ("n1", "n2", "n3"), frozenset(), (("rabbitmq", "n1", "Started"),))
-QUEUE = QueueReplicas("/", "conductor", "quorum", NODES, NODES[:2])
+PACEMAKER = PacemakerStatus(
+    has_dc=True,
+    quorate=True,
+    nodes=("n1", "n2", "n3"),
+    unclean=frozenset(),
+    resources=(ActiveInstance("rabbitmq", "n1", "Started"),),
+)
+QUEUE = QueueReplicas("/", "conductor", kind="quorum", members=NODES, online=NODES[:2])
 
 
 def crm_mon_xml(online: str = "false", unclean: str = "false", role: str = "Stopped", quorum: str = "true") -> str:
@@ -65,12 +71,12 @@ def parse(xml: str) -> PacemakerStatus:
 def test_crm_mon_output_is_parsed() -> None:
     pacemaker = parse(crm_mon_xml(online="true", role="Started"))
     assert pacemaker == PacemakerStatus(
-        True,
-        True,
-        ("n1", "n2", "n3"),
-        frozenset(),
-        (("rabbitmq", "n1", "Started"), ("rabbitmq", "n3", "Started")),
-        ("rabbitmq",),
+        has_dc=True,
+        quorate=True,
+        nodes=("n1", "n2", "n3"),
+        unclean=frozenset(),
+        resources=(ActiveInstance("rabbitmq", "n1", "Started"), ActiveInstance("rabbitmq", "n3", "Started")),
+        quorate_resources=("rabbitmq",),
     )
     assert parse(crm_mon_xml(unclean="true", quorum="false")) == replace(
         pacemaker, quorate=False, unclean=frozenset({"n3"}), resources=PACEMAKER.resources
@@ -94,7 +100,12 @@ def test_crm_mon_errors(result: Result, kind: type[Exception], message: str) -> 
 
 
 def test_stopped_member_may_be_removed() -> None:
-    decision = decide(MEMBERS, PACEMAKER, (QUEUE, QueueReplicas("/", "a", "classic", (NODES[0],), (NODES[0],))), N3)
+    decision = decide(
+        MEMBERS,
+        PACEMAKER,
+        (QUEUE, QueueReplicas("/", "a", kind="classic", members=(NODES[0],), online=(NODES[0],))),
+        N3,
+    )
     assert decision.refusal == ""
     assert decision.command == "rabbitmqctl forget_cluster_node rabbit@n3"
     assert decision.affected_queues == ("quorum queue 'conductor' in /",)
@@ -107,7 +118,7 @@ REFUSED: list[tuple[Members, PacemakerStatus, tuple[QueueReplicas, ...], str]] =
     (MEMBERS, replace(PACEMAKER, unclean=frozenset({"n3"})), (), "node n3 is UNCLEAN"),
     (
         MEMBERS,
-        replace(PACEMAKER, resources=(("rabbitmq", "n3", "Starting"),)),
+        replace(PACEMAKER, resources=(ActiveInstance("rabbitmq", "n3", "Starting"),)),
         (),
         "resource rabbitmq is Starting on node n3",
     ),
@@ -129,11 +140,16 @@ REFUSED: list[tuple[Members, PacemakerStatus, tuple[QueueReplicas, ...], str]] =
         "'conductor' in / has only 1 of its 3 members online without rabbit@n3",
     ),
     (MEMBERS, PACEMAKER, (replace(QUEUE, members=NODES[1:], online=NODES[1:2]),), "only 1 of its 2 members online"),
-    (MEMBERS, PACEMAKER, (QueueReplicas("", "s", "stream", (N3,), ()),), "stream 's' has its only replica"),
     (
         MEMBERS,
         PACEMAKER,
-        (QueueReplicas("/", "a", "classic", (N3,), (), down=True),),
+        (QueueReplicas("", "s", kind="stream", members=(N3,), online=()),),
+        "stream 's' has its only replica",
+    ),
+    (
+        MEMBERS,
+        PACEMAKER,
+        (QueueReplicas("/", "a", kind="classic", members=(N3,), online=(), down=True),),
         "classic queue 'a' in / exists only on rabbit@n3",
     ),
 ]
@@ -148,7 +164,10 @@ def test_refusals(
 
 def test_transient_queue_does_not_prevent_removal() -> None:
     assert not decide(
-        MEMBERS, PACEMAKER, (QueueReplicas("/", "a", "classic", (N3,), (), durable=False, down=True),), N3
+        MEMBERS,
+        PACEMAKER,
+        (QueueReplicas("/", "a", kind="classic", members=(N3,), online=(), durable=False, down=True),),
+        N3,
     ).refusal
 
 
@@ -157,7 +176,7 @@ def test_pacemaker_may_use_short_host_names() -> None:
     members = Members(("rabbit@n1.example.org", "rabbit@n2.example.org", member), ())
     members = replace(members, running=members.nodes[:2])
     assert not decide(members, PACEMAKER, (), member).refusal
-    pacemaker = replace(PACEMAKER, resources=(("rabbitmq", "n3", "Started"),))
+    pacemaker = replace(PACEMAKER, resources=(ActiveInstance("rabbitmq", "n3", "Started"),))
     assert "on node n3" in decide(members, pacemaker, (), member).refusal
 
 
@@ -172,7 +191,9 @@ def test_removal_leaves_a_majority_of_the_cluster_and_of_each_queue(
     running: set[str], online: set[str], replicas: set[str], unclean: bool
 ) -> None:
     members = Members(FIVE, tuple(sorted(running)))
-    queue = QueueReplicas("/", "q", "quorum", tuple(sorted(replicas)), tuple(sorted(online & running & replicas)))
+    queue = QueueReplicas(
+        "/", "q", kind="quorum", members=tuple(sorted(replicas)), online=tuple(sorted(online & running & replicas))
+    )
     pacemaker = replace(PACEMAKER, unclean=frozenset({"n3"} if unclean else ()))
     if decide(members, pacemaker, (queue,), N3).refusal:
         return
@@ -217,17 +238,20 @@ def test_partitions() -> None:
     [
         (
             {"name": "q", "type": "quorum", "members": list(NODES), "online": [NODES[0]], "pid": "rabbit@n1"},
-            QueueReplicas("/", "q", "quorum", NODES, NODES[:1]),
+            QueueReplicas("/", "q", kind="quorum", members=NODES, online=NODES[:1]),
         ),
         (
             {"name": "c", "type": "classic", "durable": True, "state": "down", "pid": "<rabbit@n3.a.org.16.4.0>"},
-            QueueReplicas("/", "c", "classic", ("rabbit@n3.a.org",), (), down=True),
+            QueueReplicas("/", "c", kind="classic", members=("rabbit@n3.a.org",), online=(), down=True),
         ),
         (
             {"name": "c", "type": "classic", "durable": False, "state": "running", "pid": "<rabbit@n1.16.4.0>"},
-            QueueReplicas("/", "c", "classic", ("rabbit@n1",), ("rabbit@n1",), durable=False),
+            QueueReplicas("/", "c", kind="classic", members=("rabbit@n1",), online=("rabbit@n1",), durable=False),
         ),
-        ({"name": "c", "type": "", "state": "", "pid": ""}, QueueReplicas("/", "c", "classic", (), (), durable=False)),
+        (
+            {"name": "c", "type": "", "state": "", "pid": ""},
+            QueueReplicas("/", "c", kind="classic", members=(), online=(), durable=False),
+        ),
     ],
 )
 def test_rows(row: dict[str, Any], expected: QueueReplicas) -> None:

@@ -16,7 +16,9 @@ from quorate.agents import registry
 NODES = ("n1", "n2", "n3")
 SERVICES = ("nova-api", "keystone", "galera", "rabbitmq", "memcached", "haproxy", "sentinel")
 AGENTS = {name: f"ocf:quorate:{name}" for name in (*SERVICES, "dns-alias")}
-WORKS, FAILS, DEAD = Check(True, True), Check(True, True, "It fails"), Check(False, False, "It is dead")
+WORKS = Check(running=True, answers=True)
+FAILS = Check(running=True, answers=True, problem="It fails")
+DEAD = Check(running=False, answers=False, problem="It is dead")
 RECORDS = Records("compute.example", ["nova-api"], list(NODES))
 
 
@@ -64,13 +66,17 @@ def roots(found: Report) -> list[str]:
 
 def test_a_healthy_cluster_shows_where_clients_go() -> None:
     found = report({})
-    assert (found.verdict, found.aliases) == (Verdict.OK, {"compute.example": list(NODES)})
-    assert (found.backends["galera"]["n3"], found.backends["keystone"]["n3"]) == ("uses n1", "uses n1, n2, n3")
+    assert found.verdict == Verdict.OK
+    assert found.aliases == {"compute.example": list(NODES)}
+    assert found.backends["galera"]["n3"] == "uses n1"
+    assert found.backends["keystone"]["n3"] == "uses n1, n2, n3"
     assert found.as_text().splitlines()[-1].split(maxsplit=1) == ["compute.example", "n1, n2, n3"]
 
 
 def test_a_locked_database_is_the_only_cause_of_an_outage_of_the_apis() -> None:
-    found = report({"galera on n1": Check(True, True, "A lock"), "keystone": FAILS, "nova-api": FAILS})
+    found = report(
+        {"galera on n1": Check(running=True, answers=True, problem="A lock"), "keystone": FAILS, "nova-api": FAILS}
+    )
     assert found.summary == "CRITICAL: galera on n1: A lock; no usable instance of nova-api, keystone"
     assert found.as_text().count("Next step") == 1
     assert "  Affected by it: nova-api, keystone, dns-alias on n1, n2, n3" in found.as_text().splitlines()
@@ -167,13 +173,16 @@ def test_a_table_lock_is_the_cause_although_the_database_is_ready() -> None:
 
 def test_a_proxy_without_a_server_is_critical() -> None:
     row = report({"haproxy on n2": proxy(**dict.fromkeys(NODES, "DOWN (L7RSP)"))}).problems[0]
-    assert (row.verdict, row.node) == (Verdict.CRITICAL, "n2")
+    assert row.verdict == Verdict.CRITICAL
+    assert row.node == "n2"
 
 
 def test_the_proxys_refused_account_is_named() -> None:
     servers = [replace(server, account_error=4151) for server in proxy().backends if server.service == "galera"]
     (row,) = report({"haproxy on n2": replace(WORKS, backends=servers)}).problems
-    assert (row.verdict, "'haproxy'" in row.cause, "accounts.sql" in row.next_step) == (Verdict.WARNING, True, True)
+    assert row.verdict == Verdict.WARNING
+    assert "'haproxy'" in row.cause
+    assert "accounts.sql" in row.next_step
 
 
 @pytest.mark.parametrize(("problem", "expected"), [("", "uses n3"), ("DOWN", "uses n1; n3 DOWN")])

@@ -83,14 +83,14 @@ def test_a_node_reports_its_services_proxy_records_and_sentinel(
     host.serve(f"{RUN_DIR}/sentinel.sock", json.dumps(sentinel).encode() + b"\n")
     monkeypatch.setattr(observe, "address_records", lambda *_: {"192.0.2.1": 5, "192.0.2.7": 5})
     found = observed(host)
-    assert (found.error, found.crm_mon, found.checks["db"].replication) == ("", "<r/>", "Synced")
+    assert found.error == ""
+    assert found.crm_mon == "<r/>"
+    assert found.checks["db"].replication == "Synced"
     problems = {"n1": "", "n2": "DOWN (L4CON)", "n3": "weight 0"}
     assert found.checks["proxy"].backends == [Backend("galera", "galera", *each) for each in problems.items()]
     assert found.aliases == {"dns": Records("db.example", ["db"], ["192.0.2.7", "n1"], ["n2"])}
-    assert (found.readiness, found.reported) == (
-        {"n2": {"db": Readiness("not ready", "A lock", True)}},
-        {"db": "reported"},
-    )
+    assert found.readiness == {"n2": {"db": Readiness("not ready", "A lock", True)}}
+    assert found.reported == {"db": "reported"}
     assert [each.node for each in found.symptoms] == ["n2"]
 
 
@@ -100,7 +100,9 @@ def test_what_does_not_answer_is_an_error_of_its_own(host: FakeHost, monkeypatch
 
     monkeypatch.setattr(type(host.attributes), "all", refuse)
     found = observed(host)
-    assert ("attrd is down" in found.error, list(found.checks), found.readiness) == (True, ["db"], {})
+    assert "attrd is down" in found.error
+    assert list(found.checks) == ["db"]
+    assert found.readiness == {}
     assert found.aliases["dns"].error.startswith("Cannot read the records of db.example")
 
 
@@ -131,13 +133,15 @@ def test_only_the_agents_own_timeout_is_a_verdict(
 
     monkeypatch.setattr(Galera, "inspect", inspect)
     check = observed(host).checks["db"]
-    assert (check.late, check.answers) == (late, None if late else False)
+    assert check.late == late
+    assert check.answers == (None if late else False)
 
 
 def test_a_check_that_never_returns_is_late(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Galera, "inspect", lambda _: signal.pause())
     found = observed(host, 3)
-    assert (found.checks["db"].late, found.crm_mon) == (True, "<r/>")
+    assert found.checks["db"].late is True
+    assert found.crm_mon == "<r/>"
 
 
 def test_jobs_take_turns_if_there_is_time() -> None:
@@ -186,7 +190,8 @@ def test_the_full_check_runs_only_without_other_evidence(
 ) -> None:
     serve_verdict(host, state=state, age=age)
     check = observed(host, evidence=evidence).checks["db"]
-    assert (check.brief, check.replication) == (brief, "Brief" if brief else "Synced")
+    assert check.brief == brief
+    assert check.replication == ("Brief" if brief else "Synced")
 
 
 def test_a_degraded_monitor_gets_the_full_check(host: FakeHost) -> None:
@@ -208,7 +213,10 @@ def test_a_late_cib_keeps_what_pacemaker_and_the_sentinel_know(host: FakeHost, m
     monkeypatch.setattr(observe, "Node", Mock(side_effect=TimeoutError("timed out")))
     serve_verdict(host, state="ready", age=0.5)
     result = observed(host, evidence=Evidence.RECENT)
-    assert (result.node, result.late, result.crm_mon, result.readiness["n1"]["db"].age) == ("n1", True, "<r/>", 0.5)
+    assert result.node == "n1"
+    assert result.late is True
+    assert result.crm_mon == "<r/>"
+    assert result.readiness["n1"]["db"].age == 0.5
 
 
 def test_a_node_passes_on_the_findings_that_it_understands(host: FakeHost) -> None:

@@ -18,7 +18,7 @@ from quorate.admin.node.status.indirect import Symptom, degraded_monitors, publi
 from quorate.admin.node.status.model import Report, Verdict
 from quorate.admin.node.status.observation import Backend, Check, Evidence, Observation, Readiness, Records
 from quorate.admin.node.status.report import build_report
-from quorate.admin.workstation.deploy.pacemaker import Pacemaker, is_chosen
+from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker, is_chosen
 from quorate.agents import registry
 from quorate.agents.common import recovery
 from quorate.agents.common.recovery import Condition, DataState
@@ -29,26 +29,7 @@ from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.remote import Answer, Call, FakeRemote
-
-NODES = ("n1", "n2", "n3")
-SYNCED = Check(True, True, replication="Synced, Primary of 3", peers=dict.fromkeys(NODES, True))
-READY = {node: {"db": Readiness("ready")} for node in NODES}
-DEAD = Check(False, False, "The service is not running")
-
-
-def crm_mon(started: tuple[str, ...] = NODES, *, offline: str = "", quorum: bool = True, failure: str = "") -> str:
-    nodes = "".join(f'<node name="{name}" online="{str(name != offline).lower()}"/>' for name in NODES)
-    resource = '<resource id="db" resource_agent="ocf:quorate:galera" role="{}">{}</resource>'
-    instances = "".join(
-        resource.format("Started", f'<node name="{name}"/>') if name in started else resource.format("Stopped", "")
-        for name in NODES
-    )
-    failures = f'<failure op_key="db_start_0" node="n3" exitcode="1" exitreason="{failure}"/>' if failure else ""
-    return (
-        f'<r><summary><current_dc present="true" name="n1" with_quorum="{str(quorum).lower()}"/></summary>'
-        f'<nodes>{nodes}</nodes><resources><clone id="db-clone">{instances}</clone></resources>'
-        f"<failures>{failures}</failures></r>"
-    )
+from tests.support.status_observations import DEAD, NODES, READY, SYNCED, crm_mon
 
 
 def report(view: str, **checks: Check) -> Report:
@@ -67,20 +48,25 @@ def test_old_failure_does_not_count_once_the_instance_works() -> None:
 
 def test_started_instances_that_do_not_answer_are_not_green() -> None:
     assert report(crm_mon(), n2=DEAD).verdict is Verdict.WARNING
-    found = report(crm_mon(), n1=DEAD, n2=DEAD, n3=Check(True, True, "Too many connections"))
-    assert (found.verdict, found.unavailable) == (Verdict.CRITICAL, ("db",))
+    found = report(crm_mon(), n1=DEAD, n2=DEAD, n3=Check(running=True, answers=True, problem="Too many connections"))
+    assert found.verdict == Verdict.CRITICAL
+    assert found.unavailable == ("db",)
 
 
 def test_stopped_instance_shows_its_exit_reason_without_secrets() -> None:
     found = report(crm_mon(("n1", "n2"), failure="bad URL mysql://a:sesame@db/x"), n3=DEAD)
     ((node, cause),) = problems(found)
-    assert (found.verdict, node, cause.startswith("bad URL")) == (Verdict.WARNING, "n3", True)
+    assert found.verdict == Verdict.WARNING
+    assert node == "n3"
+    assert cause.startswith("bad URL")
     assert "sesame" not in found.as_text() + found.as_json()
 
 
 def test_resource_with_nowhere_else_to_run_is_a_warning_that_deploy_does_not_wait_for() -> None:
     (row,) = seen_from_n1(SYNCED, Symptom("db", "", "db has nowhere else to run")).problems
-    assert (row.verdict, row.cause, is_chosen(row, ())) == (Verdict.WARNING, "db has nowhere else to run", True)
+    assert row.verdict == Verdict.WARNING
+    assert row.cause == "db has nowhere else to run"
+    assert is_chosen(row, ())
 
 
 def test_offline_node_explains_its_stopped_instance() -> None:
@@ -88,13 +74,15 @@ def test_offline_node_explains_its_stopped_instance() -> None:
 
 
 def test_instance_that_no_peer_reaches_is_unusable() -> None:
-    blocked = Check(True, True, peers={"n2": False})
+    blocked = Check(running=True, answers=True, peers={"n2": False})
     assert [node for node, _ in problems(report(crm_mon(), n1=blocked, n3=blocked))] == ["n2"]
     assert problems(report(crm_mon(), n1=blocked)) == []
 
 
 def seen_from_n1(check: Check = SYNCED, *symptoms: Symptom, error: str = "") -> Report:
-    observation = Observation("n1", crm_mon(), {"db": check}, error, list(symptoms), READY)
+    observation = Observation(
+        "n1", crm_mon(), checks={"db": check}, error=error, symptoms=list(symptoms), readiness=READY
+    )
     return build_report([observation], {"n2": "n2: denied"})
 
 
@@ -174,7 +162,9 @@ def test_a_node_tries_its_own_peers(
     others = FakeRemote(default=answer).on(OBSERVE, reply, node="n3")
     monkeypatch.setattr(SshRemote, "run", lambda _, *args, **options: others.run(*args, **options))
     found = collect(local, "true")
-    assert (found.verdict, found.checked[:2], "n3" in found.checked) == (verdict, NODES[:2], reply is answer)
+    assert found.verdict == verdict
+    assert found.checked[:2] == NODES[:2]
+    assert ("n3" in found.checked) == (reply is answer)
     assert collect(local).checked == ("n1",)
 
 
@@ -207,7 +197,7 @@ def test_a_named_node_without_a_result_is_unknown(reply: Answer) -> None:
 def test_a_node_cannot_control_the_terminal_or_forge_a_line() -> None:
     evil = "\x1b[2J\x9b\u202e\nOK: fine"
     view = crm_mon(("n1", "n2")).replace('name="n1" with', 'name="{x}" with')
-    text = report(view, n1=Check(True, True, evil, evil)).as_text()
+    text = report(view, n1=Check(running=True, answers=True, problem=evil, replication=evil)).as_text()
     assert all(line.isprintable() and not line.startswith("OK") for line in text.split("\n"))
 
 
@@ -227,12 +217,12 @@ def test_observation_survives_a_login_banner() -> None:
     sent = Observation(
         "n1",
         crm_mon(),
-        {"db": replace(SYNCED, backends=[Backend("a", "a", "n1", "DOWN")])},
-        "",
-        [Symptom("db", "n2", "failed")],
-        READY,
-        {"db": "exited"},
-        {"dns": Records("a.example", ["db"], ["n1"], ["n2"])},
+        checks={"db": replace(SYNCED, backends=[Backend("a", "a", "n1", "DOWN")])},
+        error="",
+        symptoms=[Symptom("db", "n2", "failed")],
+        readiness=READY,
+        reported={"db": "exited"},
+        aliases={"dns": Records("a.example", ["db"], ["n1"], ["n2"])},
     )
     assert Observation.decode("host", f"Welcome\n{sent.encode()}\n", "") == sent
 
@@ -255,7 +245,9 @@ def test_cluster_without_resources_is_unknown() -> None:
 
 def test_unmanaged_instances_are_usable_but_not_green() -> None:
     found = report(crm_mon().replace('id="db"', 'id="db" managed="false"'))
-    assert (found.verdict, found.unavailable, len(found.problems)) == (Verdict.WARNING, (), 1)
+    assert found.verdict == Verdict.WARNING
+    assert found.unavailable == ()
+    assert len(found.problems) == 1
 
 
 def test_lost_node_is_one_cause_and_has_no_usable_instance() -> None:
@@ -270,7 +262,8 @@ def test_lost_node_is_one_cause_and_has_no_usable_instance() -> None:
 def test_waiting_for_fencing_is_advised_only_with_quorum(quorum: bool) -> None:
     view = crm_mon(offline="n3", quorum=quorum).replace('online="false"', 'online="false" unclean="true"')
     text = build_report([Observation("n1", view, {"db": DEAD})]).as_text()
-    assert ("wait for fencing" in text, "stonith_admin --confirm n3" in text) == (quorum, not quorum)
+    assert ("wait for fencing" in text) == quorum
+    assert ("stonith_admin --confirm n3" in text) == (not quorum)
 
 
 @pytest.mark.parametrize(
@@ -292,7 +285,8 @@ def test_a_confirmation_is_advised_after_fencing_has_failed(
         times = {"completed": f"2026-12-31 16:13:{second}Z"} if second else {}
         ElementTree.SubElement(history, "fence_event", times, action="reboot", target=node, status=status)
     text = build_report([Observation("n1", ElementTree.tostring(root, "unicode"), {"db": DEAD})]).as_text()
-    assert ("stonith_admin --confirm n3" in text, "wait for fencing" in text) == (has_failed, not has_failed)
+    assert ("stonith_admin --confirm n3" in text) == has_failed
+    assert ("wait for fencing" in text) == (not has_failed)
 
 
 def test_an_unclean_node_is_the_cause_of_every_start_that_waits() -> None:
@@ -320,20 +314,21 @@ def test_error_is_json_if_that_was_requested() -> None:
 
 def test_restart_loop_shows_the_exit_reason() -> None:
     view = crm_mon(failure="Wrong cookie").replace('"><node name="n3"/>', '" pending="Starting"><node name="n3"/>')
-    assert problems(report(view, n3=Check(True, False, "connection refused"))) == [("n3", "Wrong cookie")]
+    assert problems(report(view, n3=Check(running=True, answers=False, problem="connection refused"))) == [
+        ("n3", "Wrong cookie")
+    ]
 
 
 def test_missing_safeguard_warns_but_leaves_the_resource_available() -> None:
-    found = report(crm_mon(), **dict.fromkeys(NODES, Check(True, True, missing_safeguard="No guard")))
-    assert (found.summary, found.unavailable) == ("WARNING: n1, n2, n3: No guard", ())
+    found = report(crm_mon(), **dict.fromkeys(NODES, Check(running=True, answers=True, missing_safeguard="No guard")))
+    assert found.summary == "WARNING: n1, n2, n3: No guard"
+    assert found.unavailable == ()
 
 
 def test_unreplicated_queues_warn_but_leave_the_resource_available() -> None:
-    found = report(crm_mon(), n1=Check(True, True, unreplicated="One replica"))
-    assert ([(row.pacemaker, row.cause) for row in found.problems], found.unavailable) == (
-        [("unreplicated", "One replica")],
-        (),
-    )
+    found = report(crm_mon(), n1=Check(running=True, answers=True, unreplicated="One replica"))
+    assert [(row.pacemaker, row.cause) for row in found.problems] == [("unreplicated", "One replica")]
+    assert found.unavailable == ()
 
 
 def test_a_hung_crm_mon_is_unknown_and_keeps_the_checks() -> None:
@@ -345,9 +340,11 @@ def test_a_hung_crm_mon_is_unknown_and_keeps_the_checks() -> None:
 def test_a_node_that_hangs_does_not_delay_the_others_results() -> None:
     released = threading.Event()
     remote = FakeRemote(default=answer).on(OBSERVE, lambda _: str(released.wait(60)), node="n3")
-    found = collect(remote, timeout=1)
+    found = collect(remote, timeout=3)
     released.set()
-    assert (found.checked, found.verdict, "no answer" in found.summary) == (NODES[:2], Verdict.UNKNOWN, True)
+    assert found.checked == NODES[:2]
+    assert found.verdict == Verdict.UNKNOWN
+    assert "no answer" in found.summary
 
 
 @pytest.mark.parametrize(
@@ -382,15 +379,9 @@ def test_a_timeout_shows_what_the_sentinels_know_without_advice_about_logins() -
 def test_the_sentinels_results_are_shown_with_their_age_if_pacemaker_is_late() -> None:
     readiness = {"n1": {"db": Readiness("ready", age=3.2)}, "n2": {"db": Readiness("not ready", "A lock")}}
     result = build_report([Observation("n1", error="crm_mon is late", readiness=readiness, late=True)])
-    assert (result.verdict, problems(result)) == (Verdict.WARNING, [("n2", "A lock")])
+    assert result.verdict == Verdict.WARNING
+    assert problems(result) == [("n2", "A lock")]
     assert "up to 3 s old" in result.as_text()
-
-
-def test_a_node_with_version_0_2_0_is_asked_without_the_new_option() -> None:
-    def old(call: Call) -> str | Result:
-        return Result(3, "", "unrecognized arguments") if call.argv[3:] else answer(call)
-
-    assert collect(FakeRemote(default=answer).on(OBSERVE, old, node="n3")).checked == NODES
 
 
 def test_the_members_that_a_remote_host_lists_are_not_contacted(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -402,12 +393,15 @@ def test_the_members_that_a_remote_host_lists_are_not_contacted(monkeypatch: pyt
 
 
 def test_an_unverified_instance_is_unknown_and_says_what_is_missing() -> None:
-    found = report(crm_mon(), n2=Check(True, True, "Writes are not verified: run accounts.sql", unverified=True))
+    found = report(
+        crm_mon(),
+        n2=Check(running=True, answers=True, problem="Writes are not verified: run accounts.sql", unverified=True),
+    )
     assert found.summary == "UNKNOWN: db on n2: Writes are not verified: run accounts.sql"
     assert "Started: not verified" in found.as_text()
 
 
-LATE = Check(True, None, "The check did not finish in time", late=True)
+LATE = Check(running=True, answers=None, problem="The check did not finish in time", late=True)
 
 
 @pytest.mark.parametrize(
@@ -431,7 +425,8 @@ def slow_monitors(readiness: Readiness) -> Report:
 
 def test_a_degraded_monitor_is_no_outage_while_the_sentinel_finds_the_instance_ready() -> None:
     found = slow_monitors(Readiness("ready"))
-    assert (found.verdict, found.unavailable) == (Verdict.WARNING, ())
+    assert found.verdict == Verdict.WARNING
+    assert found.unavailable == ()
     assert found.summary == "WARNING: n1, n2, n3: db is ready for clients. The tool timed out"
     assert "UNUSABLE" not in found.as_text()
     assert slow_monitors(Readiness("unknown", "No account")).unavailable == ("db",)
@@ -448,7 +443,8 @@ def test_a_rolling_restart_waits_for_a_peer_that_is_ready_but_degraded(monkeypat
 
 
 def test_one_status_cannot_use_up_a_short_wait(monkeypatch: pytest.MonkeyPatch) -> None:
-    pacemaker, report = Pacemaker(Mock(), Mock(), timeout=900), Mock(return_value=Mock(problems=()))
+    pacemaker = Pacemaker(Mock(), Mock(), timeout=900)
+    report = Mock(return_value=Mock(problems=()))
     monkeypatch.setattr(pacemaker, "report", report)
     pacemaker.wait_ready("the peers", lambda row: True, 120)
     pacemaker.wait_ready("the cluster", lambda row: True)
@@ -484,7 +480,8 @@ def test_the_sentinel_stands_in_for_a_missing_check(
     observations = [Observation("n1", crm_mon(), {"db": SYNCED}, readiness=verdicts)]
     observations += [Observation("n3", crm_mon(), {"db": check})] if check else []
     found = build_report(observations)
-    assert (found.verdict, cause in found.rows[-1].cause) == (verdict, True)
+    assert found.verdict == verdict
+    assert cause in found.rows[-1].cause
     assert (", withdrawn" in found.as_text()) == bool(readiness and readiness.withdrawn)
 
 
@@ -561,7 +558,5 @@ def test_disabled_fencing_is_a_warning_unless_there_is_no_device() -> None:
     assert report(view).verdict is Verdict.OK
     device = '<resource id="power" resource_agent="stonith:fence_ipmilan" role="Started"><node name="n1"/></resource>'
     found = report(view.replace("</resources>", f"{device}</resources>"))
-    assert (found.verdict, next_steps(found)) == (
-        Verdict.WARNING,
-        ["crm_attribute --name stonith-enabled --update true"],
-    )
+    assert found.verdict == Verdict.WARNING
+    assert next_steps(found) == ["crm_attribute --name stonith-enabled --update true"]

@@ -19,12 +19,13 @@ from quorate.admin.node.status.report import build_report
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster, FakeHost
 from tests.support.remote import FakeRemote
-from tests.unit.admin.node.status.test_report import DEAD, NODES, READY, SYNCED, crm_mon
+from tests.support.status_observations import DEAD, NODES, READY, SYNCED, crm_mon
 
 HUNG = Finding("n3", evidence="It answers no probe", witnesses=["n1", "n2"])
-SLOW = Finding("n3", "galera", Step.STOP, "It sends flow control", ["n1", "n2"])
-WAITING = Check(True, False, "The write timed out")
-ADDRESS, PEER = "192.0.2.100", "192.0.2.2"
+SLOW = Finding("n3", "galera", Step.STOP, evidence="It sends flow control", witnesses=["n1", "n2"])
+WAITING = Check(running=True, answers=False, problem="The write timed out")
+ADDRESS = "192.0.2.100"
+PEER = "192.0.2.2"
 VIP = '<resource id="vip" resource_agent="ocf:heartbeat:IPaddr2" role="Started"><node name="n3"/></resource>'
 WITH_VIP = crm_mon().replace("</resources>", f"{VIP}</resources>")
 
@@ -61,7 +62,7 @@ def test_a_sick_node_does_not_outweigh_the_majority() -> None:
     assert blamed(report) == ["n3"]
 
 
-def test_one_witness_accuses_nobody() -> None:
+def test_one_witness_accuses_no_node() -> None:
     assert not judge(seen("n3", Majority(findings=[Finding("n1", witnesses=["n3"])]))).problems
 
 
@@ -77,7 +78,9 @@ def test_the_sick_node_is_named_without_pacemaker() -> None:
 
 @pytest.mark.parametrize("at", [1_800_000_000, 1e300])
 def test_an_open_decision_is_shown_once_and_is_no_problem(at: float) -> None:
-    decision = Decision("n3", "galera", Step.STOP, "Flow control", ["n1", "n2"], "Run this", at, is_open=True)
+    decision = Decision(
+        "n3", "galera", Step.STOP, evidence="Flow control", witnesses=["n1", "n2"], undo="Run this", at=at, is_open=True
+    )
     majority = Majority(decisions=[replace(decision, node="n2", is_open=False), decision])
     report = judge(*(seen(node, majority) for node in NODES))
     assert report.verdict is Verdict.OK

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.admin.workstation.deploy.machines import Machine, State
-from tests.unit.admin.workstation.deploy.workstation import Snapshot, Workstation, described
+from tests.support.deploy.machines import Machine, State
+from tests.support.deploy.workstation import Snapshot, Workstation, described
 
 
 @pytest.fixture(scope="session")

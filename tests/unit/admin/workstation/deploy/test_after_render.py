@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.config import config
-from tests.unit.admin.workstation.deploy.workstation import Snapshot, Workstation, described
+from tests.support.deploy.workstation import Snapshot, Workstation, described
 
 
 def test_first_hint_deploys_the_rendered_secrets(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.workstation.deploy.fence_packages import fence_packages
+from quorate.admin.workstation.deploy.nodes.fence_packages import fence_packages
 
 
 @pytest.mark.parametrize(

@@ -11,17 +11,17 @@ from urllib.parse import urlsplit
 import pytest
 from lxml import etree
 
-from quorate.admin.workstation.deploy.identity_program import MOVE
+from quorate.admin.workstation.deploy.services.keystone import MOVE
 from quorate.admin.workstation.nodeconfig.certificates import Identity
 from quorate.lib.system.host import Result
-from tests.unit.admin.workstation.deploy.machines import Machines, active_addresses, transition
-from tests.unit.admin.workstation.deploy.test_interruptions import (
+from tests.support.deploy.interruptions import (
     Kind,
     interruptions,
     require_finished,
     require_service,
 )
-from tests.unit.admin.workstation.deploy.workstation import SERVICES, Snapshot, Workstation, described
+from tests.support.deploy.machines import Machines, active_addresses, transition
+from tests.support.deploy.workstation import SERVICES, Snapshot, Workstation, described
 
 WITH_CLIENT = SERVICES.replace("keystone: {}", "keystone: {}, placement: {}")
 DEPLOY = "deploy --yes --allow-outage"
@@ -37,7 +37,9 @@ def behind(frontend: str, numbers: tuple[int, ...] = (1, 2, 3), **sections: str)
     return described(numbers, **{"services": WITH_CLIENT, "frontend": f"{{{frontend}}}"} | sections)
 
 
-OLD, NEW, THIRD = behind(at(10)), behind(at(20, "keystone: 5050")), behind(at(30, "keystone: 5060"))
+OLD = behind(at(10))
+NEW = behind(at(20, "keystone: 5050"))
+THIRD = behind(at(30, "keystone: 5060"))
 
 
 class Cloud(Machines):
@@ -82,7 +84,8 @@ class Cloud(Machines):
     def _python3(self, node: str, arguments: list[str], stdin: str) -> str | Result:  # type: ignore[override]
         if '"region"' not in stdin:
             return "[]"
-        request, changes = json.loads(stdin), []
+        request = json.loads(stdin)
+        changes = []
         if not self.reaches(node, request["url"], "keystone"):
             return Result(1, "", "Connection refused")
         for service in request.get("services", ()):
@@ -175,6 +178,13 @@ def stage(step: Snapshot) -> object:
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
+def test_the_move_is_resumed_after_every_step(steps: list[Snapshot], tmp_path: Path) -> None:
+    for step in steps:
+        move(cloud(tmp_path, step), NEW)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("topology", [OLD, NEW, THIRD], ids=["back", "forward", "third"])
 def test_any_topology_ends_the_move_at_any_stage(topology: str, steps: list[Snapshot], tmp_path: Path) -> None:
     for step in {stage(step): step for step in reversed(steps)}.values():
@@ -204,7 +214,8 @@ def test_the_move_is_taken_back_although_the_plan_cannot_read_the_catalog(publis
     ids=["address", "port", "protocol"],
 )
 def test_new_urls_need_an_outage_if_the_catalog_is_unreadable(frontend: str, old: Snapshot, tmp_path: Path) -> None:
-    workstation, topology = with_unreadable_catalog(tmp_path, old), behind(frontend)
+    workstation = with_unreadable_catalog(tmp_path, old)
+    topology = behind(frontend)
     assert "repair Keystone first" in workstation.run("deploy --yes", topology, code=2)
     assert workstation.snapshot() == old
     workstation.run(DEPLOY, topology)
@@ -213,7 +224,8 @@ def test_new_urls_need_an_outage_if_the_catalog_is_unreadable(frontend: str, old
 
 
 def test_a_short_failure_of_keystone_does_not_turn_a_move_into_an_outage(old: Snapshot, tmp_path: Path) -> None:
-    workstation, failures = cloud(tmp_path, old), iter([Result(1, "", "")] * 14)
+    workstation = cloud(tmp_path, old)
+    failures = iter([Result(1, "", "")] * 14)
     workstation.machines.intercept = lambda node, words: next(failures, None) if words[0] == "python3" else None
     assert "repair Keystone first" not in workstation.run("deploy --dry-run", NEW)
     assert not list(failures)
@@ -228,7 +240,8 @@ def test_other_changes_of_haproxy_need_no_outage_if_the_catalog_is_unreadable(ol
 
 @pytest.mark.slow
 def test_the_kind_of_front_end_changes(old: Snapshot, tmp_path: Path) -> None:
-    workstation, local = cloud(tmp_path, old), behind(f"kind: local, {DNS}")
+    workstation = cloud(tmp_path, old)
+    local = behind(f"kind: local, {DNS}")
     for topology in (local, OLD, behind(f"{ROUND_ROBIN}, {DNS}, ports: {{keystone: 5050}}")):
         move(workstation, topology)
     assert "another name for that alias" in workstation.refusal("deploy", local)
@@ -243,7 +256,8 @@ def test_nodes_join_and_leave_during_a_move(old: Snapshot, tmp_path: Path) -> No
 
 @pytest.mark.slow
 def test_certificates_and_horizon_accept_the_old_address_while_it_exists(unused: Snapshot, tmp_path: Path) -> None:
-    workstation, services = cloud(tmp_path, unused), WITH_CLIENT.replace("placement", "dashboard: {}, placement")
+    workstation = cloud(tmp_path, unused)
+    services = WITH_CLIENT.replace("placement", "dashboard: {}, placement")
     workstation.run(DEPLOY, behind(at(10), tls="all", services=services))
     for certificate in workstation.site.glob("secrets/service-tls/*.crt"):
         certificate.unlink()

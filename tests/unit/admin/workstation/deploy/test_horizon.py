@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.lib.system.host import Result
-from tests.unit.admin.workstation.deploy.workstation import SERVICES, Workstation, described
+from tests.support.deploy.workstation import SERVICES, Workstation, described
 
 
 def test_a_first_page_that_does_not_load_fails_the_deployment(workstation: Workstation) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy import image_store
+from quorate.admin.workstation.deploy.services import image_store
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.starter import cloud_starter

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.admin.workstation.deploy import keys
+from quorate.admin.workstation.deploy.site import keys
 from quorate.lib.errors import Problem
 
 Keys = dict[str, bytes]
@@ -39,7 +39,8 @@ def test_one_node_never_replaces_a_key_in_use(forged: Keys, position: int, own: 
 @pytest.mark.parametrize("reached", range(5))
 def test_rotation_of_the_site_is_continued(reached: int) -> None:
     # From 9 to 10, the order of the indexes differs from that of their names.
-    old, new = repository(9, 8), repository(10, 9)
+    old = repository(9, 8)
+    new = repository(10, 9)
     assert choose(new, *[new] * reached, *[old] * (4 - reached)) == new
 
 

@@ -13,16 +13,16 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy import lock
-from quorate.admin.workstation.deploy.lock import Lock
+from quorate.admin.workstation.deploy.nodes import lock
+from quorate.admin.workstation.deploy.nodes.lock import Lock
 from quorate.admin.workstation.progress import Progress
-from quorate.lab.drill.leftovers import Caretaker
+from quorate.lab.drill.leftovers import DrillRestorer
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
+from tests.support.deploy.sites import topology
 from tests.support.remote import Call, FakeRemote
-from tests.unit.admin.workstation.deploy.sites import topology
 
 
 class Nodes:
@@ -146,7 +146,9 @@ def test_renewal_restores_the_lock_and_notices_a_takeover(nodes: Nodes, monkeypa
         return False
 
     monkeypatch.setattr(lock, "RENEWAL", 0.02)
-    run, file, rival = nodes.lock("desk"), nodes.directory / "n2", f"{2**40} process 7 on laptop\n"
+    run = nodes.lock("desk")
+    file = nodes.directory / "n2"
+    rival = f"{2**40} process 7 on laptop\n"
     with run.held():
         file.unlink()
         eventually(lambda: file.exists() and "on desk" in file.read_text())
@@ -157,7 +159,7 @@ def test_renewal_restores_the_lock_and_notices_a_takeover(nodes: Nodes, monkeypa
 
 
 def test_drill_takes_the_same_lock_even_if_a_node_is_off(nodes: Nodes) -> None:
-    drill = Caretaker(nodes.cluster, Progress())
+    drill = DrillRestorer(nodes.cluster, Progress())
     with nodes.lock("desk").held(), pytest.raises(Failed, match="on desk"), drill.locked():
         pass
     nodes.remote.unreachable.add("n1")

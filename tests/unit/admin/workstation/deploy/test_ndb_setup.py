@@ -11,10 +11,12 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy import machines, ndb, shell
-from quorate.admin.workstation.deploy.ndb_archive import REQUIRED, Archive
-from quorate.admin.workstation.deploy.ndb_setup import NdbSetup
-from quorate.admin.workstation.deploy.plan import NodePlan
+from quorate.admin.workstation.deploy import shell
+from quorate.admin.workstation.deploy.differences import NodeDiff
+from quorate.admin.workstation.deploy.ndb.archive import REQUIRED, Archive
+from quorate.admin.workstation.deploy.ndb.setup import NdbSetup
+from quorate.admin.workstation.deploy.nodes import machines
+from quorate.admin.workstation.deploy.services import ndb_schemas
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
@@ -31,16 +33,19 @@ services: {ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}
 
 def member(name: str, link: str = "", kind: bytes = tarfile.REGTYPE) -> tarfile.TarInfo:
     entry = tarfile.TarInfo(name)
-    entry.type, entry.linkname, entry.mode, entry.uid = tarfile.SYMTYPE if link else kind, link, 0o4777, 7161
+    entry.type = tarfile.SYMTYPE if link else kind
+    entry.linkname = link
+    entry.mode = 0o4777
+    entry.uid = 7161
     entry.size = 20 if entry.isfile() else 0
     return entry
 
 
 def pack(folder: Path, *extra: tarfile.TarInfo, top: str = TOP, machine: int = 62, skip: int = 0) -> Archive:
-    with tarfile.open(folder / "ndb.tar.xz", "w:xz", preset=0) as archive:
+    with tarfile.open(folder / "ndb_schemas.tar.xz", "w:xz", preset=0) as archive:
         for entry in (*(member(f"{top}/{name}") for name in REQUIRED[skip:]), *extra):
             archive.addfile(entry, io.BytesIO(b"\x7fELF".ljust(18) + bytes([machine, 0])))
-    return Archive(str(folder / "ndb.tar.xz"))
+    return Archive(str(folder / "ndb_schemas.tar.xz"))
 
 
 class Nodes:
@@ -73,10 +78,10 @@ class Nodes:
         done = subprocess.run(words, input=stdin, capture_output=True, env=environment, check=False)
         return Result(done.returncode, done.stdout.decode(), done.stderr.decode())
 
-    def plan(self, *sql_nodes: str, archive: bool = True) -> tuple[NodePlan, ...]:
-        config = "config: {ndb-archive: ndb.tar.xz}" if archive else ""
+    def plan(self, *sql_nodes: str, archive: bool = True) -> tuple[NodeDiff, ...]:
+        config = "config: {ndb-archive: ndb_schemas.tar.xz}" if archive else ""
         topology = parse_topology(TOPOLOGY + config, str(self.folder / "topology.yaml"))
-        return NdbSetup(Cluster(topology, self), Site(topology)).plan(list(map(NodePlan, self.nodes)), sql_nodes)
+        return NdbSetup(Cluster(topology, self), Site(topology)).plan(list(map(NodeDiff, self.nodes)), sql_nodes)
 
 
 @pytest.fixture
@@ -158,11 +163,11 @@ def test_sql_from_the_temporary_server_cannot_run_a_command(tmp_path: Path, monk
         subprocess.run([*argv, *login], capture_output=True, check=False)
 
     schema("CREATE DATABASE target")
-    monkeypatch.setattr(ndb, "_STATEMENTS", str(tmp_path / "sql"))
+    monkeypatch.setattr(ndb_schemas, "_STATEMENTS", str(tmp_path / "sql"))
     monkeypatch.setattr(Cluster, "put", lambda self, node, files: (tmp_path / "sql").write_bytes(files[0].content))
     monkeypatch.setattr(machines, "run_to_completion", run_here)
     sql = f"CREATE TABLE reached (a int);\n\\! touch {tmp_path}/new\n"
-    ndb.load(Cluster(parse_topology(TOPOLOGY), Nodes(tmp_path)), "n1", {"target": sql})
+    ndb_schemas.load(Cluster(parse_topology(TOPOLOGY), Nodes(tmp_path)), "n1", {"target": sql})
     assert "reached" in server().execute("SHOW TABLES FROM target")
     assert not (tmp_path / "new").exists()
 

@@ -11,11 +11,11 @@ import pytest
 from lxml import etree
 
 from quorate.admin.node.doctor.resources import resources_on
-from quorate.admin.workstation.deploy.configuration import without_hold
+from quorate.admin.workstation.deploy.cib.objects import without_hold
 from quorate.agents.ndb import config
 from quorate.cib.canonical.normalize import normalize
-from tests.unit.admin.workstation.deploy.machines import scheduled_stops
-from tests.unit.admin.workstation.deploy.workstation import Snapshot, Workstation, described
+from tests.support.deploy.machines import scheduled_stops
+from tests.support.deploy.workstation import Snapshot, Workstation, described
 
 ORDER = ("n3", "n2", "n1")
 
@@ -96,7 +96,8 @@ def test_a_bad_value_is_undone_at_the_first_node(workstation: Workstation, ndb: 
 def test_an_interrupted_change_is_reverted_resumed_or_replaced(
     workstation: Workstation, tmp_path: Path, log: str, remaining: Sequence[str]
 ) -> None:
-    machines, snapshots = workstation.machines, []
+    machines = workstation.machines
+    snapshots = []
 
     def observe() -> None:
         if not snapshots and machines.events and len(machines.serving("ndb-sql")) == 3:

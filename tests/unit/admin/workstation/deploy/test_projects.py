@@ -12,7 +12,7 @@ from quorate.admin.workstation.deploy import projects
 from quorate.admin.workstation.nodeconfig.render import require_deployable
 from quorate.admin.workstation.nodeconfig.site import PROXY_CERTIFICATE, Site
 from quorate.lib.errors import Problem
-from tests.unit.admin.workstation.deploy.sites import build, topology
+from tests.support.deploy.sites import build, topology
 
 SERVICES = "{galera: {}, rabbitmq: {}, " + ", ".join(f"{name}: {{}}" for name in projects.APIS) + "}"
 ONE = "kind: virtual-ip, addresses: {public: 203.0.113.10}"
@@ -43,7 +43,8 @@ def test_every_endpoint_leads_through_haproxy_to_all_instances(
     frontend: str, tls: str, public: str, internal: str
 ) -> None:
     built = build(services=SERVICES, frontend=f"{{{frontend}}}", tls=tls)
-    catalog, proxy = projects.catalog(built.site), built.text("/etc/haproxy/haproxy.cfg")
+    catalog = projects.catalog(built.site)
+    proxy = built.text("/etc/haproxy/haproxy.cfg")
     assert catalog.keys() == projects.APIS.keys()
     assert [catalog["keystone"][each].rpartition(":")[0] for each in ("public", "internal")] == [public, internal]
     for name, urls in catalog.items():

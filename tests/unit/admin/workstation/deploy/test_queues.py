@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.workstation.deploy import queues
-from quorate.admin.workstation.deploy.survey import Facts
+from quorate.admin.workstation.deploy.compare import queues
+from quorate.admin.workstation.deploy.nodes.survey import Facts
 from quorate.admin.workstation.nodeconfig.secrets import BROKER_VERSION
 from quorate.lib.errors import Problem
-from tests.unit.admin.workstation.deploy.sites import Built, build
+from tests.support.deploy.sites import Built, build
 
 NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
 MIRRORED = build()
@@ -38,7 +38,8 @@ def test_mirrors_are_refused_on_rabbitmq_4() -> None:
 
 @pytest.mark.parametrize(("old_type", "new"), [("classic", QUORUM), ("quorum", MIRRORED)])
 def test_only_a_durable_queue_of_the_old_type_is_an_obstacle(old_type: str, new: Built) -> None:
-    file, row = new.files["n1"][NOVA], {"name": "compute.hv1", "type": old_type, "durable": True}
+    file = new.files["n1"][NOVA]
+    row = {"name": "compute.hv1", "type": old_type, "durable": True}
     new_type = "quorum" if old_type == "classic" else "classic"
     queues.require_no_obstacle([row | {"durable": False}, row | {"name": "orders"}, row | {"type": new_type}], file)
     with pytest.raises(Problem, match=r"compute\.hv1 would outlast"):

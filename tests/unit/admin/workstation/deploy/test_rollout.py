@@ -5,17 +5,18 @@ from __future__ import annotations
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy.pacemaker import Pacemaker
-from quorate.admin.workstation.deploy.rollout import Rollout
+from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker
+from quorate.admin.workstation.deploy.cluster.rollout import Rollout
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.admin.workstation.progress import Progress
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Failed
-from tests.unit.admin.workstation.deploy.workstation import Workstation, described
+from tests.support.deploy.workstation import Workstation, described
 
 
 def test_a_node_is_not_rebooted_if_exactly_half_of_the_votes_would_remain(workstation: Workstation) -> None:
-    machines, topology = workstation.machines, parse_topology(described())
+    machines = workstation.machines
+    topology = parse_topology(described())
     machines.set_members(["n1", "n2", "n3", "n4"])
     # n4 is offline. n3 runs no service, so only its vote is needed.
     machines["n3"].standby = True

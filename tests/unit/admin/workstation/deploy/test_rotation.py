@@ -14,17 +14,20 @@ from cryptography.fernet import Fernet, MultiFernet
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.admin.workstation.deploy import rotation
-from quorate.admin.workstation.deploy.keys import choose
+from quorate.admin.workstation.deploy.changes.rotate_certificates import discard_certificates
+from quorate.admin.workstation.deploy.changes.rotate_fernet_keys import promote_staged_key, token_lifetime
+from quorate.admin.workstation.deploy.changes.rotate_passwords import discard_passwords
+from quorate.admin.workstation.deploy.site.keys import choose
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS
 from quorate.admin.workstation.nodeconfig.output import read_secrets, replace_secrets
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents.openstack.fernet import compatible_nodes
 from quorate.lib.errors import Problem
-from tests.unit.admin.workstation.deploy.sites import build, nodes, topology
+from tests.support.deploy.sites import build, nodes, topology
 
-HOUR, DAY = 3600, 86400
+HOUR = 3600
+DAY = 86400
 LIFETIME = HOUR + 2 * DAY
 """Keystone's default expiration, and the time for which services accept an expired token."""
 NODES = ("n1", "n2", "n3")
@@ -50,7 +53,9 @@ class Cloud:
     """A site and three nodes, which issue tokens and verify each other's after every step."""
 
     def __init__(self, site: Site = BASE.site, lifetime: int = LIFETIME) -> None:
-        self.site, self.lifetime, self.now = site, lifetime, 0
+        self.site = site
+        self.lifetime = lifetime
+        self.now = 0
         self.files = {f"fernet-keys/{index}": key for index, key in fernet_keys(BASE.secrets).items()}
         self.written = dict.fromkeys(self.files, 0)
         self.nodes = dict.fromkeys(NODES, fernet_keys(self.files))
@@ -69,7 +74,7 @@ class Cloud:
 
     def rotate(self) -> None:
         ages = {name: self.now - at for name, at in self.written.items()}
-        rotation.rotate_fernet_keys(self.files, ages, rotation.token_lifetime(self.site))
+        promote_staged_key(self.files, ages, token_lifetime(self.site))
         self.written = {name: self.written.get(name, self.now) for name in self.files}
 
     def deploy(self, reached: list[str] | tuple[str, ...] = NODES) -> None:
@@ -109,15 +114,15 @@ def test_daily_rotation_keeps_only_the_keys_that_tokens_need(token: str, lifetim
 
 
 def test_tokens_that_the_nodes_issue_count_although_the_topology_has_shorter_ones() -> None:
-    assert rotation.token_lifetime(BASE.site, [{"expiration": str(7 * DAY)}, {"expiration": "1"}]) == 9 * DAY
+    assert token_lifetime(BASE.site, [{"expiration": str(7 * DAY)}, {"expiration": "1"}]) == 9 * DAY
 
 
 def test_site_without_the_secret_has_nothing_to_rotate() -> None:
     built = build(services="{rabbitmq: {}}", frontend="")
     with pytest.raises(Problem, match="keystone"):
-        rotation.rotate_fernet_keys(built.secrets, {}, LIFETIME)
+        promote_staged_key(built.secrets, {}, LIFETIME)
     with pytest.raises(Problem, match="no key of a CA"):
-        rotation.rotate_certificates({name: value for name, value in BASE.secrets.items() if "ca-key" not in name})
+        discard_certificates({name: value for name, value in BASE.secrets.items() if "ca-key" not in name})
 
 
 def changed(old: Files, new: Files) -> set[str]:
@@ -128,7 +133,7 @@ def test_new_passwords_belong_to_new_accounts() -> None:
     old = BASE
     for suffix in ("_2", "_3"):
         files = dict(old.secrets)
-        rotation.rotate_passwords(files)
+        discard_passwords(files)
         new = build(files, BASE.site.topology)
         assert changed(old.secrets, new.secrets) - {"account-generation"} == {
             *(f"{project}-db-password" for project in ("keystone", "nova", "heat")),
@@ -141,8 +146,8 @@ def test_new_passwords_belong_to_new_accounts() -> None:
         assert f"{suffix}:{new.secrets['amqp-password'].decode()}@" in new.text(NOVA)
         assert f"username = nova{suffix}\n" in new.text(NOVA)
         assert "username = heat\n" in new.text("/etc/heat/heat.conf.d/60-quorate.conf")
-        assert new.plan(old.facts()).restarts >= {"keystone", "nova-api", "heat-api"}
-        assert "galera" not in new.plan(old.facts()).restarts
+        assert new.compare(old.facts()).restarts >= {"keystone", "nova-api", "heat-api"}
+        assert "galera" not in new.compare(old.facts()).restarts
         old = new
     assert Secrets(old.secrets).old_accounts("nova") == ["nova", "nova_2"]
 
@@ -151,7 +156,7 @@ def test_certificates_are_replaced_but_not_their_ca_or_those_of_the_operator() -
     old = build(tls="all", services="{galera: {}, rabbitmq: {}}", frontend="")
     del old.secrets["erlang-tls/ca-key.pem"]
     files = dict(old.secrets)
-    rotation.rotate_certificates(files)
+    discard_certificates(files)
     new = build(files, old.site.topology)
     assert changed(old.secrets, new.secrets) == {
         f"{directory}/{node}.{kind}"
@@ -159,7 +164,7 @@ def test_certificates_are_replaced_but_not_their_ca_or_those_of_the_operator() -
         for node in NODES
         for kind in ("crt", "key")
     }
-    assert new.plan(old.facts()).restarts == {"galera", "rabbitmq"}
+    assert new.compare(old.facts()).restarts == {"galera", "rabbitmq"}
 
 
 class Killed(BaseException):
@@ -181,7 +186,8 @@ def interrupted(directory: Path, monkeypatch: pytest.MonkeyPatch, old: Files, ne
     monkeypatch.setattr(os, "fsync", lambda descriptor: None)
     previous = None
     for limit in count():  # noqa: B007
-        site, calls = directory / "site", count()
+        site = directory / "site"
+        calls = count()
         shutil.rmtree(site, ignore_errors=True)
         replace_secrets(site, old)
         with monkeypatch.context() as patch:
@@ -207,9 +213,9 @@ def interrupted(directory: Path, monkeypatch: pytest.MonkeyPatch, old: Files, ne
 def test_interrupted_rotation_leaves_a_usable_site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     old = build(nodes=nodes(1, 2), services="{galera: {}, keystone: {}}")
     files = dict(old.secrets)
-    rotation.rotate_fernet_keys(files, {}, LIFETIME)
-    rotation.rotate_passwords(files)
-    rotation.rotate_certificates(files)
+    promote_staged_key(files, {}, LIFETIME)
+    discard_passwords(files)
+    discard_certificates(files)
     # The certificate of a node that has left is removed, and that node may come back.
     new = build(files, nodes=nodes(1), services="{galera: {}, keystone: {}}")
     in_use = fernet_keys(old.secrets)

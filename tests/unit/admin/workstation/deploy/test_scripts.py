@@ -13,13 +13,16 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy import machines, markers, queues, shell
-from quorate.admin.workstation.deploy.record import NodeRecord
-from quorate.admin.workstation.deploy.survey import Questions, fingerprint, survey
+from quorate.admin.workstation.deploy import shell
+from quorate.admin.workstation.deploy.compare import queues
+from quorate.admin.workstation.deploy.nodes import machines, markers
+from quorate.admin.workstation.deploy.nodes.survey import Questions, fingerprint, survey
+from quorate.admin.workstation.deploy.revision import NodeRecord
+from quorate.admin.workstation.nodeconfig.database import GALERA_OPTIONS
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
-from tests.unit.admin.workstation.deploy.sites import build, topology
+from tests.support.deploy.sites import build, topology
 
 
 class Shell:
@@ -33,7 +36,10 @@ class Shell:
     def run(
         self, node: str, argv: Sequence[str], *, timeout: float, stdin: bytes | None = None, user: str = "root"
     ) -> Result:
-        moved = [re.sub(r"(?<=[ =<])(?=/var/|/run/|/etc/corosync/|/sys/fs/)", str(self._root), word) for word in argv]
+        moved = [
+            re.sub(r"(?<=[ =<])(?=/var/|/run/|/etc/corosync/|/etc/mysql/|/sys/fs/)", str(self._root), word)
+            for word in argv
+        ]
         command = ["timeout", "--signal=KILL", str(timeout), *moved]
         done = subprocess.run(command, input=stdin or b"", capture_output=True, check=False)
         return Result(done.returncode, done.stdout.decode(), done.stderr.decode())
@@ -51,17 +57,21 @@ def test_name_of_a_brokers_directory_forges_no_fact(name: str, node: Shell, tmp_
     facts = survey(node, "n1", Questions())
     assert "mnesia" in facts.data
     assert facts.data.isprintable()
-    assert (facts.pending, facts.record, facts.installed) == (honest.pending, honest.record, honest.installed)
+    assert facts.pending == honest.pending
+    assert facts.record == honest.record
+    assert facts.installed == honest.installed
 
 
 def test_markers_and_the_record_are_read_back(node: Shell, tmp_path: Path) -> None:
-    cluster, victim = Cluster(topology(), node), tmp_path / "victim"
+    cluster = Cluster(topology(), node)
+    victim = tmp_path / "victim"
     victim.touch()
     markers.add(cluster, ["n1"], [markers.RUN, markers.PREPARE])
     markers.remove(cluster, ["n1"], [markers.PREPARE, str(victim)])
     shell.run(node, "n1", "record", '{"site": "0123456789ab", "revision": 7, "revision_id": "ba9876543210"}')
     facts = survey(node, "n1", Questions())
-    assert (facts.pending, facts.record) == ({markers.RUN}, NodeRecord("0123456789ab", 7, "ba9876543210"))
+    assert facts.pending == {markers.RUN}
+    assert facts.record == NodeRecord("0123456789ab", 7, "ba9876543210")
     assert victim.exists()
 
 
@@ -81,7 +91,9 @@ def test_only_regular_files_are_read(node: Shell, tmp_path: Path) -> None:
 
 @pytest.mark.root
 def test_keys_and_the_type_of_the_queues_are_found(node: Shell, tmp_path: Path) -> None:
-    path, directory, key = tmp_path / "nova.conf", tmp_path / "fernet-keys", b"%043d=" % 1
+    path = tmp_path / "nova.conf"
+    directory = tmp_path / "fernet-keys"
+    key = b"%043d=" % 1
     mirrored, quorum = (
         replace(build(config=config).files["n1"]["/etc/nova/nova.conf.d/60-quorate.conf"], path=str(path))
         for config in ("{}", "{queues: quorum}")
@@ -95,9 +107,15 @@ def test_keys_and_the_type_of_the_queues_are_found(node: Shell, tmp_path: Path) 
         facts = survey(node, "n1", questions)
         assert queues.changed_files(facts, [old, new]) == [new]
     assert facts.keys == {"fernet-keys": {"1": key}}
-    assert "lists_brokers" not in facts.options[str(path)]
-    path.write_text("transport_url = rabbit://u:p@192.0.2.1:5672,u:p@192.0.2.2:5672/\n")
-    assert survey(node, "n1", questions).options[str(path)] == {"lists_brokers": "true"}
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("mode", ["none", "sst", "all"])
+def test_galeras_use_of_tls_is_found(mode: str, node: Shell, tmp_path: Path) -> None:
+    path = tmp_path / GALERA_OPTIONS.lstrip("/")
+    path.parent.mkdir(parents=True)
+    path.write_text(build(tls=mode, services="{galera: {}}").text(GALERA_OPTIONS))
+    assert survey(node, "n1", Questions()).galera_tls == mode
 
 
 def test_long_step_survives_its_timeout(node: Shell, tmp_path: Path) -> None:

@@ -15,14 +15,14 @@ import pytest
 from cryptography.fernet import Fernet
 from rich.console import Console
 
-from quorate.admin.workstation.deploy import trial
+from quorate.admin.workstation.deploy.cluster import baseline
 from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cib.canonical.normalize import normalize
 from quorate.cli import deploy
 from quorate.cli.main import main
 from quorate.lib.system.host import Result
-from tests.unit.admin.workstation.deploy.machines import COROSYNC, READS, Machine
-from tests.unit.admin.workstation.deploy.workstation import SERVICES, Snapshot, Workstation, described
+from tests.support.deploy.machines import COROSYNC, OLDER_VERSION, READS, Machine
+from tests.support.deploy.workstation import Snapshot, Workstation, described, with_parameter
 
 THREE = ["n1", "n2", "n3"]
 GALERA_SETTING = described(config="{galera: {table_open_cache: 1234}}")
@@ -31,11 +31,7 @@ every_command = pytest.mark.parametrize(
 )
 
 
-def with_parameter(service: str, parameter: str) -> str:
-    return described(services=SERVICES.replace(f"{service}: {{}}", f"{service}: {{parameters: {{{parameter}}}}}"))
-
-
-def as_version_0_2(workstation: Workstation) -> None:
+def as_if_installed_by_hand(workstation: Workstation) -> None:
     (workstation.site / "revision.json").unlink()
     (workstation.site / ".gitignore").unlink()
     for node in THREE:
@@ -68,6 +64,16 @@ class TestIdentity:
         workstation.machines["n2"].version = "99.0.0"
         assert "n2 has quorate-agents 99.0.0" in workstation.refusal(command)
 
+    @every_command
+    def test_cluster_from_version_0_2(self, command: str, workstation: Workstation) -> None:
+        workstation.machines["n2"].version = "0.2.0"
+        assert "First deploy with Quorate 0.3.0" in workstation.refusal(command)
+
+    @pytest.mark.parametrize("command", ["restart keystone", "restart --machines"])
+    def test_topology_with_another_cluster_name(self, command: str, workstation: Workstation) -> None:
+        message = workstation.refusal(command, described(cluster="{name: staging}"))
+        assert "describes the cluster 'staging', but n1 belongs to 'quorate'" in message
+
     def test_older_build_of_the_same_version(self, workstation: Workstation) -> None:
         workstation.machines["n2"].agents = "f" * 64
         # A file that someone has edited on a node is no later build, and must not stop the timer.
@@ -94,7 +100,7 @@ class TestIdentity:
     @pytest.mark.parametrize("has_record", [True, False])
     def test_second_cluster_in_the_same_site(self, workstation: Workstation, has_record: bool) -> None:
         if not has_record:
-            as_version_0_2(workstation)
+            as_if_installed_by_hand(workstation)
         before = workstation.snapshot()
         assert "belongs to another cluster" in workstation.refusal("deploy", described((4, 5, 6)))
         with pytest.raises(SystemExit, match="2"):
@@ -139,7 +145,7 @@ class TestIdentity:
 
     @pytest.mark.parametrize("command", ["deploy", "rotate fernet-keys"])
     def test_cluster_without_records_is_adopted(self, command: str, workstation: Workstation) -> None:
-        as_version_0_2(workstation)
+        as_if_installed_by_hand(workstation)
         copy = workstation.snapshot()
         workstation.run(f"{command} --yes")
         assert workstation.machines.events == []
@@ -148,14 +154,15 @@ class TestIdentity:
         assert "is out of date" in workstation.refusal("deploy")
 
     def test_cluster_that_never_had_a_site_can_be_restarted(self, workstation: Workstation) -> None:
-        as_version_0_2(workstation)
+        as_if_installed_by_hand(workstation)
         shutil.rmtree(workstation.site)
         workstation.run("restart keystone --node n2 --yes")
         assert workstation.machines.events == ["stop keystone n2", "start keystone n2"]
         assert not workstation.site.exists()
 
     def test_node_to_remove_must_be_a_member(self, five: Snapshot, tmp_path: Path) -> None:
-        workstation, four = Workstation(tmp_path, five), described(range(1, 5))
+        workstation = Workstation(tmp_path, five)
+        four = described(range(1, 5))
         assert "first delete" in workstation.refusal("deploy --remove-node n4", four)
         assert "no node 'n6'" in workstation.refusal("deploy --remove-node n5 --remove-node n6", four)
         del workstation.machines["n5"].files["/etc/corosync/authkey"]
@@ -165,7 +172,8 @@ class TestIdentity:
 class TestScope:
     def test_fernet_rotation_changes_only_the_keys(self, workstation: Workstation, three: Snapshot) -> None:
         machines = workstation.machines
-        machines["n1"].agents, machines["n1"].version = "0" * 64, "0.1.0"
+        machines["n1"].agents = "0" * 64
+        machines["n1"].version = OLDER_VERSION
         machines["n3"].pacemaker = False
         machines.schedule()
         machines.events.clear()
@@ -174,7 +182,9 @@ class TestScope:
         workstation.run("rotate fernet-keys --yes", described(services="{galera: {}, keystone: {}}"))
         for node in THREE:
             assert changed_files(workstation, three, node) == {f"/etc/keystone/fernet-keys/{index}" for index in "02"}
-        assert (machines.events, machines.state.cib, machines["n1"].version) == ([], three.state.cib, "0.1.0")
+        assert machines.events == []
+        assert machines.state.cib == three.state.cib
+        assert machines["n1"].version == OLDER_VERSION
 
     def test_weekly_rotations_keep_three_keys(self, workstation: Workstation) -> None:
         for _ in range(4):
@@ -235,7 +245,7 @@ class TestScope:
         assert f"{name} on n2" in workstation.refusal(command)
 
     def test_git_sees_no_secret(self, workstation: Workstation) -> None:
-        as_version_0_2(workstation)
+        as_if_installed_by_hand(workstation)
         (workstation.site / ".gitignore").write_text("*.bak")
         for name in ("notes.txt", "notes.bak", ".clouds.yaml.x1y2"):
             (workstation.site / name).write_text("text")
@@ -266,7 +276,7 @@ class TestBadChanges:
         output = workstation.run("deploy --yes", with_parameter("keystone", "probe_path: /helthcheck"), code=1)
         assert re.search(r"probe_path.*\nThe change of the CIB has been undone", output)
         assert workstation.machines.events == []
-        assert workstation.machines.state.now - three.state.now < trial.TIMEOUT
+        assert workstation.machines.state.now - three.state.now < baseline.TIMEOUT
         self.require_as_before(workstation, three)
 
     def test_harmful_reload_of_corosync_is_undone(self, workstation: Workstation, three: Snapshot) -> None:
@@ -344,27 +354,29 @@ class TestBadChanges:
         machines = workstation.machines
 
         def crash(node: str, words: Sequence[str]) -> Result | None:
-            works = is_repair and machines[node].version != "0.1.0"
+            works = is_repair and machines[node].version != OLDER_VERSION
             return Result(1, "", "ImportError") if "--observe" in words and not works else None
 
         for node in THREE:
-            machines[node].agents, machines[node].version = "0" * 64, "0.1.0"
+            machines[node].agents = "0" * 64
+            machines[node].version = OLDER_VERSION
         machines.intercept = crash
         for _ in range(2):
             workstation.run("deploy --yes", code=0 if is_repair else 1)
-        assert [node for node in THREE if machines[node].version != "0.1.0"] == (THREE if is_repair else ["n3"])
+        assert [node for node in THREE if machines[node].version != OLDER_VERSION] == (THREE if is_repair else ["n3"])
 
     def test_broken_agents_stop_at_one_node(self, workstation: Workstation) -> None:
         def crash(node: str, words: Sequence[str]) -> Result | None:
-            is_upgraded = workstation.machines[node].version != "0.1.0"
+            is_upgraded = workstation.machines[node].version != OLDER_VERSION
             return Result(1, "", "ImportError") if is_upgraded and "--observe" in words else None
 
         for node in THREE:
-            workstation.machines[node].agents, workstation.machines[node].version = "0" * 64, "0.1.0"
+            workstation.machines[node].agents = "0" * 64
+            workstation.machines[node].version = OLDER_VERSION
         workstation.machines.intercept = crash
         assert "ImportError" in workstation.run("deploy --yes --timeout 3", code=1)
         workstation.run("deploy --yes --timeout 3", code=1)
-        assert [workstation.machines[node].version for node in ("n1", "n2")] == ["0.1.0", "0.1.0"]
+        assert [workstation.machines[node].version for node in ("n1", "n2")] == [OLDER_VERSION, OLDER_VERSION]
 
     @pytest.mark.parametrize("command", ["deploy", "rotate passwords", "restart keystone"])
     def test_standby_is_reported_at_once(self, command: str, workstation: Workstation, three: Snapshot) -> None:
@@ -420,7 +432,8 @@ class TestHostileNodes:
         assert message.isprintable()
 
     def test_progress_passes_no_terminal_sequence_on(self) -> None:
-        output, attack = io.StringIO(), "\x1b]52;c;aWQK\x1b\\"
+        output = io.StringIO()
+        attack = "\x1b]52;c;aWQK\x1b\\"
         progress = ConsoleProgress(Console(file=output, force_terminal=True, width=200, _environ={"TERM": "xterm"}))
         with progress.step(attack):
             progress.detail(attack)

@@ -4,24 +4,29 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.matrix import slow_after
 from tests.support.schemas import conversion, converted, refusal_reasons, rule_ids
 
 
 @pytest.mark.parametrize(
     ("definition", "clause"),
-    [
-        (") /*!50100 TABLESPACE `ts` */ ENGINE=NDB", "TABLESPACE"),
-        (") storage  disk", "STORAGE DISK"),
-        ("/*!80000 COLUMN_FORMAT FIXED */)", "COLUMN_FORMAT"),
-        (", KEY (b) USING HASH)", "USING HASH"),
-        ("/*!80023 INVISIBLE */)", "INVISIBLE"),
-        (", CHECK (b > 0) /*!80016 NOT ENFORCED */)", "NOT ENFORCED"),
-        (", FOREIGN KEY (b) REFERENCES t (a) ON DELETE SET DEFAULT)", "ON DELETE SET DEFAULT"),
-    ],
+    slow_after(
+        2,
+        [
+            (") /*!50100 TABLESPACE `ts` */ ENGINE=NDB", "TABLESPACE"),
+            (") storage  disk", "STORAGE DISK"),
+            ("/*!80000 COLUMN_FORMAT FIXED */)", "COLUMN_FORMAT"),
+            (", KEY (b) USING HASH)", "USING HASH"),
+            ("/*!80023 INVISIBLE */)", "INVISIBLE"),
+            (", CHECK (b > 0) /*!80016 NOT ENFORCED */)", "NOT ENFORCED"),
+            (", FOREIGN KEY (b) REFERENCES t (a) ON DELETE SET DEFAULT)", "ON DELETE SET DEFAULT"),
+        ],
+    ),
 )
 def test_omitted_clause_is_reported(definition: str, clause: str) -> None:
     (warning,) = conversion(f"-- it's\nCREATE TABLE t (a int PRIMARY KEY, b int\n{definition}").warnings
-    assert (warning.rule.id, warning.line) == ("omitted-clause", 3)
+    assert warning.rule.id == "omitted-clause"
+    assert warning.line == 3
     assert warning.reason.startswith(clause)
 
 

@@ -81,7 +81,8 @@ def test_altering_gives_the_same_tables_as_loading() -> None:
 
 
 def test_script_changes_nothing_unless_the_live_rows_fit() -> None:
-    script, connection = alters(conversion(KEYSTONE)), server().connection
+    script = alters(conversion(KEYSTONE))
+    connection = server().connection
     connection.rows("INSERT role VALUES ('a'); INSERT role_option VALUES ('a', REPEAT('é', 9248))")
     before = shown(connection)
     with pytest.raises(Failed, match="option_value has a value longer than 9247 characters"):

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from tests.support.matrix import slow_except
 from tests.support.schemas import SQL_FILES, assert_converts, contents, converted, server
 
 
@@ -33,7 +34,7 @@ def test_unusual_syntax_is_converted_to_a_stable_script() -> None:
     assert converted(script) == script
 
 
-@pytest.mark.parametrize("definer", ["root@localhost", "application@'%'"])
+@pytest.mark.parametrize("definer", slow_except(["root@localhost", "application@'%'"], "application@'%'"))
 def test_stored_objects_keep_their_database_and_definer(definer: str) -> None:
     sql = f"""CREATE DATABASE d; USE d; CREATE TABLE t (n int); INSERT t VALUES (1);
         CREATE VIEW b AS SELECT 1 AS n; CREATE DEFINER={definer} VIEW a AS SELECT n FROM b;

@@ -13,4 +13,6 @@ def test_only_a_value_above_the_limit_is_refused(kind: str, character: str, limi
     sql = (SQL_FILES / "narrowing.sql").read_text().replace("TEXT", kind) + write
     assert conversion(f"{sql} c = REPEAT('{character}', {limit})").refusals == ()
     (refusal,) = conversion(f"{sql} c = REPEAT('{character}', {limit + 1})").refusals
-    assert (refusal.finding.rule.id, refusal.finding.table, refusal.finding.column) == ("data-too-long", "child", "c")
+    assert refusal.finding.rule.id == "data-too-long"
+    assert refusal.finding.table == "child"
+    assert refusal.finding.column == "c"

@@ -10,7 +10,8 @@ from quorate.admin.workstation.ndb_schema import rules
 from quorate.admin.workstation.ndb_schema.check import check
 from quorate.admin.workstation.ndb_schema.rules import RULES, Severity
 from quorate.admin.workstation.ndb_schema.schema import KeyPart, Schema
-from tests.support.schemas import error_ids, findings, rule_ids, schema
+from tests.support.matrix import slow_if_repeated
+from tests.support.schemas import findings, rule_ids, schema
 
 PARENT = "CREATE TABLE p (id int PRIMARY KEY, u int, v int, w int, UNIQUE (u), KEY (v), UNIQUE (u, w), KEY (u, v));"
 
@@ -179,12 +180,15 @@ CASES = [
 
 
 @pytest.mark.parametrize(
-    ("rule", "violating", "compliant"), CASES, ids=[f"{number}-{case[0]}" for number, case in enumerate(CASES)]
+    ("rule", "violating", "compliant"),
+    slow_if_repeated(CASES, column=0),
+    ids=[f"{number}-{case[0]}" for number, case in enumerate(CASES)],
 )
 def test_rule_matches_only_the_violating_schema(rule: str, violating: str, compliant: str) -> None:
     assert rule_ids(violating) == [rule]
-    assert rule not in rule_ids(compliant)
-    assert error_ids(compliant) == []
+    for finding in findings(compliant):
+        assert finding.rule.id != rule
+        assert finding.rule.severity is not Severity.ERROR
 
 
 def test_every_rule_has_a_test_case_and_a_unique_id() -> None:
@@ -222,7 +226,9 @@ def test_every_rule_has_a_test_case_and_a_unique_id() -> None:
 )
 def test_measured_errors(rule: str, error: str) -> None:
     (matched,) = (candidate for candidate in RULES if candidate.id == rule)
-    assert (matched.error, str(matched.evidence), matched.severity) == (error, "measured", Severity.ERROR)
+    assert matched.error == error
+    assert str(matched.evidence) == "measured"
+    assert matched.severity == Severity.ERROR
 
 
 def test_finding_includes_location_and_reason() -> None:
@@ -231,7 +237,9 @@ def test_finding_includes_location_and_reason() -> None:
         " KEY by_host (deleted,\n host(100), node(100))\n) CHARSET=utf8mb3"
     )
     finding, *prefixes = findings(sql)
-    assert (finding.rule.id, finding.table, finding.column) == ("key-size", "nova.m", "by_host")
+    assert finding.rule.id == "key-size"
+    assert finding.table == "nova.m"
+    assert finding.column == "by_host"
     assert finding.reason == "this index is 3,604 bytes long; the limit is 3,072 (prefix lengths are ignored)"
     assert [prefix.rule.id for prefix in prefixes] == ["index-prefix", "index-prefix"]
 

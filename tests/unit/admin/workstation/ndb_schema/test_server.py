@@ -17,6 +17,7 @@ import pytest
 
 from quorate.admin.workstation.ndb_schema.server import temporary_server
 from quorate.lib.errors import Inconclusive, Unavailable
+from tests.support.matrix import slow_after, slow_except
 from tests.support.schemas import rule_ids, schema, server
 
 ATTACKS = (
@@ -73,7 +74,16 @@ def processes(directory: Path) -> list[Path]:
     return matching
 
 
-@pytest.mark.parametrize("attack", ATTACKS)
+@pytest.mark.parametrize(
+    "attack",
+    slow_except(
+        ATTACKS,
+        r"\! touch {}/new",
+        "source {}/secret",
+        "LOAD DATA LOCAL INFILE '{}/secret' INTO TABLE t",
+        "SELECT 1 INTO OUTFILE '{}/new'",
+    ),
+)
 def test_file_can_neither_run_a_command_nor_reach_a_file(attack: str, public: Path) -> None:
     loaded = schema(f"CREATE TABLE t (a text NOT NULL);\n{attack.format(public)}\n;SELECT 1;")
     assert [path.name for path in public.iterdir()] == ["secret"]
@@ -81,15 +91,19 @@ def test_file_can_neither_run_a_command_nor_reach_a_file(attack: str, public: Pa
     assert {finding.rule.id for finding in loaded.findings} == {"not-checked"}
 
 
-@pytest.mark.parametrize("engine", ["InnoDB", "MyISAM", "Aria"])
+@pytest.mark.parametrize("engine", slow_after(2, ["InnoDB", "MyISAM", "Aria"]))
 def test_table_cannot_be_placed_in_another_directory(engine: str, public: Path) -> None:
-    create, place = f"CREATE OR REPLACE TABLE t (a int) ENGINE={engine}", f"DATA DIRECTORY '{public}'"
+    create = f"CREATE OR REPLACE TABLE t (a int) ENGINE={engine}"
+    place = f"DATA DIRECTORY '{public}'"
     for sql in (f"{create} {place}", f"{create}; ALTER TABLE t PARTITION BY KEY (a) (PARTITION p {place})"):
         schema(sql)
         assert [path.name for path in public.iterdir()] == ["secret"]
 
 
-@pytest.mark.parametrize("attack", DENIED)
+@pytest.mark.parametrize(
+    "attack",
+    slow_except(DENIED, "INSTALL SONAME 'ha_connect'", "SET GLOBAL event_scheduler = ON", "DELETE FROM mysql.db"),
+)
 def test_file_has_no_administrative_privilege(attack: str) -> None:
     (finding,) = schema(attack).findings
     assert "denied" in finding.reason
@@ -126,10 +140,13 @@ def test_endless_statement_ends_with_the_server() -> None:
 
 @pytest.mark.parametrize(
     "sql",
-    [
-        "".join(f"SET @v{number} = REPEAT('x', 1e7);" for number in range(30)),
-        "CREATE TABLE t (a longblob) ENGINE=MyISAM SELECT REPEAT('x', 1e6) a FROM seq_1_to_300;",
-    ],
+    slow_after(
+        1,
+        [
+            "".join(f"SET @v{number} = REPEAT('x', 1e7);" for number in range(30)),
+            "CREATE TABLE t (a longblob) ENGINE=MyISAM SELECT REPEAT('x', 1e6) a FROM seq_1_to_300;",
+        ],
+    ),
     ids=["memory", "disk"],
 )
 def test_server_that_grows_too_large_is_removed(sql: str) -> None:
@@ -143,6 +160,7 @@ def test_output_of_a_file_is_limited() -> None:
         replace(server(), max_size=1).load(b"SELECT REPEAT('x', 1e6)")
 
 
+@pytest.mark.slow
 def test_server_and_its_files_do_not_outlive_a_killed_command(public: Path) -> None:
     (public / "secret").write_text("CREATE DATABASE begun; DO SLEEP(600)")
     argv: list[str | Path] = [Path(sys.executable).with_name("quorate"), "ndb", "check", public / "secret"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.admin.workstation.ndb_schema.schema import Column
 from quorate.admin.workstation.ndb_schema.sizes import (
     KINDS,
     ROW_LIMIT,
@@ -32,51 +33,59 @@ def test_row_limit_matches_measurements(charset: str, max_columns: int) -> None:
     assert rule_ids(wide_table(max_columns + 1, charset)) == ["row-size"]
 
 
-@pytest.mark.parametrize(
-    ("kind", "size"),
-    [
-        ("tinyint(1)", 4),
-        ("bool", 4),
-        ("smallint", 4),
-        ("mediumint unsigned", 4),
-        ("int(11) unsigned zerofill", 4),
-        ("bigint(20)", 8),
-        ("float", 4),
-        ("double", 8),
-        ("double(10,2)", 8),
-        ("decimal", 8),
-        ("decimal(10,2)", 8),
-        ("decimal(18,9)", 8),
-        ("decimal(65,30)", 32),
-        ("date", 4),
-        ("year", 4),
-        ("time", 4),
-        ("time(3)", 8),
-        ("datetime", 8),
-        ("datetime(6)", 8),
-        ("timestamp NULL", 4),
-        ("timestamp(6) NULL", 8),
-        ("char(36)", 144),
-        ("char(36) CHARACTER SET latin1", 36),
-        ("binary(16)", 16),
-        ("varchar(63)", 256),
-        ("varchar(64)", 260),
-        ("varchar(255)", 1024),
-        ("varbinary(255)", 256),
-        ("varbinary(256)", 260),
-        ("enum('a','b')", 4),
-        ("set('a','b','c','d','e','f','g','h','i')", 4),
-        ("bit(64)", 0),
-        ("tinytext", 264),
-        ("text", 264),
-        ("longblob", 264),
-        ("geometry", 264),
-        ("varchar(255) AS (1) VIRTUAL", 0),
-        ("varchar(255) AS (1) STORED", 1024),
-    ],
-)
-def test_column_size(kind: str, size: int) -> None:
-    column = table(f"CREATE TABLE t (a {kind})").columns[0]
+COLUMN_SIZES = [
+    ("tinyint(1)", 4),
+    ("bool", 4),
+    ("smallint", 4),
+    ("mediumint unsigned", 4),
+    ("int(11) unsigned zerofill", 4),
+    ("bigint(20)", 8),
+    ("float", 4),
+    ("double", 8),
+    ("double(10,2)", 8),
+    ("decimal", 8),
+    ("decimal(10,2)", 8),
+    ("decimal(18,9)", 8),
+    ("decimal(65,30)", 32),
+    ("date", 4),
+    ("year", 4),
+    ("time", 4),
+    ("time(3)", 8),
+    ("datetime", 8),
+    ("datetime(6)", 8),
+    ("timestamp NULL", 4),
+    ("timestamp(6) NULL", 8),
+    ("char(36)", 144),
+    ("char(36) CHARACTER SET latin1", 36),
+    ("binary(16)", 16),
+    ("varchar(63)", 256),
+    ("varchar(64)", 260),
+    ("varchar(255)", 1024),
+    ("varbinary(255)", 256),
+    ("varbinary(256)", 260),
+    ("enum('a','b')", 4),
+    ("set('a','b','c','d','e','f','g','h','i')", 4),
+    ("bit(64)", 0),
+    ("tinytext", 264),
+    ("text", 264),
+    ("longblob", 264),
+    ("geometry", 264),
+    ("varchar(255) AS (1) VIRTUAL", 0),
+    ("varchar(255) AS (1) STORED", 1024),
+]
+
+
+@pytest.fixture(scope="module")
+def columns() -> dict[str, Column]:
+    """A column of each kind in COLUMN_SIZES. They share a table, so that the server loads only one schema."""
+    kinds = [kind for kind, _ in COLUMN_SIZES]
+    definitions = ", ".join(f"c{number} {kind}" for number, kind in enumerate(kinds))
+    return dict(zip(kinds, table(f"CREATE TABLE t ({definitions})").columns, strict=True))
+
+
+@pytest.mark.parametrize(("kind", "size"), COLUMN_SIZES)
+def test_column_size(columns: dict[str, Column], kind: str, size: int) -> None:
+    column = columns[kind]
     assert column.kind in KINDS
     assert column_size(column) == size
 

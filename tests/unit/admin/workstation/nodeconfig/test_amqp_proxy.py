@@ -21,7 +21,8 @@ from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 
-NOVA, HAPROXY = "/etc/nova/nova.conf.d/60-quorate.conf", "/etc/haproxy/haproxy.cfg"
+NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
+HAPROXY = "/etc/haproxy/haproxy.cfg"
 NODES = ("n1", "n2", "n3")
 EVERYWHERE = "services: {rabbitmq: {}, nova-conductor: {}}\nfrontend: {kind: local}"
 ONE_WITHOUT_PROXY = EVERYWHERE.replace("local", "local, on: [n1, n2]")
@@ -66,7 +67,8 @@ class Cloud:
     """The proxies of three controllers and a hypervisor on loopback addresses. A broker only sends its node's name."""
 
     def __init__(self, directory: Path, stack: ExitStack) -> None:
-        self._directory, self._stack = directory, stack
+        self._directory = directory
+        self._stack = stack
         self.proxies: dict[str, subprocess.Popen[bytes]] = {}
         rendered = files(EVERYWHERE)
         for node in NODES:

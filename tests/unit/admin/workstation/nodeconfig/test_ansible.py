@@ -39,10 +39,13 @@ case "$*" in *start\\ quorate-amqp-proxy.service) haproxy -D -f /etc/quorate/amq
 """
 
 
+@pytest.mark.slow
 @pytest.mark.root
 @pytest.mark.skipif(not all((ANSIBLE, shutil.which("haproxy"))), reason="needs ansible-core and haproxy")
 def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> None:
-    site, calls, output = tmp_path / "site", tmp_path / "calls", []
+    site = tmp_path / "site"
+    calls = tmp_path / "calls"
+    output = []
     render_to(parse_topology(TOPOLOGY), site)
     for name in ("etc", "work", "sbin"):
         (tmp_path / name).mkdir()
@@ -77,7 +80,8 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
         assert recap, output[-1][-3000:]
         return int(recap[1]), int(recap[2])
 
-    nova, password = tmp_path / "etc/nova/nova.conf.d/60-quorate.conf", site / "secrets/amqp-password"
+    nova = tmp_path / "etc/nova/nova.conf.d/60-quorate.conf"
+    password = site / "secrets/amqp-password"
     assert play("--check") == (2, 0)
     assert not nova.exists()
     assert not calls.exists()
@@ -89,7 +93,8 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
     assert play() == (2, 0)
     old = password.read_text().strip()
     assert f"{old}@127.0.0.1:573/" in nova.read_text()
-    assert (nova.stat().st_gid, nova.stat().st_mode & 0o777) == (64060, 0o640)
+    assert nova.stat().st_gid == 64060
+    assert nova.stat().st_mode & 0o777 == 0o640
     assert (tmp_path / "etc/systemd/system/quorate-compute.timer").exists()
     assert "enable --now" in calls.read_text()
     assert play() == (0, 0)

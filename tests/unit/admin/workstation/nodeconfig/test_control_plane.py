@@ -63,7 +63,8 @@ def test_all_heat_engines_share_a_generated_key() -> None:
 
 def test_heat_has_an_unscoped_trustee_login() -> None:
     trustee = FILES["a"]["/etc/heat/heat.conf.d/60-quorate.conf"].partition("[trustee]")[2].partition("\n[")[0]
-    assert ("username = heat" in trustee, "project_name" in trustee) == (True, False)
+    assert "username = heat" in trustee
+    assert "project_name" not in trustee
 
 
 @pytest.mark.parametrize(
@@ -84,7 +85,8 @@ def test_front_end_that_cannot_work_is_refused(frontend: str, named: str) -> Non
 
 def test_metadata_api_is_private() -> None:
     proxy = FILES["a"]["/etc/haproxy/haproxy.cfg"]
-    assert ("192.0.2.10:18775" in proxy, "203.0.113.10:18775" in proxy) == (True, False)
+    assert "192.0.2.10:18775" in proxy
+    assert "203.0.113.10:18775" not in proxy
     for text in (FILES["a"][NOVA_CONF], FILES[HYPERVISORS]["/etc/neutron/agent.conf.d/60-quorate.conf"]):
         assert "metadata_proxy_shared_secret = shared" in text
 

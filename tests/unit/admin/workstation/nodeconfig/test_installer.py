@@ -54,7 +54,8 @@ def test_older_keys_are_refused_and_nothing_is_installed(tmp_path: Path, options
     fragment = tmp_path / "etc/keystone/keystone.conf.d/60-quorate.conf"
     fragment.unlink()
     done = install(tmp_path, 9, *options)
-    assert (done.returncode, done.stdout) == (2, b"")
+    assert done.returncode == 2
+    assert done.stdout == b""
     assert b"/etc/keystone/fernet-keys has newer keys" in done.stderr
     assert indexes(tmp_path) == {"0", "10"}
     assert not fragment.exists()
@@ -67,7 +68,9 @@ def test_newer_keys_are_installed_and_can_be_kept(tmp_path: Path) -> None:
     assert indexes(tmp_path) == {"0", "10"}
 
 
-OURS, OTHER, DEFAULT = "a" * 32, "b" * 32, "notgood but just long enough i t"
+OURS = "a" * 32
+OTHER = "b" * 32
+DEFAULT = "notgood but just long enough i t"
 # What heat-common writes on Debian 12 and 13.
 STOCK = f"[DEFAULT]\n#auth_encryption_key = {DEFAULT}\n[database]\nconnection=sqlite:////var/lib/heat/heatdb\n"
 IN_USE = "[database]\nconnection = mysql+pymysql://db/heat"
@@ -98,7 +101,9 @@ def test_heat_keeps_the_key_of_its_stacks(tmp_path: Path, path: str, text: str, 
     (directory / path).write_text(text)
     # `quorate deploy` passes these by itself, for example to rotate other secrets.
     status, message = install_heat(tmp_path, OURS, "--replace-keys", "--replace-passwords")
-    assert (status, b"another auth_encryption_key" in message, key.encode() in message) == (2, True, False)
+    assert status == 2
+    assert b"another auth_encryption_key" in message
+    assert key.encode() not in message
     assert not any(OURS in each.read_text() for each in directory.rglob("*.conf"))
     assert install_heat(tmp_path, key) == (0, b"")
 
@@ -162,9 +167,11 @@ def test_replaced_file_is_restored(tmp_path: Path) -> None:
     on_this_host(tmp_path, [old], "")
     new = replace(old, content=b"new", mode=0o644)
     done = on_this_host(tmp_path, [new], "--backup=/var/backups/run", "--restore=/var/backups/run")
-    assert (done.returncode, done.stdout) == (0, b"installed /etc/example.conf\n")
+    assert done.returncode == 0
+    assert done.stdout == b"installed /etc/example.conf\n"
     path = tmp_path / "etc/example.conf"
-    assert (path.read_bytes(), path.stat().st_mode & 0o777) == (b"old", 0o640)
+    assert path.read_bytes() == b"old"
+    assert path.stat().st_mode & 0o777 == 0o640
 
 
 def test_deploy_is_not_advised_to_use_the_options_of_the_script(tmp_path: Path) -> None:
@@ -186,6 +193,7 @@ def test_a_fragment_is_refused_without_its_auth_plugin(tmp_path: Path) -> None:
     files = render(topology, Secrets({})).files["a"]
     own = [replace(file, group="root") for file in files if file.path.startswith("/etc/placement/")]
     done = run_script(tmp_path, own)
-    assert (done.returncode, done.stdout) == (2, b"")
+    assert done.returncode == 2
+    assert done.stdout == b""
     assert b"needs the plugin quorate_password" in done.stderr
     assert run_script(tmp_path, own, "--from-deploy", "--dry-run").returncode == 0

@@ -33,7 +33,8 @@ REFUSED = [
 @pytest.mark.parametrize(("text", "rule", "message"), REFUSED, ids=[each[2] for each in REFUSED])
 def test_refusal_is_reported_once(text: str, rule: str, message: str) -> None:
     (finding,) = lint(document_of_text(text, "topology.yaml"), RULES)
-    assert (finding.rule.id, message in finding.message) == (rule, True)
+    assert finding.rule.id == rule
+    assert message in finding.message
 
 
 @pytest.mark.parametrize(("addition", "code"), [("", 0), (TYPO, 1)])

@@ -30,7 +30,8 @@ def supply(root: Path, name: str, value: str) -> Path:
 
 
 def test_command_writes_private_files_and_repeats_them_exactly(tmp_path: Path) -> None:
-    topology, site = tmp_path / "topology.yaml", tmp_path / "site"
+    topology = tmp_path / "topology.yaml"
+    site = tmp_path / "site"
     topology.write_text(starter())
     result = CliRunner().invoke(quorate_command, ["config", "render", str(topology), "-o", str(site)])
     assert result.exit_code == 0
@@ -58,7 +59,8 @@ def test_supplied_secrets_are_used_and_made_private(tmp_path: Path) -> None:
     files = tmp_path / "nodes/n2/files"
     assert (files / "var/lib/rabbitmq/.erlang.cookie").read_text() == "EXISTING"
     assert {path.name for path in (files / "etc/keystone/fernet-keys").iterdir()} == {"0", "7", "8"}
-    assert (cookie.read_text(), cookie.stat().st_mode & 0o777) == ("EXISTING\n", 0o600)
+    assert cookie.read_text() == "EXISTING\n"
+    assert cookie.stat().st_mode & 0o777 == 0o600
 
 
 @pytest.mark.parametrize(
@@ -87,7 +89,8 @@ def test_unusable_secret_changes_nothing(tmp_path: Path, name: str, value: str) 
 def test_failure_in_the_last_step_changes_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rendered_before: bool
 ) -> None:
-    site, rename = tmp_path / "a/site", Path.rename
+    site = tmp_path / "a/site"
+    rename = Path.rename
     if rendered_before:
         render_to(TOPOLOGY.only(["galera"]), site)
     before = snapshot(tmp_path)

@@ -8,31 +8,13 @@ import pytest
 
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT, GALERA_OPTIONS
 from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS
-from quorate.admin.workstation.nodeconfig.render import Rendered, render
-from quorate.admin.workstation.nodeconfig.secrets import Secrets
-from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
-
-NODES = (
-    "[{name: a, address: 192.0.2.1, roles: [db]}, {name: b, address: 192.0.2.2, roles: [db]},"
-    " {name: c, address: 192.0.2.3, roles: [api]}]"
-)
-SPLIT = "{galera: {on: [db]}, rabbitmq: {on: [db]}, nova-api: {on: [api]}}"
-HAPROXY = "/etc/haproxy/haproxy.cfg"
-NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
-
-
-def rendered(**sections: str) -> Rendered:
-    sections = {"nodes": NODES, "fencing": "none", "services": SPLIT, "frontend": "{kind: local}"} | sections
-    return render(parse_topology("".join(f"{key}: {text}\n" for key, text in sections.items() if text)), Secrets({}))
-
-
-def files(node: str, **sections: str) -> dict[str, str]:
-    return {file.path: file.content.decode(errors="replace") for file in rendered(**sections).files[node]}
+from tests.support.rendered_files import HAPROXY, NODES, NOVA, SPLIT, files, rendered
 
 
 def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
-    database, api = files("b"), files("c")
+    database = files("b")
+    api = files("c")
     assert database.keys() & api.keys() == {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY}
     assert "gcomm://192.0.2.1:4567,192.0.2.2:4567\n" in database[GALERA_OPTIONS]
     assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
@@ -187,7 +169,8 @@ def test_unworkable_topology_is_refused(section: str, text: str, place: str) -> 
 @pytest.mark.parametrize("services", [SPLIT, "{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}"], ids=["galera", "ndb"])
 def test_readiness_account_is_local_and_may_only_use_its_own_table(services: str) -> None:
     node = {file.path: file for file in rendered(services=services).files["a"]}
-    login, accounts = node["/etc/quorate/readiness.cnf"], node[ACCOUNTS].content.decode()
+    login = node["/etc/quorate/readiness.cnf"]
+    accounts = node[ACCOUNTS].content.decode()
     (password,) = re.findall(r'password = "(.+)"', login.content.decode())
     assert login.mode == 0o400
     assert f"'quorate_readiness'@'localhost' IDENTIFIED BY '{password}'" in accounts

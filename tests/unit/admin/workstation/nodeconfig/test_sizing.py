@@ -11,7 +11,7 @@ from quorate.admin.workstation.nodeconfig.sizing import MachineSize, with_machin
 from quorate.agents.ndb.sql import OPTION_FILE
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
-from tests.unit.admin.workstation.nodeconfig.test_render import HAPROXY, NODES, NOVA, files, rendered
+from tests.support.rendered_files import HAPROXY, NODES, NOVA, files, rendered
 
 SERVICES = "{galera: {}, rabbitmq: {}, keystone: {}, nova-api: {}, nova-conductor: {}, dashboard: {}}"
 

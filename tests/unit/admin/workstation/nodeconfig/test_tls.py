@@ -15,11 +15,11 @@ from quorate.admin.workstation.nodeconfig.certificates import Authority
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, GALERA_OPTIONS
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
-from quorate.cib.topology.model import TLS_MODES
+from quorate.cib.topology.model import TlsMode
 from quorate.cib.topology.reader import parse_topology
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.errors import Problem
-from tests.unit.admin.workstation.nodeconfig.test_render import HAPROXY, NOVA, files, rendered
+from tests.support.rendered_files import HAPROXY, NOVA, files, rendered
 
 HAND_WRITTEN = Path(__file__).with_name("hand-written-tls.yaml").read_text()
 ONE_NODE = "nodes: [{name: a, address: 192.0.2.1}]\nfencing: none\nservices: {galera: {}}\n"
@@ -53,14 +53,14 @@ def test_a_member_that_fails_a_ddl_statement_leaves_by_default() -> None:
     assert "wsrep_ignore_apply_errors = 0" in files("a")[GALERA_OPTIONS].splitlines()
 
 
-@pytest.mark.parametrize("mode", TLS_MODES)
+@pytest.mark.parametrize("mode", TlsMode)
 def test_the_bug_is_named_exactly_when_galeras_own_tls_is_on(mode: str) -> None:
     has_tls = "socket.ssl_cert" in files("a", tls=mode)[GALERA_OPTIONS]
-    assert has_tls == (mode not in ("sst", "none"))
+    assert has_tls == (mode == "all")
     assert any("has a bug" in each for each in rendered(tls=mode).warnings) == has_tls
 
 
-@pytest.mark.parametrize("mode", ["sst", "none", "transition"])
+@pytest.mark.parametrize("mode", ["sst", "none"])
 def test_open_cluster_causes_a_warning(mode: str) -> None:
     unfiltered = rendered(tls=mode, services="{galera: {parameters: {packet_filter: no}}}")
     assert any("anyone who can reach" in each for each in unfiltered.warnings)
@@ -103,7 +103,8 @@ def test_operators_certificates_with_an_intermediate_ca_need_no_ca_key(tmp_path:
     ],
 )
 def test_unusable_file_is_named(changes: dict[str, str | None], message: str) -> None:
-    secrets, other = issued(), issued()
+    secrets = issued()
+    other = issued()
     for name, change in changes.items():
         del secrets[f"galera-tls/{name}"]
         if change:
@@ -134,7 +135,7 @@ def test_expired_certificate_is_refused_until_it_is_deleted(monkeypatch: pytest.
     assert galera_files(secrets)["galera.key"] == secrets["galera-tls/a.key"]
 
 
-@pytest.mark.parametrize("mode", ["replication", "all", "none"])
+@pytest.mark.parametrize("mode", ["sst", "all", "none"])
 def test_hand_written_settings_get_one_error_that_names_them_all(mode: str) -> None:
     document = yaml.safe_load(re.sub(r"\bon:", "'on':", HAND_WRITTEN)) | {"tls": mode}
     with pytest.raises(Problem, match="'tls: all'") as refused:
@@ -182,7 +183,8 @@ def test_all_installs_every_file_that_it_names_and_leaves_no_plain_url(frontend:
 
 
 def test_all_changes_both_ends_of_each_connection() -> None:
-    database, api = files("a", tls="all"), files("c", tls="all")
+    database = files("a", tls="all")
+    api = files("c", tls="all")
     assert "ALTER USER 'nova'@'%' REQUIRE SSL" in database[ACCOUNTS]
     assert re.findall(r"listeners.tcp.* = (.*)", database["/etc/rabbitmq/conf.d/60-quorate.conf"]) == ["127.0.0.1:5672"]
     assert "server a 192.0.2.1:5671 " in api[HAPROXY]
@@ -194,7 +196,7 @@ def test_all_changes_both_ends_of_each_connection() -> None:
 def test_what_stays_unprotected_causes_a_warning() -> None:
     assert any("glance-api: its server" in each for each in rendered(tls="all", services="{glance-api: {}}").warnings)
     ndb = "{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}"
-    assert ["NDB" in str(rendered(tls=mode, services=ndb).warnings) for mode in ("replication", "all")] == [True, False]
+    assert ["NDB" in str(rendered(tls=mode, services=ndb).warnings) for mode in ("sst", "all")] == [True, False]
 
 
 def test_brokers_names_are_verified_only_if_clients_can_still_fail_over() -> None:

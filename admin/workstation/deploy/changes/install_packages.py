@@ -1,0 +1,128 @@
+"""Install Debian's packages, this version's agents and MySQL Cluster. This is also how Quorate is upgraded."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from quorate.admin.installer import deb
+from quorate.admin.workstation.deploy import projects
+from quorate.admin.workstation.deploy.cib import objects
+from quorate.admin.workstation.deploy.cluster.baseline import Baseline
+from quorate.admin.workstation.deploy.context import Context
+from quorate.admin.workstation.deploy.differences import NodeDiff, names_of
+from quorate.admin.workstation.deploy.nodes import machines, markers
+from quorate.admin.workstation.deploy.steps import Step, grouped, nothing_to_undo
+from quorate.cib.topology.model import SENTINEL
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.errors import Failed
+
+
+@dataclass
+class AgentsPackage:
+    """The *content* of the .deb file, once the step of :func:`build` has run."""
+
+    content: bytes = b""
+
+
+def build(context: Context, package: AgentsPackage) -> Iterator[Step]:
+    """Build the *package* on the workstation, if a node needs it."""
+
+    def apply() -> None:
+        _, package.content = deb.build(deb.sources())
+
+    if any(node.needs_agents for node in context.diff.nodes):
+        yield Step("Build the package quorate-agents", apply, undo=nothing_to_undo)
+
+
+def install(context: Context, package: AgentsPackage) -> Iterator[Step]:
+    """Install what the nodes lack. Each gets Debian's packages first, which include the libraries of the agents."""
+    session = context.session
+    diff = context.diff
+
+    def install_on(node: NodeDiff) -> None:
+        agents = package.content if node.needs_agents else b""
+        units = projects.units(session.site, node.name)
+        machines.install_packages(session.cluster, node.name, node.packages, agents, units)
+
+    # The next monitor runs the new agents, so a node that serves must prove them before another gets them.
+    in_turn = [node for node in reversed(diff.running) if node.needs_agents]
+    together = [node for node in diff.nodes if (node.packages or node.needs_agents) and node not in in_turn]
+    if together:
+        yield Step(
+            f"Install packages on {names_of(together)} (the output is in {machines.LOG} there)",
+            lambda: call_each(install_on, together),
+            details=_package_lists(together),
+        )
+    yield from _upgrade_agents(context, in_turn, install_on)
+    yield from _set_up_ndb(context)
+
+
+def _package_lists(nodes: Sequence[NodeDiff]) -> list[str]:
+    lists = grouped((node.name, ", ".join(node.packages)) for node in nodes)
+    lines = [f"Install on {names}: {packages}." for packages, names in lists.items()]
+    if names := names_of(node for node in nodes if node.needs_agents):
+        lines.append(f"Install this version of quorate-agents on {names}.")
+    return lines
+
+
+def _upgrade_agents(
+    context: Context, nodes: Sequence[NodeDiff], install_on: Callable[[NodeDiff], None]
+) -> Iterator[Step]:
+    """Upgrade one node at a time. After each, the services must work as they did before the first."""
+    baseline: Baseline | None = None
+
+    def upgrade(node: NodeDiff) -> None:
+        nonlocal baseline
+        if baseline is None:
+            pacemaker = context.session.running_pacemaker()
+            try:
+                baseline = Baseline(pacemaker)
+            except Failed:
+                # The status needs the agents, which may be damaged everywhere. One node may try the new ones.
+                if len(nodes) < len(context.diff.running):
+                    raise
+                install_on(node)
+                baseline = Baseline(pacemaker)
+                return
+            _require_upgraded_nodes_to_work(context, baseline)
+        install_on(node)
+        baseline.require_no_harm()
+
+    for node in nodes:
+        details = [f"First install {', '.join(node.packages)}."] if node.packages else []
+        yield Step(f"Install this version of quorate-agents on {node.name}", partial(upgrade, node), details=details)
+
+
+def _require_upgraded_nodes_to_work(context: Context, baseline: Baseline) -> None:
+    """Raise Failed if the agents from an earlier run have broken a service, which *baseline* takes for normal."""
+    for node in context.diff.running:
+        if markers.RESTART + SENTINEL in node.pending and not node.needs_agents:
+            # The files that are still to come may be the repair.
+            repaired = [objects.primitive_of(context.cib.wanted, name) for name in node.restarts]
+            baseline.require_like_peers(node.name, excused=repaired)
+
+
+def _set_up_ndb(context: Context) -> Iterator[Step]:
+    nodes = [node for node in context.diff.nodes if node.installs_ndb or node.prepares_ndb]
+    if not nodes:
+        return
+    versions = grouped((node.name, node.installs_ndb) for node in nodes)
+    details = [f"Install MySQL Cluster {version} from its archive on {names}." for version, names in versions.items()]
+    if names := names_of(node for node in nodes if node.prepares_ndb):
+        details.append(f"Create MySQL Cluster's account and directories on {names}, and initialise any empty SQL node.")
+    description = f"Set up MySQL Cluster on {names_of(nodes)}"
+    yield Step(description, lambda: call_each(context.ndb.apply, nodes), details=details)
+
+
+def correct_defaults(context: Context) -> Iterator[Step]:
+    """Correct the defaults that the comparison has found, and those that the new packages have brought."""
+    cluster = context.session.cluster
+    corrections = grouped((node.name, ", ".join(node.corrections)) for node in context.diff.nodes)
+    if any(node.needs_setup for node in context.diff.nodes):
+        yield Step(
+            "Correct any default of Debian that keeps a service from starting",
+            lambda: call_each(partial(machines.adapt, cluster), cluster.nodes),
+            details=[f"Correct on {names}: {paths}." for paths, names in corrections.items()],
+        )

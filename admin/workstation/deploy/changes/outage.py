@@ -1,0 +1,235 @@
+"""A change with ``--allow-outage``: stop services on all nodes, change the files and the CIB, and start them again."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from quorate.admin.workstation.deploy.changes import (
+    change_cib,
+    reload_corosync,
+    remove_nodes,
+    rotate_passwords,
+    start_nodes,
+)
+from quorate.admin.workstation.deploy.changes.rolling_update import RollingUpdate
+from quorate.admin.workstation.deploy.cib import front_end, objects
+from quorate.admin.workstation.deploy.cluster import stack
+from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
+from quorate.admin.workstation.deploy.compare import outages, queues
+from quorate.admin.workstation.deploy.context import Context
+from quorate.admin.workstation.deploy.differences import names_of
+from quorate.admin.workstation.deploy.executor import execute
+from quorate.admin.workstation.deploy.nodes import markers
+from quorate.admin.workstation.deploy.services.keystone import catalog_details, moved_endpoints
+from quorate.admin.workstation.deploy.session import Session
+from quorate.admin.workstation.deploy.steps import Rollback, Step, outage_details, outage_interruption, with_rollback
+from quorate.admin.workstation.deploy.target.files import BACKUP_NOTE
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.errors import Failed
+
+
+def steps(context: Context, live: LiveState) -> list[Step]:
+    """Return the steps of the outage. If each has an undo, they are undone when the services do not return."""
+    sequence = [
+        *remove_nodes.stop(context),
+        _stop_services(context),
+        _replace_files(context),
+        _change_cib_and_corosync(context),
+        *remove_nodes.forget(context),
+        *start_nodes.start(context),
+        *change_cib.load_for_members(context),
+        *start_nodes.retry_failed_starts(context),
+        *_move_endpoints(context, live),
+        _start_services(context),
+        *start_nodes.wait_for_services(context),
+    ]
+    if context.diff.is_pending(markers.PASSWORDS):
+        sequence.append(rotate_passwords.create_new_accounts(context.session, context.files))
+    sequence += _restart_other_services(context, live)
+    rollback = Rollback("the files and the CIB", proxies=context.session.cluster.nodes, is_outage=True)
+    return with_rollback(sequence, rollback)
+
+
+def _stop_services(context: Context) -> Step:
+    session = context.session
+    diff = context.diff
+
+    def mark() -> None:
+        # The markers make the next run need the outage too, so they follow every check that can refuse the plan.
+        names = [*diff.outages, "corosync"] if diff.restarts_corosync else list(diff.outages)
+        markers.add(session.cluster, session.cluster.nodes, [markers.STOP_EVERYWHERE + name for name in names])
+
+    def stop() -> None:
+        context.cib.take_checkpoint()
+        mark()
+        # An interrupted run may have stopped the database already.
+        if diff.ends_tls and not diff.has_begun_outage:
+            session.accounts.allow_plain_logins()
+        session.pacemaker.hold(diff.outages)
+
+    def stop_again() -> None:
+        try:
+            mark()
+            if diff.restarts_corosync:
+                stack.stop(session.cluster, diff.nodes)
+                return
+            present = diff.outages.keys() & objects.primitives(session.pacemaker.cib())
+            if present:
+                session.pacemaker.hold(present)
+        except (Failed, KeyboardInterrupt):
+            # The rollback ends here, but no node may keep the bad files.
+            _restore_files(context)
+            raise
+
+    if not diff.outages:
+        return Step("Record that Corosync must restart", mark)
+    causes = {"the whole cluster": outages.COROSYNC} if diff.restarts_corosync else diff.outages
+    details = outage_details(diff.outages)
+    if diff.ends_tls:
+        details.append("Let the database's accounts log in without TLS.")
+    return Step(
+        f"Stop {', '.join(diff.outages)} on all nodes at once",
+        stop,
+        details=details,
+        # After an interruption, what this run replaces is no longer what has worked.
+        undo=None if diff.has_begun_outage else stop_again,
+        interruption=outage_interruption(causes),
+    )
+
+
+def _replace_files(context: Context) -> Step:
+    nodes = context.diff.running
+    paths = dict.fromkeys(path for node in nodes for path in node.files)
+    # A switch of TLS also creates files and changes accounts, and putting the old files back would leave both.
+    switches_tls = outages.TLS in context.diff.outages.values()
+    return Step(
+        f"Replace any changed file on {names_of(nodes)}",
+        lambda: call_each(context.files.install, nodes),
+        details=[*paths, BACKUP_NOTE] if paths else [],
+        undo=None if switches_tls else partial(_restore_files, context),
+    )
+
+
+def _restore_files(context: Context) -> None:
+    nodes = {node.name: node for node in context.diff.running}
+    pacemaker = context.session.pacemaker
+    pacemaker.retry_on_each(nodes, "to get its files back", lambda name: context.files.restore(nodes[name]))
+
+
+def _change_cib_and_corosync(context: Context) -> Step:
+    """Change both in one step, because the CIB needs a working Corosync: it changes first, and is restored last."""
+    session = context.session
+    diff = context.diff
+
+    def remove_markers() -> None:
+        finished = [markers.RESTART + "corosync", markers.STOP_EVERYWHERE + "corosync"]
+        markers.remove(session.cluster, session.cluster.nodes, finished)
+
+    def apply() -> None:
+        context.cib.load_without_new_resources()
+        if diff.restarts_corosync:
+            stack.stop(session.cluster, diff.nodes)
+            stack.start(session.pacemaker, diff.nodes)
+            remove_markers()
+            context.cib.load_without_new_resources()
+        else:
+            # The reload keeps its own rollback, which works even if the outage has none.
+            execute(session, reload_corosync.steps(context))
+
+    def undo() -> None:
+        if diff.restarts_corosync:
+            stack.start(session.pacemaker, diff.nodes)
+        elif diff.reloads_corosync:
+            session.pacemaker.run("corosync-cfgtool", "-R")
+        remove_markers()
+        context.cib.restore()
+
+    description = "Load the CIB"
+    if diff.restarts_corosync:
+        description += ", and restart Corosync and Pacemaker on all nodes"
+    elif diff.reloads_corosync:
+        description += ", and reload Corosync"
+    details = change_cib.abridged(diff.cib)
+    return Step(description, apply, details=details, undo=undo if _have_old_addresses(session) else None)
+
+
+def _have_old_addresses(session: Session) -> bool:
+    """Return whether the machines still have the addresses in their present corosync.conf."""
+    present = {address for facts in session.facts.values() for address in facts.addresses}
+    listed = {node.addresses[0] for facts in session.members.values() for node in facts.corosync.nodes.values()}
+    return listed <= present
+
+
+def _move_endpoints(context: Context, live: LiveState) -> Iterator[Step]:
+    """End the outage for all but Keystone's clients, and bring the catalog to the topology before they start.
+
+    A client keeps the URL that it first finds there. After an interruption, or if the plan could not read the
+    catalog, it may match either topology.
+    """
+    session = context.session
+    pacemaker = session.pacemaker
+    diff = context.diff
+    keystone = objects.primitive_of(live.cib, "keystone")
+    is_uncertain = keystone in diff.outages and (diff.has_begun_outage or not diff.knows_catalog)
+    has_new_urls = bool(moved_endpoints(diff.catalog, "internal")) or outages.ENDPOINTS in diff.outages.values()
+    if not context.cib.has_service("keystone") or not (has_new_urls or is_uncertain):
+        return
+
+    def start_keystone() -> None:
+        cib = pacemaker.cib()
+        clients = {objects.primitive_of(cib, name) for name in front_end.catalog_clients(session.site)}
+        held = clients.intersection(diff.outages)
+        if held:
+            pacemaker.hold(held)
+        else:
+            pacemaker.release()
+        pacemaker.wait_started({keystone, *(context.cib.services_among(diff.outages) - held)})
+
+    def register() -> None:
+        if diff.is_pending(markers.PASSWORDS):
+            session.accounts.create(context.files.rendered)
+        pacemaker.retry("Keystone to answer", partial(session.keystone.register, applies=True, may_bypass=True))
+
+    yield Step("Start Keystone before its clients", start_keystone, undo=start_keystone)
+    yield from allow_plain_logins(context)
+    details = catalog_details(diff.catalog)
+    yield Step("Move the endpoints in Keystone", register, details=details, undo=None if has_new_urls else register)
+
+
+def allow_plain_logins(context: Context) -> Iterator[Step]:
+    """Finish the switch from ``tls: all``, once the database runs again."""
+    if context.diff.ends_tls:
+        yield Step("Let the database's accounts log in without TLS", context.session.accounts.allow_plain_logins)
+
+
+def _start_services(context: Context) -> Step:
+    session = context.session
+    diff = context.diff
+
+    def start() -> None:
+        session.pacemaker.release()
+        finished = [markers.STOP_EVERYWHERE + name for name in diff.outages]
+        markers.remove(session.cluster, session.cluster.nodes, finished)
+        # The database may have been down until now.
+        if diff.ends_tls:
+            session.accounts.allow_plain_logins()
+        stopped = diff.outages.keys() & objects.primitives(session.pacemaker.cib())
+        if stopped:
+            session.pacemaker.wait_started(stopped)
+
+    # The services declare their queues when they start, and durable ones would outlast a rollback.
+    declares_queues = queues.CAUSE in diff.outages.values()
+    return Step("Start the services again", start, undo=None if declares_queues else start)
+
+
+def _restart_other_services(context: Context, live: LiveState) -> Iterator[Step]:
+    """Make the services that have kept running read their files. Each reload of HAProxy keeps its own rollback."""
+    if context.diff.restarts_corosync:
+        return
+    update = RollingUpdate(context.session, context.files, live, after_outage=context.diff.outages)
+    parts = list(update.steps(context.diff.running))
+    if parts:
+        roll_out = partial(execute, context.session, parts)
+        details = [f"{part.description}." for part in parts]
+        yield Step("Finish the change on one node at a time", roll_out, details=details, undo=roll_out)

@@ -1,0 +1,212 @@
+"""Find, remove and merge the resources and constraints of a CIB. There is no I/O here."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Collection
+
+from lxml import etree
+
+from quorate.cib.plan.update import level_key, update
+
+HOLD = "quorate-deploy-hold"
+"""The id of the location constraint that keeps instances stopped during a change. Its rule ends by itself."""
+HANDOVER = "quorate-deploy-handover"
+"""The prefix for the ids of the constraints that pass a floating address from one resource to another."""
+
+_REFERENCES = ("rsc", "with-rsc", "first", "then")
+_OBJECTS = "configuration/*[self::resources or self::constraints]/*"
+_LEVELS = "configuration/fencing-topology/*"
+
+
+def primitives(cib: etree._Element) -> dict[str, str]:
+    """Map the id of each primitive in *cib* to that of its outermost clone or group, or to itself."""
+    return {
+        primitive.get("id", ""): top.get("id", "")
+        for top in cib.iterfind("configuration/resources/*")
+        for primitive in top.iter("primitive")
+    }
+
+
+def primitive_of(cib: etree._Element, service: str) -> str:
+    """Return the id of the primitive that runs *service*, which is the name of an ocf:quorate agent, or "".
+
+    A primitive with another agent counts if it has that id, or a unit of that name.
+    """
+    candidates = cib.findall("configuration/resources//primitive")
+    by_agent = (candidate for candidate in candidates if candidate.get("type", "").removesuffix(".service") == service)
+    by_id = (candidate for candidate in candidates if candidate.get("id") == service)
+    return next((primitive.get("id", "") for matches in (by_agent, by_id) for primitive in matches), "")
+
+
+def changed_devices(live: etree._Element | None, wanted: etree._Element) -> tuple[str, ...]:
+    """Return the fence devices of *wanted* whose agent or agent's parameters are not in *live*, if there is one."""
+
+    def devices(cib: etree._Element) -> dict[str, object]:
+        by_id: dict[str, object] = {}
+        for device in cib.iterfind("configuration/resources//primitive[@class='stonith']"):
+            pairs = (
+                (nvpair.get("name", ""), nvpair.get("value"))
+                for nvpair in device.iterfind("instance_attributes/nvpair")
+            )
+            # Pacemaker's own parameters change with the list of nodes.
+            by_id[device.get("id", "")] = (
+                device.get("type"),
+                {pair for pair in pairs if not pair[0].startswith("pcmk_")},
+            )
+        return by_id
+
+    old = {} if live is None else devices(live)
+    return tuple(name for name, settings in devices(wanted).items() if old.get(name) != settings)
+
+
+def addresses(cib: etree._Element | None) -> set[str]:
+    """Return the floating addresses of *cib*, if there is one."""
+    path = "configuration/resources//primitive[@type='IPaddr2']/instance_attributes/nvpair[@name='ip']/@value"
+    return set() if cib is None else set(map(str, cib.xpath(path)))
+
+
+def without(cib: etree._Element, resources: Collection[str]) -> etree._Element:
+    """Return a copy of *cib* without the top-level *resources*, and without everything that refers to them."""
+    result = copy.deepcopy(cib)
+    removed: set[str | None] = set()
+    for top in result.findall("configuration/resources/*"):
+        if top.get("id") in resources:
+            removed |= {resource.get("id") for resource in top.iter("clone", "group", "primitive")}
+            _remove(top)
+    for tag in result.findall("configuration/tags/tag"):
+        for reference in tag.findall("obj_ref"):
+            if reference.get("id") in removed:
+                tag.remove(reference)
+        if not len(tag):
+            removed.add(tag.get("id"))
+            _remove(tag)
+    for constraint in result.findall("configuration/constraints/*"):
+        referenced = {constraint.get(key) for key in _REFERENCES}
+        if removed & (referenced | {reference.get("id") for reference in constraint.iter("resource_ref")}):
+            _remove(constraint)
+    return result
+
+
+def has_hold(cib: etree._Element) -> bool:
+    """Return whether *cib* has the constraint :data:`HOLD`."""
+    return cib.find(f"configuration/constraints/*[@id='{HOLD}']") is not None
+
+
+def without_hold(cib: etree._Element) -> etree._Element:
+    """Return a copy of *cib* without the constraint :data:`HOLD`."""
+    result = copy.deepcopy(cib)
+    for constraint in result.findall(f"configuration/constraints/*[@id='{HOLD}']"):
+        _remove(constraint)
+    return result
+
+
+def without_handover(cib: etree._Element) -> etree._Element:
+    """Return a copy of *cib* without the constraints :data:`HANDOVER`, and the resources that they have stopped."""
+    path = f"configuration/constraints/*[starts-with(@id, '{HANDOVER}')]"
+    result = without(cib, cib.xpath(f"{path}/@rsc"))
+    for constraint in result.xpath(path):
+        _remove(constraint)
+    return result
+
+
+def with_objects(cib: etree._Element, other: etree._Element) -> etree._Element:
+    """Return a copy of *cib* that also has the resources and constraints whose ids only the CIB *other* has."""
+    result = copy.deepcopy(cib)
+    present = _objects(cib)
+    for (section, identifier), element in _objects(other).items():
+        if section in ("resources", "constraints") and (section, identifier) not in present:
+            result.findall(f"configuration/{section}")[0].append(copy.deepcopy(element))
+    return result
+
+
+def with_members(cib: etree._Element, adding: Collection[str], leaving: Collection[str]) -> etree._Element:
+    """Return a copy of *cib* as it will be once Pacemaker has added and removed those nodes, to check it beforehand."""
+    result = copy.deepcopy(cib)
+    for element in result.xpath("configuration/nodes/node | status/node_state"):
+        if element.get("uname") in leaving:
+            _remove(element)
+    highest = max(
+        (int(node_id) for node_id in cib.xpath("configuration/nodes/node/@id") if node_id.isdecimal()), default=0
+    )
+    for number, name in enumerate(adding, highest + 1):
+        etree.SubElement(result.xpath("configuration/nodes")[0], "node", id=str(number), uname=name)
+    return result
+
+
+def is_address(cib: etree._Element, primitive: str) -> bool:
+    """Return whether *primitive* is a floating address, its carrier check or a DNS alias, and so not a service."""
+    types = cib.xpath("configuration/resources//primitive[@id=$id]/@type", id=primitive)
+    return types in (["IPaddr2"], ["carrier"], ["dns-alias"])
+
+
+def target(
+    live: etree._Element,
+    wanted: etree._Element,
+    deployed: etree._Element | None,
+    implied: Collection[str],
+    postponed: Collection[str] = (),
+) -> etree._Element:
+    """Return the CIB *live* with what *wanted* states, except for the top-level resources in *postponed*.
+
+    The resources, constraints and fencing levels that the last run has *deployed* are removed if they are no longer
+    wanted. Everything else stays: what an operator has added, and all tags, alerts, utilization and defaults.
+    """
+    stale: set[str] = set()
+    if deployed is not None:
+        stale = set(map(str, deployed.xpath(f"{_OBJECTS}/@id"))) - set(wanted.xpath("configuration//@id"))
+        # The ids of fencing levels are only numbered, so they shift when a node is removed.
+        dropped = set(map(level_key, deployed.xpath(_LEVELS))) - set(map(level_key, wanted.xpath(_LEVELS)))
+        stale |= {level.get("id") for level in live.xpath(_LEVELS) if level_key(level) in dropped}
+    pruned = without(live, stale)
+    for element in pruned.xpath(f"{_OBJECTS} | {_LEVELS}"):
+        if element.get("id") in stale:
+            _remove(element)
+    for section in pruned.xpath("configuration/*[self::tags or self::fencing-topology][not(*)]"):
+        _remove(section)
+    return update(pruned, without(wanted, postponed), implied).cib
+
+
+def reverted(live: etree._Element, before: etree._Element, after: etree._Element) -> etree._Element:
+    """Return the CIB *live* without the change that has led from *before* to *after*.
+
+    The objects that the change has not touched keep what Pacemaker or an operator has done to them since.
+    """
+    result = copy.deepcopy(live)
+    (root,) = result.findall("configuration")
+    old = _objects(before)
+    new = _objects(after)
+    present = _objects(result)
+    for key in new.keys() - old.keys():
+        if key in present:
+            _remove(present[key])
+    for key, element in old.items():
+        section_name, _ = key
+        if key in new and _canonical(new[key]) == _canonical(element):
+            continue
+        section = root.find(section_name)
+        if section is None:
+            section = etree.SubElement(root, section_name)
+        if key in present:
+            section.replace(present[key], copy.deepcopy(element))
+        else:
+            section.append(copy.deepcopy(element))
+    for section in root.xpath("*[self::tags or self::fencing-topology][not(*)]"):
+        _remove(section)
+    return result
+
+
+def _objects(cib: etree._Element) -> dict[tuple[str, str], etree._Element]:
+    """Return the top-level objects of each section of the configuration, by the section's name and their id."""
+    sections = cib.findall("configuration/*")
+    return {(str(section.tag), child.get("id", "")): child for section in sections for child in section.findall("*")}
+
+
+def _canonical(element: etree._Element) -> list[tuple[object, dict[str, str]]]:
+    return [(descendant.tag, dict(descendant.attrib)) for descendant in element.iter("*")]
+
+
+def _remove(element: etree._Element) -> None:
+    parent = element.getparent()
+    assert parent is not None, "the root element is never removed"
+    parent.remove(element)

@@ -1,0 +1,439 @@
+"""Control Pacemaker during a change: load configurations, stop instances for a time, and wait for readiness."""
+
+from __future__ import annotations
+
+import math
+import threading
+import time
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from functools import partial
+from typing import TypeVar
+
+from lxml import etree
+from lxml.builder import E
+
+from quorate.admin.node.doctor.resources import QUORATE
+from quorate.admin.node.status.command import collect
+from quorate.admin.node.status.model import ClusterState, Report, Row, Verdict
+from quorate.admin.node.status.observation import Evidence
+from quorate.admin.workstation.cluster import Cluster
+from quorate.admin.workstation.cluster_health import membership_problems
+from quorate.admin.workstation.deploy.cib import objects
+from quorate.admin.workstation.deploy.cib.objects import HOLD
+from quorate.admin.workstation.progress import Progress
+from quorate.cib.canonical.normalize import configuration as configuration_of
+from quorate.cib.canonical.normalize import normalize
+from quorate.cib.plan import push
+from quorate.cib.plan.errors import StalePlan
+from quorate.cib.plan.history_workarounds import delete_probe_records, probe_records
+from quorate.cib.scheduler.runner import parse
+from quorate.cib.topology.model import SENTINEL
+from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, INFINITY, ClusterStatus, Failure, Instance
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.errors import Failed
+
+_HOLD_LIFETIME = 20 * 60
+# A long wait asks less often, which prolongs it by at most a tenth.
+_POLL_INTERVAL = 1.0
+_LONG_POLL_INTERVAL = 4.0
+# The checks of a status take turns only while there is time. Otherwise they overload a small node, and then time out.
+_STATUS_TIMEOUT = 180
+_SHORTEST_STATUS_TIMEOUT = 20
+_SETTLE_TIMEOUT = 60.0
+_LOAD_ATTEMPTS = 5
+_CLEANUP_ROUNDS = 3
+_Result = TypeVar("_Result")
+
+
+class PermanentFailure(Failed):
+    """Waiting longer would not help. Any other Failed only counts as a reason to keep waiting."""
+
+
+@dataclass(frozen=True)
+class LiveState:
+    """The *cib* and the *status* of a running cluster at one time."""
+
+    cib: etree._Element
+    status: ClusterStatus
+
+
+class Pacemaker:
+    """The Pacemaker of *cluster*, of which only some nodes may be running. Each wait lasts at most *timeout* seconds.
+
+    Resources are given as the ids of primitives. Every method raises Failed.
+    """
+
+    def __init__(self, cluster: Cluster, progress: Progress, timeout: float) -> None:
+        self.cluster = cluster
+        self.progress = progress
+        self.timeout = timeout
+        self._waiting = threading.local()
+
+    def gateway(self) -> Gateway:
+        """Return a node that is online. Just after the election of a DC, all nodes may still be joining."""
+        nodes: list[str] = []
+
+        def problems() -> list[str]:
+            online = {node.name for node in self.status().nodes if node.online and not node.pending}
+            nodes[:] = [node for node in self.cluster.nodes if node in online]
+            return [] if nodes else [f"no node of {self.cluster} is online; see crm_mon"]
+
+        self.wait("a node to join", problems, 60)
+        return Gateway(self.cluster.remote, nodes[0])
+
+    def status(self) -> ClusterStatus:
+        """Return the status, waiting for the end of a DC election."""
+        statuses: list[ClusterStatus] = []
+
+        def problems() -> list[str]:
+            statuses[:] = [self.cluster.health(timeout=30)]
+            return [] if statuses[0].dc else ["no DC"]
+
+        self.wait("Pacemaker to elect a DC", problems, 120)
+        return statuses[0]
+
+    def run(self, *argv: str) -> str:
+        """Run a command on a node that is online, and return its output."""
+        return self.cluster.exec(self.gateway().node, argv, timeout=240).out
+
+    def cib(self) -> etree._Element:
+        """Return the live CIB."""
+        return parse(self.run("cibadmin", "--query"))
+
+    def live_state(self) -> LiveState:
+        """Return the live CIB and the status."""
+        return LiveState(self.cib(), self.status())
+
+    def forget(self, node: str) -> None:
+        """Remove *node*, which has left Corosync, from the CIB and from the caches of Pacemaker's daemons."""
+
+        # In Pacemaker 2.0.5 to 2.1.6, crm_node does not wait for the controller, and a busy one misses the request.
+        # It then puts the node back into the CIB when another joins. https://github.com/ClusterLabs/pacemaker/pull/3171
+        def problems() -> list[str]:
+            self.run("crm_node", "--force", "--remove", node)
+            cached = [line.split()[1:2] for line in self.run("crm_node", "--list").splitlines()]
+            advice = f"repeat 'crm_node --force --remove {node}' until 'crm_node --list' no longer shows it"
+            return [advice] if [node] in cached else []
+
+        self.wait(f"Pacemaker to forget {node}", problems)
+
+    def hosts_of(self, service: str) -> list[str]:
+        """Return the nodes on which *service*, the name of an agent, has started. Waits until there is one."""
+        resource = objects.primitive_of(self.cib(), service)
+        hosts: list[str] = []
+
+        def problems() -> list[str]:
+            started = {
+                instance.node
+                for instance in self.status().instances
+                if instance.resource == resource and instance.healthy
+            }
+            hosts[:] = [node for node in self.cluster.nodes if node in started]
+            return [] if hosts else [f"{service} runs on no node"]
+
+        self.wait(f"{service} to start", problems)
+        return hosts
+
+    def load(self, change: Callable[[etree._Element], etree._Element]) -> None:
+        """Replace the configuration by what *change* makes of the live CIB, in one atomic step."""
+        for attempt in range(1, _LOAD_ATTEMPTS + 1):
+            gateway = self.gateway()
+            live = parse(self.cluster.exec(gateway.node, ["cibadmin", "--query"]).out)
+            target = change(live)
+            if normalize(target) == normalize(live):
+                return
+            delete_probe_records(gateway, live)
+            section = etree.tostring(configuration_of(target), encoding="unicode", with_tail=False)
+            try:
+                return push.load(gateway, live, section, target.get("validate-with", ""))
+            except StalePlan:
+                # Pacemaker itself changes the configuration when a node joins.
+                if attempt == _LOAD_ATTEMPTS:
+                    raise
+
+    def hold(self, resources: Collection[str], node: str = "") -> None:
+        """Stop *resources* on *node*, or everywhere, and keep them stopped until :meth:`release`."""
+        tops = objects.primitives(self.cib())
+        end = datetime.fromtimestamp(self._clock() + _HOLD_LIFETIME, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
+        rule = E.rule(
+            E.date_expression(id=f"{HOLD}-end", operation="lt", end=end), id=f"{HOLD}-rule", score="-INFINITY"
+        )
+        if node:
+            rule.append(E.expression(id=f"{HOLD}-node", attribute="#uname", operation="eq", value=node))
+        references = (E.resource_ref(id=top) for top in sorted({tops[resource] for resource in resources}))
+        constraint = E.rsc_location(E.resource_set(*references, id=f"{HOLD}-set"), rule, id=HOLD)
+
+        def change(live: etree._Element) -> etree._Element:
+            target = objects.without_hold(live)
+            target.xpath("configuration/constraints")[0].append(constraint)
+            return target
+
+        self.load(change)
+        self.wait(f"{', '.join(sorted(resources))} to stop", lambda: self._active(resources, node))
+
+    def _clock(self) -> int:
+        """Return the time on the nodes, in seconds since 1970. The workstation's clock may differ."""
+        answer = self.run("date", "+%s").strip()
+        if not answer.isdecimal() or len(answer) > 11:
+            raise Failed(f"a node has sent the invalid time {answer[:40]!r}")
+        return int(answer)
+
+    def _active(self, resources: Collection[str], node: str) -> list[str]:
+        instances = [
+            instance for instance in self.status().instances if instance.resource in resources and _is_active(instance)
+        ]
+        return [_state(instance) for instance in instances if node in ("", instance.node)]
+
+    def release(self) -> None:
+        """Let the instances start again that :meth:`hold` has stopped, in this run or in an interrupted one."""
+        self.load(objects.without_hold)
+
+    def forget_failures(self, resources: Collection[str], node: str) -> None:
+        """Erase the history of stopped instances that have any failure, which could delay or forbid their start."""
+
+        def failed() -> set[str]:
+            status = self.status()
+            failed_resources = {failure.resource for failure in status.failures if failure.node == node}
+            failed_resources |= {fail_count.resource for fail_count in status.fail_counts if fail_count.node == node}
+            return failed_resources.intersection(resources)
+
+        probed = {resource for resource, where in probe_records(self.cib()) if where == node}
+        for resource in sorted(failed() | probed.intersection(resources)):
+            self.run("crm_resource", "--refresh", "--resource", resource, "--node", node)
+        self.wait("the failures to be cleared", lambda: sorted(failed()))
+
+    def clean_up(self) -> None:
+        """Erase all failures, so that Pacemaker tries again what it has given up."""
+        self.run("quorate-recover", "--cleanup", f"--timeout={math.ceil(min(150, self.timeout))}")
+
+    def retry_failed_starts(self) -> None:
+        """After a rollback, let Pacemaker try again the starts that have failed."""
+        # A start with the bad parameters may still be running.
+        self.settle()
+        if failed_starts(self.status(), attempts=1):
+            self.clean_up()
+
+    def settle(self, timeout: float = _SETTLE_TIMEOUT) -> bool:
+        """Give Pacemaker *timeout* seconds to finish its transition, and return whether it has."""
+        try:
+            self.cluster.settle(min(timeout, self.timeout))
+        except Failed:
+            return False
+        return True
+
+    def clear_failures(self) -> None:
+        """Wait until every instance is ready, and erase what they have recorded while their peers were away."""
+        # A cleanup starts the monitors again, and a busy node can make one of them report a warning again.
+        for remaining in range(_CLEANUP_ROUNDS, -1, -1):
+            # Their first results arrive before the transition ends.
+            self.settle()
+            self.wait_ready("the cluster to be ready", lambda row: True)
+            failures = self.status().failures
+            if not failures:
+                return
+            if remaining:
+                self.clean_up()
+        self.progress.note(f"warning: every instance is ready, but crm_mon keeps reporting {failures[0]}")
+
+    def wait_online(self, nodes: Iterable[str]) -> None:
+        """Wait until *nodes* are members that can run resources."""
+        self.wait("the nodes to join", lambda: membership_problems(self.cluster.health(timeout=30), nodes))
+
+    def wait_started(self, resources: Collection[str], node: str = "", attempts: int = 0) -> None:
+        """Wait until Pacemaker has started *resources* on *node*, or everywhere.
+
+        Raises PermanentFailure, with the agent's reason, once the start of an instance has failed *attempts* times.
+        By default that is half of its migration-threshold, which is high for the agents of Galera and RabbitMQ, because
+        they fail a start on purpose while they wait for a peer.
+        """
+
+        def problems() -> list[str]:
+            status = self.status()
+            instances = [
+                instance for instance in status.instances if instance.resource in resources and not instance.disabled
+            ]
+            # crm_mon does not say where a stopped instance belongs.
+            here = {instance.resource for instance in instances if node and instance.node == node}
+            waiting = [
+                instance
+                for instance in instances
+                if not _has_started(instance)
+                and (node in ("", instance.node) or (not instance.node and instance.resource not in here))
+            ]
+            for failure in failed_starts(status, attempts):
+                if failure.resource in {instance.resource for instance in waiting} and node in ("", failure.node):
+                    raise PermanentFailure(
+                        f"{failure.resource} does not start on {failure.node}: {failure.reason or failure}"
+                    )
+            if waiting:
+                self._require_no_standby(status)
+            unknown = set(resources) - {instance.resource for instance in status.instances}
+            return [*map(_state, waiting), *(f"{name} is not configured" for name in sorted(unknown))]
+
+        self.wait(f"the services to start{f' on {node}' if node else ''}", problems)
+
+    def report(self, timeout: int = _STATUS_TIMEOUT, evidence: Evidence = Evidence.FRESH) -> Report:
+        """Return the status within *timeout* seconds. By default, no readiness result predates this call."""
+        timeout = min(timeout, max(_SHORTEST_STATUS_TIMEOUT, math.ceil(self._remaining())))
+        return collect(self.cluster.remote, None, timeout, evidence)
+
+    def wait_node_ready(self, node: str, resources: Collection[str], timeout: float = 0) -> None:
+        """Wait until the instances of *resources* on *node* are ready for clients."""
+        self.wait_ready(f"{node} to be ready", lambda row: row.resource in resources and row.node == node, timeout)
+
+    def wait_ready(
+        self,
+        what: str,
+        matters: Callable[[Row], bool],
+        timeout: float = 0,
+        *,
+        excuses: Callable[[Row], bool] = lambda row: False,
+        evidence: Evidence = Evidence.FRESH,
+    ) -> Report:
+        """Wait until every row of the status that *matters* is OK, and return that status.
+
+        A row does not count if it only follows from the operator's choices, such as a topology without a sentinel.
+        Neither does any row of a resource that has a failing instance whose row *excuses* it.
+        """
+        reports: list[Report] = []
+        # A short wait precedes the stop of a node. One hung check must not use it up, or make the other results old.
+        limit = min(_STATUS_TIMEOUT, math.ceil(timeout / 2)) if timeout else _STATUS_TIMEOUT
+
+        def problems() -> list[str]:
+            reports[:] = [self.report(limit, evidence)]
+            # A degraded instance may serve its clients and still be unfit to replace a peer that is about to stop.
+            reported = [replace(row, resource=row.concerns or row.resource) for row in reports[0].problems]
+            failing = (row for row in reports[0].problems if row.verdict in (Verdict.WARNING, Verdict.CRITICAL))
+            excused = {row.resource for row in failing if excuses(row)}
+            rows = [row for row in reported if matters(row) and row.resource not in excused]
+            if not rows:
+                return []
+            status = self.status()
+            self._require_no_standby(status)
+            return [f"{row.label}: {row.cause}" for row in rows if not is_chosen(row, status.instances)]
+
+        self.wait(what, problems, timeout)
+        return reports[0]
+
+    def _require_no_standby(self, status: ClusterStatus) -> None:
+        for node in status.nodes:
+            if node.standby and node.name in self.cluster.nodes:
+                raise PermanentFailure(f"{node.name} is in standby. End that with: crm node online {node.name}")
+
+    def wait(self, what: str, problems: Callable[[], Sequence[str]], timeout: float = 0) -> None:
+        """Wait for *what*, which has happened when there are no *problems*. Their Failed counts as a problem.
+
+        A *timeout* in seconds can only shorten the wait.
+        """
+        seconds = min(timeout or self.timeout, self._remaining())
+        outer = getattr(self._waiting, "deadline", math.inf)
+        self._waiting.deadline = time.monotonic() + seconds
+        try:
+            self._poll(what, problems, seconds)
+        finally:
+            self._waiting.deadline = outer
+
+    def retry(self, what: str, action: Callable[[], _Result], timeout: float = 0) -> _Result:
+        """Repeat *action* until it does not raise Failed, and return its result. See :meth:`wait`."""
+        results: list[_Result] = []
+
+        def problems() -> list[str]:
+            results.append(action())
+            return []
+
+        self.wait(what, problems, timeout)
+        return results[0]
+
+    def retry_on_each(self, nodes: Iterable[str], what: str, action: Callable[[str], None]) -> None:
+        """Like :meth:`retry`, but for all *nodes* at the same time, so that a fenced one holds up no other."""
+        call_each(lambda node: self.retry(f"{node} {what}", partial(action, node)), nodes)
+
+    def _remaining(self) -> float:
+        """Return the seconds for a wait that begins now. One within another ends with it."""
+        deadline: float = getattr(self._waiting, "deadline", math.inf)
+        return max(0.0, min(self.timeout, deadline - time.monotonic()))
+
+    def _poll(self, what: str, problems: Callable[[], Sequence[str]], seconds: float) -> None:
+        began = time.monotonic()
+        deadline = began + seconds
+        while True:
+            asked = time.monotonic()
+            try:
+                remaining = problems()
+            except PermanentFailure:
+                raise
+            except Failed as failure:
+                remaining = [str(failure)]
+            if not remaining:
+                return
+            if (now := time.monotonic()) > deadline:
+                raise Failed(f"waited {seconds:.0f} s for {what}: {'; '.join(remaining[:4])}{self._reasons()}")
+            self.progress.detail(remaining[0][:100])
+            # A slow answer means busy nodes. They get as long to work off their backlog as the question took.
+            # Otherwise it grows until their monitors time out, and Pacemaker restarts healthy services.
+            pause = max(now - asked, min((now - began) / 10, _LONG_POLL_INTERVAL))
+            time.sleep(max(_POLL_INTERVAL, min(pause, deadline - now)))
+
+    def _reasons(self) -> str:
+        with suppress(Failed):
+            return "".join(f"\n  failed: {failure}" for failure in self.cluster.health().failures)
+        return ""
+
+
+def _state(instance: Instance) -> str:
+    if instance.blocked:
+        state = "blocked"
+    elif instance.failed:
+        state = "FAILED"
+    else:
+        state = instance.pending or instance.role
+    return f"{instance.resource} is {state}{f' on {instance.node}' if instance.node else ''}"
+
+
+def _is_active(instance: Instance) -> bool:
+    """Pacemaker 3 keeps showing a stopped instance as "Monitoring" on its node if its first monitor was degraded."""
+    is_stopped = instance.role == "Stopped" and instance.pending in ("", "Monitoring") and not instance.failed
+    return bool(instance.node) and not is_stopped
+
+
+def _has_started(instance: Instance) -> bool:
+    """A first monitor can stay pending for minutes. ocf:heartbeat:galera starts its server only when it is promoted."""
+    if instance.agent.endswith(":galera") and instance.role == "Unpromoted":
+        return False
+    return (
+        instance.role in ACTIVE_ROLES
+        and instance.pending in ("", "Monitoring")
+        and not (instance.failed or instance.blocked)
+    )
+
+
+def is_chosen(row: Row, instances: Collection[Instance]) -> bool:
+    """Return whether the problem in *row* follows from the configuration, so that no wait would end it."""
+    is_steered = {f"{QUORATE}haproxy", QUORATE + SENTINEL} <= {instance.agent for instance in instances}
+    return (
+        any(instance.resource == row.resource and instance.disabled for instance in instances)
+        or row.pacemaker in (ClusterState.UNFENCED, ClusterState.UNREPLICATED, ClusterState.STRANDED)
+        or (row.pacemaker == ClusterState.MISROUTED and not row.node and not is_steered)
+        or (bool(row.answers) and row.cause.endswith("set parameter credentials_file"))
+    )
+
+
+def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
+    """Return the last failure of each instance that has not started. See :meth:`Pacemaker.wait_started`."""
+    # An agent sets INFINITY for its retry delay, from its second failure on. See quorate.lib.ocf.backoff.
+    places = {
+        (fail_count.resource, fail_count.node)
+        for fail_count in status.fail_counts
+        if (2 if fail_count.count == INFINITY else fail_count.count)
+        >= (min(attempts, fail_count.threshold) or fail_count.threshold // 2)
+    }
+    places -= {(instance.resource, instance.node) for instance in status.instances if _has_started(instance)}
+    return [
+        failure
+        for failure in status.failures
+        if (failure.resource, failure.node) in places and failure.operation.endswith("_start_0")
+    ]

@@ -1,0 +1,262 @@
+"""Take one node out of service at a time: to restart its services, to reboot it, or to remove it."""
+
+from __future__ import annotations
+
+import csv
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
+
+from quorate.admin.node.rabbitmq import forget
+from quorate.admin.node.rabbitmq.ctl import Ctl
+from quorate.admin.node.status.model import Row
+from quorate.admin.workstation.deploy import projects, shell
+from quorate.admin.workstation.deploy.cib import objects
+from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker
+from quorate.admin.workstation.deploy.nodes import machines
+from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.cib.topology.model import SENTINEL
+from quorate.lib.cluster.crm_mon import ClusterStatus
+from quorate.lib.cluster.gateway import Gateway
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import Unreachable
+from quorate.lib.errors import Failed
+
+PEER_TIMEOUT = 120.0
+"""Seconds for the other nodes to become ready, before one is taken out."""
+DRAIN_TIMEOUT = 30.0
+"""Seconds for the requests in progress to end. An upload or a console can last much longer."""
+ONE_NODE = "it runs on only one node"
+"""A cause of an outage."""
+
+_BOOT_MARKER = "/run/quorate-deploy.boot"
+
+
+def restart_order(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
+    """Return *nodes* with the failed ones first, and otherwise backwards, because the first has the SQL clients."""
+    working = [instance.node for instance in status.instances if instance.healthy and instance.clone]
+    failed = {failure.node for failure in status.failures if failure.operation.endswith("_start_0")}
+    most = max(map(working.count, nodes), default=0)
+    backwards = reversed(nodes)
+    return sorted(backwards, key=lambda node: not (node in failed and working.count(node) < most))
+
+
+def single_instances(site: Site) -> dict[str, str]:
+    """Map the name of each service whose clients have only one instance to the cause :data:`ONE_NODE`."""
+    return {name: ONE_NODE for name, service in site.services.items() if name != SENTINEL and len(service.hosts) == 1}
+
+
+def restart_outages(pacemaker: Pacemaker, site: Site, services: Collection[str]) -> dict[str, str]:
+    """Return why those of *services* stop serving that cannot restart one node at a time, by their primitive's id."""
+    causes = {name: cause for name, cause in single_instances(site).items() if name in services}
+    cause = _two_broker_outage(pacemaker, site) if "rabbitmq" in services else ""
+    if cause:
+        causes["rabbitmq"] = cause
+    resources = {objects.primitive_of(pacemaker.cib(), name): cause for name, cause in causes.items()}
+    return {resource: cause for resource, cause in resources.items() if resource}
+
+
+def _two_broker_outage(pacemaker: Pacemaker, site: Site) -> str:
+    """Return why the restart of one broker would also stop the only other one from serving, or ""."""
+    broker = site.services.get("rabbitmq")
+    if broker is None or len(broker.hosts) != 2:
+        return ""
+    if broker.parameters["partition_handling"] == "pause_minority":
+        return "one of two brokers is a minority, and pauses"
+    resource = objects.primitive_of(pacemaker.cib(), "rabbitmq")
+    for node in (
+        instance.node for instance in pacemaker.status().instances if instance.resource == resource and instance.healthy
+    ):
+        # A broker that does not work must not prevent the change that repairs it.
+        with suppress(Failed):
+            _, queues = forget.read_cluster(Ctl(Gateway(pacemaker.cluster.remote, node)))
+            is_classic = all(queue.kind == "classic" for queue in queues)
+            return "" if is_classic else "quorum queues and streams need both of two brokers"
+    return ""
+
+
+class Rollout:
+    """Changes that affect the clients of one node of *site*. Services are given by the names of their agents.
+
+    Every method raises Failed at the first problem. The other nodes have then not been touched. If
+    *keeps_quorum* is false, a broker is stopped even if a quorum queue needs it.
+    """
+
+    def __init__(self, pacemaker: Pacemaker, site: Site, *, keeps_quorum: bool = True) -> None:
+        self._awaited_replicas = "all" if keeps_quorum else "mirrors"
+        self._pacemaker = pacemaker
+        self._cluster = pacemaker.cluster
+        self._site = site
+
+    def restart(
+        self,
+        node: str,
+        services: Collection[str],
+        while_stopped: Callable[[], None] = lambda: None,
+        *,
+        may_repair: bool = False,
+    ) -> None:
+        """Restart those of *services* that are in the CIB on *node*, and wait until they are ready.
+
+        With *may_repair*, an OpenStack service that fails on *node* does not wait for its peers.
+        """
+        live = self._pacemaker.cib()
+        resources = {objects.primitive_of(live, name) for name in services} - {""}
+        if not resources:
+            while_stopped()
+            return
+        self._require_peers(node, resources, may_repair=may_repair)
+        try:
+            # The services of a node reach the database only through its HAProxy.
+            with self._drained(node, self._site.services if "haproxy" in services else services):
+                self._pacemaker.hold(resources, node)
+            while_stopped()
+            self._pacemaker.forget_failures(resources, node)
+        finally:
+            self._pacemaker.release()
+        # A bad setting fails every time, but a join can lose a race.
+        self._pacemaker.wait_started(resources, node, attempts=2)
+        self._pacemaker.wait_node_ready(node, resources)
+
+    def reload_proxy(self, node: str) -> None:
+        """Make the HAProxy on *node* read its configuration again. No connection is lost."""
+        shell.run(self._cluster.remote, node, "haproxy", "reload")
+
+    def reboot(self, node: str, *, upgrade: bool) -> None:
+        """Reboot *node*, and wait until its services are ready. With *upgrade*, upgrade its packages first."""
+        resources = self._resources_on(node)
+        self._require_peers(node, resources)
+        self._require_quorum_without(node)
+        with self._drained(node, self._site.services):
+            machines.systemctl(self._cluster, node, "stop", "pacemaker")
+        if upgrade:
+            machines.upgrade_packages(self._cluster, node, projects.units(self._site, node))
+        self._cluster.exec(node, ["touch", _BOOT_MARKER])
+        with suppress(Unreachable):
+            machines.systemctl(self._cluster, node, "reboot")
+
+        def problems() -> list[str]:
+            is_back = self._cluster.exec(node, ["test", "-e", _BOOT_MARKER], timeout=10, check=False).rc == 1
+            return [] if is_back else [f"{node} is shutting down"]
+
+        self._pacemaker.wait(f"{node} to boot", problems)
+        self._pacemaker.wait_online([node])
+        self._pacemaker.wait_started(resources, node)
+        self._pacemaker.wait_node_ready(node, resources)
+
+    def remove(self, node: str) -> None:
+        """Stop the cluster on *node* for good, and remove its broker. A dead node must have been fenced.
+
+        A node that is offline is not touched. If it returns, Corosync rejects it, and it has no quorum by itself.
+        """
+        state = next(member for member in self._pacemaker.status().nodes if member.name == node)
+        if state.unclean:
+            raise Failed(
+                f"{node} is lost and not fenced. Make sure that it is off, and run: stonith_admin --confirm {node}"
+            )
+        if state.online:
+            self._require_peers(node, self._resources_on(node))
+            self._require_quorum_without(node)
+            with self._drained(node, self._site.services):
+                machines.systemctl(self._cluster, node, "disable", "--now", "pacemaker", "corosync")
+        self._pacemaker.wait(
+            f"{node} to leave",
+            lambda: [
+                f"{node} is online"
+                for member in self._pacemaker.status().nodes
+                if member.name == node and member.online
+            ],
+        )
+        if objects.primitive_of(self._pacemaker.cib(), "rabbitmq"):
+            gateway = Gateway(self._cluster.remote, self._pacemaker.hosts_of("rabbitmq")[0])
+            members = forget.parse_members(Ctl(gateway).mapping("cluster_status")).nodes
+            if any(member.partition("@")[2] == node for member in members):
+                forget.remove_member(gateway, forget.check_removal(gateway, node))
+
+    def _require_quorum_without(self, node: str) -> None:
+        """Count the members that Pacemaker knows, whatever the topology lists. Two nodes have Corosync's two_node."""
+        members = [member for member in self._pacemaker.status().nodes if not member.remote]
+        votes = sum(member.online and not member.unclean for member in members if member.name != node)
+        if len(members) > 2 and 2 * votes <= len(members):
+            raise Failed(f"without {node}, only {votes} of {len(members)} nodes would be online, so it was not stopped")
+
+    def _resources_on(self, node: str) -> set[str]:
+        return {
+            instance.resource
+            for instance in self._pacemaker.status().instances
+            if instance.node == node and instance.clone
+        }
+
+    def _require_peers(self, node: str, resources: Collection[str], *, may_repair: bool = False) -> None:
+        """Wait until the other nodes can do without those of *resources* that run on *node*."""
+        running = self._resources_on(node).intersection(resources)
+        peers = set(self._cluster.nodes) - {node}
+        if all(member.name in self._cluster.nodes for member in self._pacemaker.status().nodes if not member.remote):
+            # A stopped instance of a service that runs on only some nodes has no node. It may be a leaving node's.
+            peers.add("")
+
+        def matters(row: Row) -> bool:
+            return row.resource in running and row.node in peers
+
+        live = self._pacemaker.cib()
+        openstack = (service.name for service in self._site.services.values() if service.project or service.is_http)
+        stateless = {objects.primitive_of(live, name) for name in openstack}
+
+        def is_useless(row: Row) -> bool:
+            """Such an instance needs no replacement. If all have failed, waiting would prevent their repair."""
+            return may_repair and row.resource in stateless and row.node == node
+
+        if running:
+            what = f"the other nodes to be ready to replace {node}"
+            self._pacemaker.wait_ready(what, matters, PEER_TIMEOUT, excuses=is_useless)
+        if objects.primitive_of(live, "rabbitmq") in running:
+            # The script waits twice.
+            seconds = max(1.0, self._pacemaker.timeout * 0.4)
+            argv = shell.command("await_replicas", f"{seconds:.0f}", self._awaited_replicas)
+            result = self._cluster.remote.run(node, argv, timeout=2 * seconds + 60)
+            if result.rc:
+                raise Failed(f"a queue has too few replicas to do without the broker on {node}: {result.last_line()}")
+
+    @contextmanager
+    def _drained(self, node: str, services: Collection[str]) -> Iterator[None]:
+        """Send no new request to the HTTP *services* on *node*, and let those in progress end."""
+        backends = [name for name in services if name in self._site.proxied and self._site.services[name].is_http]
+        proxies = [name for name in self._cluster.nodes if name in self._site.proxy_hosts and backends]
+
+        def servers(proxy: str) -> list[dict[str, str]]:
+            with suppress(Failed, csv.Error):
+                text = shell.run(self._cluster.remote, proxy, "haproxy", "statistics", timeout=10)
+                rows = csv.DictReader(text.splitlines())
+                return [row for row in rows if row.get("# pxname") in backends and row.get("svname") == node]
+            return []
+
+        def drain(proxy: str) -> None:
+            # A server that the operator has drained stays so afterwards.
+            names = [f"{row['# pxname']}/{node}" for row in servers(proxy) if str(row.get("status"))[:2] == "UP"]
+            if names:
+                shell.run(self._cluster.remote, proxy, "haproxy", "drain", *names)
+
+        def busy() -> list[str]:
+            rows = [row for proxy_rows in call_each(servers, proxies).values() for row in proxy_rows]
+            return [f"{row['# pxname']} has requests in progress" for row in rows if row.get("scur") != "0"]
+
+        try:
+            call_each(drain, proxies)
+            with suppress(Failed):
+                self._pacemaker.wait("the requests to end", busy, DRAIN_TIMEOUT)
+            yield
+        finally:
+            self.undrain(proxies)
+
+    def end_temporary_measures(self) -> None:
+        """Start the instances that an interrupted run has stopped, and return the servers that it has drained."""
+        self._pacemaker.release()
+        self.undrain(self._cluster.nodes)
+
+    def undrain(self, nodes: Collection[str]) -> None:
+        """Return the servers that this run or an interrupted one has drained in the HAProxy of *nodes*."""
+
+        def undrain(node: str) -> None:
+            with suppress(Unreachable):
+                shell.run(self._cluster.remote, node, "haproxy", "undrain", timeout=20)
+
+        call_each(undrain, nodes)

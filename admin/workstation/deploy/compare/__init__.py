@@ -1,0 +1,1 @@
+"""Find how a cluster differs from its topology, and refuse what cannot be deployed. Begin with :mod:`.cluster`."""

@@ -1,0 +1,30 @@
+"""What ``quorate deploy`` knows once it has compared a cluster with its topology. Its steps are made from this."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
+from quorate.admin.workstation.deploy.differences import ClusterDiff
+from quorate.admin.workstation.deploy.ndb.setup import NdbSetup
+from quorate.admin.workstation.deploy.session import Session
+from quorate.admin.workstation.deploy.target.cib import TargetCib
+from quorate.admin.workstation.deploy.target.files import NodeFiles
+
+
+@dataclass(frozen=True)
+class Context:
+    """The result of :func:`.compare.cluster.compare`.
+
+    Attributes:
+        files, cib, ndb: What the topology asks for.
+        diff: What the cluster lacks of that.
+        live: Pacemaker's state before the first step, or None if the cluster is new or down.
+    """
+
+    session: Session
+    files: NodeFiles
+    cib: TargetCib
+    ndb: NdbSetup
+    diff: ClusterDiff
+    live: LiveState | None

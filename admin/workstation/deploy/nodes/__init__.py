@@ -1,0 +1,1 @@
+"""Examine and change single machines: their packages, markers and locks."""

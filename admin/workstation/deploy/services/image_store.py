@@ -1,0 +1,73 @@
+"""Check that the instances of glance-api see the same files. Otherwise each can serve only the images it received."""
+
+from __future__ import annotations
+
+import secrets
+
+from quorate.admin.workstation.cluster import Cluster
+from quorate.admin.workstation.deploy import shell
+from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT
+from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.agents.openstack import oslo_config
+from quorate.lib.cluster.remote import TimedOut
+from quorate.lib.untrusted import printable
+
+SERVICE = "glance-api"
+ADVICE = "See 'Share the image store' in docs/guides/first-server.md"
+_DEFAULT_DIRECTORY = "/var/lib/glance/images"
+
+
+def directories(options: oslo_config.Options) -> list[str]:
+    """Return a directory of each file store to which Glance writes with *options*, which are by section and name.
+
+    See https://docs.openstack.org/glance/latest/admin/multistores.html.
+    """
+    single = f"glance_store:{options.get(('glance_store', 'default_store'), 'file')}"
+    paths = []
+    for store in (options.get(("default", "enabled_backends")) or single).split(","):
+        section, _, kind = (part.strip().lower() for part in store.partition(":"))
+        if kind in ("file", "filesystem"):
+            one_of_several = options.get((section, "filesystem_store_datadirs"), "").partition(":")[0]
+            paths.append(one_of_several or options.get((section, "filesystem_store_datadir"), _DEFAULT_DIRECTORY))
+    return paths
+
+
+def problem(cluster: Cluster, site: Site) -> str:
+    """Return why the nodes of glance-api do not share its file stores, or "". Glance's package must be installed.
+
+    As Glance's user, the first node writes a hidden file for a moment, and the others write to it.
+    Raises Failed if a node cannot be reached.
+    """
+    service = site.services.get(SERVICE)
+    if service is None or len(service.hosts) < 2:
+        return ""
+    first, *others = service.hosts
+
+    def run(node: str, *arguments: str) -> tuple[int, str]:
+        argv = shell.command("image_store", *arguments)
+        try:
+            result = cluster.exec(node, argv, user=service.parameters["user"], check=False)
+        except TimedOut:
+            return 1, "no answer"
+        return result.rc, result.last_line() if result.rc else result.out
+
+    failed, output = run(first, "options", service.parameters["config"], FRAGMENT)
+    if failed:
+        return f"Glance cannot read its configuration on {first} ({output})"
+    options = dict(oslo_config.parse(output))
+    for section, values in site.config.sections("openstack", "glance").items():
+        options.update({(section.lower(), name): value for name, value in values.items()})
+    for directory in directories(oslo_config.expand(options)):
+        path = f"{directory}/.quorate-{secrets.token_hex(8)}"
+        shown = printable(directory)
+        try:
+            failed, output = run(first, "create", path)
+            if failed:
+                return f"Glance cannot write to its image store {shown} on {first} ({output})"
+            for node in others:
+                failed, output = run(node, "open", path)
+                if failed:
+                    return f"{first} and {node} do not share Glance's image store {shown} ({output})"
+        finally:
+            run(first, "remove", path)
+    return ""

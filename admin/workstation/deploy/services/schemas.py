@@ -1,0 +1,160 @@
+"""Create the schemas of the OpenStack services, Keystone's administrator, and Nova's cells. All can be repeated."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import threading
+from collections.abc import Callable, Collection, Mapping
+
+from quorate.admin.workstation.deploy import projects
+from quorate.admin.workstation.deploy.cib import objects
+from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker
+from quorate.admin.workstation.deploy.nodes import machines
+from quorate.admin.workstation.deploy.services import keystone, ndb_schemas
+from quorate.admin.workstation.nodeconfig import database
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Site
+from quorate.lib.cluster.parallel import call_each
+
+# Nova fills these in from its own configuration, so the cells follow a change of the passwords.
+# See https://docs.openstack.org/nova/latest/admin/cells.html#template-urls-in-cell-mappings.
+# This also reproduces a URL with several hosts, in which Nova takes all up to the last "@" for the login.
+_SERVER = "{scheme}://{username}:{password}@{hostname}:{port}"
+_CELL_DATABASES = {"cell0": "nova_cell0", "cell1": "{path}"}
+
+
+def _for_each(migrate: Callable[[str], None], names: Collection[str]) -> None:
+    """Migrate three projects at a time. Each spends half of its time on the disks, but more would starve the node."""
+    slots = threading.Semaphore(3)
+
+    def in_turn(name: str) -> None:
+        with slots:
+            migrate(name)
+
+    call_each(in_turn, names)
+
+
+class Schemas:
+    """The databases of the projects in *site*. Each command runs on the first node of one of the project's services."""
+
+    def __init__(self, pacemaker: Pacemaker, site: Site, secrets: Secrets) -> None:
+        self._pacemaker = pacemaker
+        self._cluster = pacemaker.cluster
+        self._site = site
+        self._secrets = secrets
+
+    def create(self, names: Collection[str]) -> None:
+        """Create the schemas of the projects *names*. Their databases and accounts must exist. Raises Failed."""
+        if self._site.database and self._site.database.name == "ndb-sql":
+            # A node restart can outlast its start, and NDB refuses DDL statements until it has finished.
+            data_nodes = objects.primitive_of(self._pacemaker.cib(), "ndb-data")
+            self._pacemaker.wait_ready("the data nodes to be ready", lambda row: row.resource == data_nodes)
+            self._create_in_ndb(names)
+            return
+        # A state transfer can outlast its start, and a change of a schema would break it.
+        galera = objects.primitive_of(self._pacemaker.cib(), "galera")
+        self._pacemaker.wait_ready("the database to be ready", lambda row: row.resource == galera)
+        for node in dict.fromkeys(map(self._node, names)):
+            self._wait_for_proxy(node)
+        _for_each(lambda project: self._migrate(project, self._node(project), {}), names)
+
+    def update_cells(self) -> None:
+        """Make the cells cell0 and cell1 follow Nova's configuration, if Nova is in the CIB. Raises Failed."""
+        nova = [service.name for service in self._site.services.values() if service.project == "nova"]
+        live = self._pacemaker.cib()
+        if not any(objects.primitive_of(live, name) for name in nova):
+            return
+        online = (member.name for member in self._pacemaker.status().nodes if member.online and not member.standby)
+        node = next((name for name in online if name in self._service("nova").hosts), self._node("nova"))
+        listed = self._manage("nova", node, ["nova-manage cell_v2 list_cells"], {})
+        # Without that option, cell0 would get the configured URL, which Nova refuses as a duplicate of cell1's.
+        commands = [
+            f"nova-manage cell_v2 update_cell --cell_uuid {uuid} {self._cell_options(name)}"
+            + (" --transport-url none:///" if name == "cell0" else "")
+            for name, uuid in re.findall(r"\| +(cell[01]) +\| +([0-9a-f-]{36}) ", listed)
+        ]
+        self._manage("nova", node, commands, {})
+
+    def _service(self, project: str) -> Deployed:
+        return next(
+            service for service in self._site.services.values() if service.project == project and service.databases
+        )
+
+    def _node(self, project: str) -> str:
+        return projects.first_node(self._site, self._service(project)).name
+
+    def _wait_for_proxy(self, node: str) -> None:
+        """HAProxy forwards connections only once its health check has logged in. Until then, it closes them."""
+        if self._site.database and node in self._site.proxy_hosts:
+            address = (LOOPBACK, self._site.proxied[self._site.database.name])
+            argv = ["python3", "-c", f"import socket; exit(not socket.create_connection({address}, 3).recv(1))"]
+
+            def problems() -> list[str]:
+                if self._cluster.exec(node, argv, check=False).rc:
+                    return [f"HAProxy on {node} has no database server"]
+                return []
+
+            self._pacemaker.wait("the database", problems)
+
+    def _migrate(self, project: str, node: str, env: Mapping[str, str]) -> None:
+        commands = list(projects.MIGRATIONS[project])
+        if project == "keystone":
+            urls = projects.catalog(self._site)["keystone"].items()
+            options = " ".join(f"--bootstrap-{interface}-url {shlex.quote(url)}" for interface, url in urls)
+            commands.append(f"keystone-manage bootstrap --bootstrap-region-id {projects.REGION} {options}")
+            env = {**env, "OS_BOOTSTRAP_PASSWORD": self._secrets.password(keystone.ADMIN_PASSWORD)}
+        if project == "nova":
+            commands += [
+                f"nova-manage cell_v2 map_cell0 {self._cell_options('cell0')}",
+                "nova-manage cell_v2 list_cells | grep -q ' cell1 ' || "
+                f"nova-manage cell_v2 create_cell --name cell1 {self._cell_options('cell1')}",
+                "nova-manage db sync",
+            ]
+        self._manage(project, node, commands, env)
+
+    def _cell_options(self, name: str) -> str:
+        options = ["--database_connection", f"{_SERVER}/{_CELL_DATABASES[name]}?{{query}}"]
+        if name != "cell0":
+            options += ["--transport-url", f"{_SERVER}/{{path}}"]
+        return shlex.join(options)
+
+    def _manage(self, project: str, node: str, commands: list[str], env: Mapping[str, str]) -> str:
+        """Run the shell *commands* as the project's user. Its program gets the configuration that the services read."""
+        parameters = self._service(project).parameters
+        program = projects.MIGRATIONS[project][0].split()[0]
+        options = shlex.join([f"--config-file={parameters['config']}", f"--config-dir={parameters['config']}.d"])
+        script = "\n".join(command.replace(program, f"{program} {options}") for command in commands)
+        argv = ["runuser", "-u", parameters["user"], "--", "sh", "-ec", f"cd /\n{script}"]
+        return machines.run_to_completion(self._cluster, node, argv, program, env)
+
+    def _create_in_ndb(self, names: Collection[str]) -> None:
+        assert self._site.database is not None
+        node = projects.first_node(self._site, self._site.database).name
+        owned = database.databases(self._site)
+        empty = [
+            name
+            for project in names
+            for name in sorted(owned[project])
+            if not ndb_schemas.has_tables(self._cluster, node, name)
+        ]
+        missing = [project for project in names if owned[project].intersection(empty)]
+        if not missing:
+            return
+        databases = [name for project in missing for name in owned[project]]
+        loading = threading.Lock()
+        with ndb_schemas.temporary_server(
+            self._cluster, node, databases, self._site.database.parameters["user"]
+        ) as url:
+
+            def migrate(project: str) -> None:
+                # oslo.config prefers its environment to its files.
+                sections = self._service(project).databases.items()
+                env = {f"OS_{section.upper()}__CONNECTION": f"{url}{name}?charset=utf8" for section, name in sections}
+                self._migrate(project, node, env)
+                tables = {name: ndb_schemas.read(self._cluster, node, name) for name in empty if name in owned[project]}
+                # NDB changes one table at a time, and mostly waits. Other projects migrate in the meantime.
+                with loading:
+                    ndb_schemas.load(self._cluster, node, tables)
+
+            _for_each(migrate, missing)

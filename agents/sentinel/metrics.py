@@ -1,0 +1,82 @@
+"""The sentinel's metrics for Prometheus. docs/reference/agent-behaviour.md lists them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from prometheus_client import CollectorRegistry, generate_latest
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+
+@dataclass(frozen=True, kw_only=True, eq=False)
+class Metrics(Collector):
+    """The values for one scrape. The peers' readiness is left out, because they export it themselves.
+
+    Attributes:
+        status: The result of :func:`quorate.agents.sentinel.status.document`.
+        report_counts: The number of reported failures by resource id, also for those that are no longer watched.
+        expiry_times: The Unix time at which each certificate file expires, by its path.
+    """
+
+    status: Mapping[str, Any]
+    report_counts: Mapping[str, int]
+    expiry_times: Mapping[str, float]
+
+    def render(self) -> str:
+        """Return the metrics in Prometheus's text format, version 0.0.4."""
+        registry = CollectorRegistry()
+        registry.register(self)
+        return generate_latest(registry).decode()
+
+    def collect(self) -> Iterator[Metric]:
+        yield from self._liveness()
+        yield from self._readiness()
+        expiry = GaugeMetricFamily(
+            "quorate_certificate_expiry_timestamp_seconds", "When the certificate file expires.", labels=["path"]
+        )
+        for path, unix_time in sorted(self.expiry_times.items()):
+            expiry.add_metric([path], unix_time)
+        yield expiry
+
+    def _liveness(self) -> list[Metric]:
+        watched = _resource_gauge("quorate_sentinel_watched", "1 for the state of the watched process.", "state")
+        last_check = _resource_gauge("quorate_sentinel_last_check_seconds", "The age of the last check of the process.")
+        counts = dict(self.report_counts)
+        for entry in self.status["watched"]:
+            resource = entry["instance"]
+            counts.setdefault(resource, 0)
+            watched.add_metric([resource, entry["state"]], 1)
+            if entry["last_check"] is not None:
+                last_check.add_metric([resource], entry["last_check"])
+        reports = CounterMetricFamily(
+            "quorate_sentinel_reports_total", "The failures that were reported to Pacemaker.", labels=["resource"]
+        )
+        for resource, count in sorted(counts.items()):
+            reports.add_metric([resource], count)
+        stalls = CounterMetricFamily(
+            "quorate_sentinel_stalls_total",
+            "How often the sentinel was paused or starved of CPU.",
+            value=self.status["stalls"],
+        )
+        return [watched, reports, stalls, last_check]
+
+    def _readiness(self) -> list[Metric]:
+        readiness = _resource_gauge("quorate_sentinel_readiness", "1 for the result of the readiness check.", "state")
+        withdrawn = _resource_gauge("quorate_sentinel_withdrawn", "1 while the instance is withdrawn from traffic.")
+        measured: dict[str, GaugeMetricFamily] = {}
+        own_reports = self.status["readiness"].get(self.status["node"], {})
+        for resource, report in sorted(own_reports.items()):
+            readiness.add_metric([resource, report["state"]], 1)
+            withdrawn.add_metric([resource], int(report["withdrawn"]))
+            for name, value in report["gauges"].items():
+                if name not in measured:
+                    measured[name] = _resource_gauge(f"quorate_{name}", "Measured by the service's readiness check.")
+                measured[name].add_metric([resource], value)
+        return [readiness, withdrawn, *measured.values()]
+
+
+def _resource_gauge(name: str, documentation: str, *further_labels: str) -> GaugeMetricFamily:
+    return GaugeMetricFamily(name, documentation, labels=["resource", *further_labels])

@@ -1,0 +1,1 @@
+"""A simulated cluster, on which ``quorate deploy``, ``rotate`` and ``restart`` run offline."""

@@ -1,0 +1,102 @@
+"""The AMQP benchmark counts the messages that a broker confirms and loses. Speed is not tested."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from quorate.admin.workstation.progress import Progress
+from quorate.lab import paths
+from quorate.lab.faults.power import PowerFault
+from quorate.lab.layout import read_topology
+from quorate.lib.system.host import Result
+from tests.bench.amqp_scale import run, usage
+from tests.bench.amqp_scale.connection import Login
+from tests.bench.amqp_scale.settings import Settings
+from tests.support.brokers import Brokers
+from tests.support.fake_broker import Broker
+
+ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
+WAIT_TIMEOUT = 60.0
+SETTINGS = Settings(
+    hypervisors=4,
+    conductors=2,
+    interval=0.1,
+    before=0.1,
+    recovery_timeout=WAIT_TIMEOUT,
+    client_settings="stock",
+    power_off="n3",
+)
+
+
+@pytest.fixture
+def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Return a fake lab. Its *broker* runs in this process, and keeps running when a node is powered off."""
+    policy = {"name": "ha", "pattern": "^x", "definition": "{}", "apply-to": "queues", "priority": -1}
+    broker = Broker()
+    off: set[str] = set()
+
+    @contextmanager
+    def power_fault(fault: PowerFault, lab: Any, rng: object) -> Iterator[None]:
+        off.add(fault.name)
+        try:
+            yield
+        finally:
+            off.clear()
+
+    instances = [SimpleNamespace(node=node, clone="rabbitmq", healthy=True) for node in ADDRESSES]
+    lab = SimpleNamespace(
+        nodes=tuple(ADDRESSES),
+        address=ADDRESSES.__getitem__,
+        ca_file="",
+        amqp_login=lambda: ("u", "sesame"),
+        remote=Brokers(list_policies=[policy]),
+        exec=lambda node, argv: Result(0, "14.0.3", ""),
+        topology=read_topology(paths.DEFAULT_TOPOLOGY),
+        secrets=SimpleNamespace(files={}),
+        clone_of=str,
+        connection_problems=lambda services: off,
+        health=lambda: SimpleNamespace(dc="n1", instances=instances),
+        broker=broker,
+    )
+
+    class FakeBrokerRun(run._Run):
+        async def _execute(self) -> None:
+            await broker.start(*ADDRESSES.values())
+            monkeypatch.setattr(run, "Login", partial(Login, port=broker.port))
+            try:
+                await super()._execute()
+            finally:
+                broker.stop()
+
+    monkeypatch.setattr(usage, "sample", lambda lab, node, at: usage.Sample(node, at, 1, at / 10, 1 << 20))
+    monkeypatch.setattr(run.health, "health_problems", lambda lab: ())
+    monkeypatch.setattr(run, "_Run", FakeBrokerRun)
+    monkeypatch.setattr(run, "_FLEET_POLL_INTERVAL", 0.02)
+    monkeypatch.setattr(run, "_PROGRESS_INTERVAL", 0.1)
+    monkeypatch.setattr(run, "_TOLERATED_LAG", WAIT_TIMEOUT)
+    monkeypatch.setattr(PowerFault, "inject", power_fault)
+    return lab
+
+
+def test_lost_cast_fails_the_run(lab: Any) -> None:
+    route = lab.broker.route
+
+    def drop_casts(exchange: str, key: str, properties: object, body: bytes) -> bool:
+        if key and b"announce" in body:
+            return True
+        return bool(route(exchange, key, properties, body))
+
+    lab.broker.route = drop_casts
+    with run.measured(lab, SETTINGS, Progress()) as report:
+        (result,) = report.rounds
+    assert result.casts.confirmed > 0
+    assert result.casts.lost == result.casts.confirmed
+    assert result.fanouts.confirmed > 0
+    assert result.fanouts.lost == 0
+    assert "confirmed casts did not arrive" in report.problems[0]
