@@ -17,6 +17,11 @@ if TYPE_CHECKING:
 
 # Seconds for a peer to validate a token.
 PEER_TIMEOUT = 1.0
+# With a shared cache, an instance accepts whatever token a peer has validated, whatever its own keys and clock are.
+# The cache's key is the token's text, and Base64 ignores surplus padding. So this instance and its peers get different
+# spellings of a token. A Keystone that refused such padding would refuse both, and no instance would be blamed.
+OWN_PADDING = "=" * 4
+PEER_PADDING = "=" * 8
 
 KEYS_ATTRIBUTE = NodeAttribute(
     "quorate-{id}-keys",
@@ -77,8 +82,11 @@ class Keystone(ApiService):
             self.deadline = Deadline(deadline.clock, deadline.length)
             return self.deadline
 
-        tokens = tokens_in_use(self.host)
-        is_accepted = self._token_check.run(tokens, lambda token: self._accepts(token, own_deadline()), self._ask_peers)
+        is_accepted = self._token_check.run(
+            tokens_in_use(self.host),
+            accepts=lambda token: self._accepts(token + OWN_PADDING, own_deadline()),
+            ask_peers=lambda token: self._ask_peers(token + PEER_PADDING),
+        )
         if is_accepted:
             return
         self._require_expected_answer(own_deadline())

@@ -42,9 +42,8 @@ class TokenCheck:
         """
         self._invalid.intersection_update(tokens)
         if self._disputed:
-            has_recovered = self._validate(self._disputed, accepts, ask_peers)
-            if has_recovered:
-                return True
+            # This alone proves no recovery, because an instance whose clock is behind accepts any token in the end.
+            self._validate(self._disputed, accepts, ask_peers)
         candidates = sorted(set(tokens) - self._invalid)
         if not candidates:
             return False

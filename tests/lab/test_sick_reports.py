@@ -12,6 +12,7 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from quorate.agents.network import carrier
+from quorate.agents.openstack.service_token import RENEW_AFTER
 from quorate.agents.sentinel.decide.majority import SETTLE_TIME
 from quorate.lab.cluster.decisions import decisions
 from quorate.lab.docker import engine
@@ -104,7 +105,9 @@ def test_a_keystone_that_rejects_the_tokens_of_its_peers_is_withdrawn(lab: Lab) 
     for key in /etc/keystone/fernet-keys/*; do head -c 32 /dev/urandom | basenc --base64url -w 0 >"$key"; done
     """
     with changed(lab, SICK_NODE, other_keys, undo="cp -a /run/fernet-keys /etc/keystone/; rm -r /run/fernet-keys"):
-        wait_until("Keystone is withdrawn", lambda: is_withdrawn(lab, "keystone"), 60)
+        wait_until("Keystone is withdrawn", lambda: is_withdrawn(lab, "keystone"), RENEW_AFTER + 30)
+        time.sleep(15)
+        assert is_withdrawn(lab, "keystone")
         assert SICK_NODE in status_with(lab, PEER, "Fernet").splitlines()[0]
     wait_until("Keystone is back", lambda: not is_withdrawn(lab, "keystone"), 90)
 

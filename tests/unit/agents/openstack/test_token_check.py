@@ -60,3 +60,30 @@ def test_neither_its_own_token_nor_a_silent_peer_returns_a_keystone_to_service()
             check.run([current], lambda token: token == "own", lambda token: answers)
         answers["n3"] = Answer.UNKNOWN
     assert check.run(["own"], lambda token: True, lambda token: answers)
+
+
+def test_an_old_token_does_not_return_a_keystone_that_rejects_the_new_one() -> None:
+    check = TokenCheck()
+    answers = {"n2": Answer.ACCEPTED, "n3": Answer.ACCEPTED}
+    with pytest.raises(OcfError):
+        check.run(["old"], lambda token: False, lambda token: answers)
+    with pytest.raises(OcfError):
+        check.run(["new"], lambda token: token == "old", lambda token: answers)
+
+
+def test_the_shared_cache_does_not_hide_that_a_keystone_rejects_tokens(monkeypatch: pytest.MonkeyPatch) -> None:
+    cache = {"token"}
+
+    def ask_peers(_keystone: Keystone, token: str) -> dict[str, Answer]:
+        cache.add(token)
+        return {"n2": Answer.ACCEPTED, "n3": Answer.ACCEPTED}
+
+    host = FakeHost("n1")
+    host.files.put("/etc/keystone/keystone.conf", "[token]\nprovider = jws\n", 0o640)
+    monkeypatch.setattr("quorate.agents.openstack.shared_tokens.tokens_in_use", lambda host: ["token"])
+    monkeypatch.setattr(Keystone, "_accepts", lambda _keystone, token, _deadline: token in cache)
+    monkeypatch.setattr(Keystone, "_ask_peers", ask_peers)
+    keystone = Keystone(context(host, ACTION), Params(Keystone.parameters, {"port": "5000"}))
+    for _ in range(2):
+        with pytest.raises(OcfError, match="n2, n3 accept"):
+            keystone.check_readiness(Deadline(host.clock, 1))
