@@ -135,8 +135,10 @@ class Recorder:
         self._thread(self._watchdog, self._stopped, name="watch")
 
     def slow_down(self, factor: float) -> None:
-        """Multiply the request rate by *factor*. An unlimited rate stays unlimited."""
-        self.profile = replace(self.profile, rate=self.profile.rate * factor)
+        """Multiply the request rate by *factor*, down to the profile's minimum. An unlimited rate stays unlimited."""
+        profile = self.profile
+        if profile.rate > profile.min_rate:
+            self.profile = replace(profile, rate=max(profile.rate * factor, profile.min_rate))
 
     def halt(self) -> None:
         """Stop starting operations, without waiting for those in flight."""

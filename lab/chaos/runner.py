@@ -62,8 +62,6 @@ MAX_CPU = 0.7
 """Highest CPU utilization before the fault. Above it, request rates are halved."""
 MAX_HALVINGS = 2
 """How often the request rates may be halved. With less traffic the results would be meaningless."""
-MIN_RATE = 0.3
-"""Requests per second below which no rate is halved. The checker takes a much slower client for one that is down."""
 SLOW_START = 15.0
 """Seconds of incomplete warm-up after which the host counts as overloaded."""
 BETWEEN_ACTIONS = 15.0
@@ -292,16 +290,12 @@ class _Run:
                 return
 
     def _halve_rates(self, reason: str) -> bool:
-        """Halve the rates that are not fixed. Return False if :data:`MAX_HALVINGS` was already reached.
-
-        That includes the low rates, because those are the expensive requests, such as Horizon's logins.
-        """
+        """Halve each rate, down to its minimum. Return False if :data:`MAX_HALVINGS` was already reached."""
         if self.halvings == MAX_HALVINGS:
             return False
         self.halvings += 1
         for recorder in self.recorders:
-            if recorder.profile.rate / 2 >= MIN_RATE and not recorder.profile.fixed:
-                recorder.slow_down(0.5)
+            recorder.slow_down(0.5)
         self.progress.detail(f"halving the request rates: {reason}")
         return True
 

@@ -30,7 +30,7 @@ RELAPSE_TIME = 25.0
 """Seconds for which such a fault lasts beyond its limit and a request's deadline, so that a relapse shows."""
 CLIENTS = ("ping-keystone", "nova-api", ProxiedSqlSet.name, RPC)
 """The API, SQL and RPC clients of every fault of one node. They take the same way as users and services."""
-LIGHT = {"ping-keystone": LoadProfile(rate=4.0, fixed=True)}
+LIGHT = {"ping-keystone": LoadProfile(rate=4.0, min_rate=1.0)}
 _Limit = TypeVar("_Limit", int, float)
 
 

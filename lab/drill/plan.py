@@ -38,7 +38,7 @@ _EFFECTS = {POWER: "a node is powered off or may be fenced", OUTAGE: "it affects
 RECOVERY_TIMEOUT = 900.0
 """Seconds for a recovery that may include the boot of a physical server, or the copy of a large database."""
 _LONGEST_HANG = 180.0
-_SQL_PROFILES = {SqlSet.name: LoadProfile(rate=3, fixed=True), SqlRegister.name: LoadProfile(rate=1.5, fixed=True)}
+_SQL_PROFILES = {SqlSet.name: LoadProfile(rate=3, min_rate=3), SqlRegister.name: LoadProfile(rate=1.5, min_rate=1.5)}
 """Each request that hangs holds a connection. These rates keep that near 50, of MariaDB's default limit of 151."""
 _WITHOUT_POWER_ON = ("sbd", "watchdog", "scsi", "mpath", "kdump", "ssh", "suicide")
 """The ends of the names of fence agents that cannot switch a node on."""

@@ -67,13 +67,13 @@ class LoadProfile:
         workers: The most operations in flight. By default, that is enough for each to wait until its timeout.
         timeout: Seconds after which a client gives up. An operation is bad long before, but its outcome still counts
             for the checks of the data.
-        fixed: Whether the rate stays as it is on a busy host.
+        min_rate: How far a busy host may lower the rate. The checker takes a pause of 5 s for an outage.
     """
 
     rate: float
     workers: int | None = None
     timeout: float = 10.0
-    fixed: bool = False
+    min_rate: float = 0.3
 
     @property
     def max_in_flight(self) -> int:

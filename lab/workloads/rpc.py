@@ -44,7 +44,7 @@ class Rpc:
 
     service = "rabbitmq"
     pure = frozenset({RECEIVED})
-    profile = LoadProfile(rate=6, fixed=True)
+    profile = LoadProfile(rate=6, min_rate=3)
 
     def __init__(self, *, stock: bool = False) -> None:
         self.name = STOCK_RPC if stock else RPC

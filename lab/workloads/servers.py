@@ -38,7 +38,7 @@ class Servers:
 
     service = "nova-api"
     pure = frozenset({LIST, ALLOCATIONS})
-    profile = LoadProfile(rate=0.5, timeout=30)
+    profile = LoadProfile(rate=0.5, min_rate=0.5, timeout=30)
 
     def __init__(self, *, strict: bool = False) -> None:
         self.name = "servers-strict" if strict else "servers"

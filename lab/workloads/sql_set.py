@@ -77,7 +77,7 @@ class ProxiedSqlSet(SqlSet):
 
     name = "sql-proxy"
     description = "insert unique rows through each node's HAProxy; every acknowledged row must end up on every node"
-    profile = LoadProfile(rate=9, fixed=True)
+    profile = LoadProfile(rate=9, min_rate=3)
     database = PROXIED_TABLE.partition(".")[0]
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
