@@ -43,7 +43,7 @@ def test_second_stop_for_a_cause_lasts_until_the_probe_of_a_cleanup(node: Galera
     assert node.act("monitor")[0] == NOT_RUNNING
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
-    assert "It is slow" in reason
+    assert "(cpu)" in reason
     assert "quorate-recover galera --cleanup" in reason
     assert len(node.host.spawned) == 1
     assert node.act("monitor", probe=True)[0] == NOT_RUNNING

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.dashboard import Dashboard
-from quorate.agents.openstack.keystone import Keystone
+from quorate.agents.openstack.keystone import OWN_PADDING, Keystone
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.openstack.service_token import RENEW_AFTER, RETRY_AFTER_ERROR, RETRY_AFTER_REFUSAL, ServiceToken
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN
@@ -111,7 +111,7 @@ def test_keystone_validates_the_token_of_another_check_and_needs_its_keys(nova: 
     nova.authenticated = REJECTED
     nova.tokens = []
     assert [assess(keystone).state for _ in range(2)] == [READY] * 2
-    assert nova.tokens == [b"valid"]
+    assert nova.tokens == [f"valid{OWN_PADDING}".encode()]
     host.files.remove("/etc/keystone/fernet-keys/0")
     assert "no Fernet keys" in assess(keystone).reason
 
