@@ -58,8 +58,10 @@ A cold dashboard needs most of this when seven workloads share two slow CPUs.
 _MIN_SUCCESSES_FLOOR = 5
 _WARM_UP_TARGET = 5.0
 """Seconds that a slow workload should need to reach its required successes."""
-MAX_CPU = 0.7
-"""Highest CPU utilization before the fault. Above it, request rates are halved."""
+MAX_CPU = 0.5
+"""Highest CPU utilization before the fault, above which rates are halved. A booting node needs one of two cores."""
+_MIN_CPU_SAMPLE = 3.0
+"""Seconds over which that is measured at least. A shorter sample can fall between the expensive requests."""
 MAX_HALVINGS = 2
 """How often the request rates may be halved. With less traffic the results would be meaningless."""
 SLOW_START = 15.0
@@ -284,7 +286,8 @@ class _Run:
 
     def _measure_baseline(self) -> None:
         """Run the load without a fault, lowering the rates until enough CPU is free for a recovery."""
-        while (utilization := cpu_load.cpu_utilization(self.scenario.steady_load)) > MAX_CPU:
+        seconds = max(self.scenario.steady_load, _MIN_CPU_SAMPLE)
+        while (utilization := cpu_load.cpu_utilization(seconds)) > MAX_CPU:
             slowed_down = self._halve_rates(f"CPU utilization is {utilization:.0%}")
             if not slowed_down:
                 return
