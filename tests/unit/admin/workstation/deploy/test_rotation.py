@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 from quorate.admin.workstation.deploy.changes.rotate_certificates import discard_certificates
 from quorate.admin.workstation.deploy.changes.rotate_fernet_keys import promote_staged_key, token_lifetime
 from quorate.admin.workstation.deploy.changes.rotate_passwords import discard_passwords
+from quorate.admin.workstation.deploy.services.accounts import Accounts
 from quorate.admin.workstation.deploy.site.keys import choose
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS
 from quorate.admin.workstation.nodeconfig.output import read_secrets, replace_secrets
@@ -25,6 +26,7 @@ from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents.openstack.fernet import compatible_nodes
 from quorate.lib.errors import Problem
 from tests.support.deploy.sites import build, nodes, topology
+from tests.support.deploy.workstation import Workstation
 
 HOUR = 3600
 DAY = 86400
@@ -233,3 +235,21 @@ def test_interrupted_first_run_leaves_a_usable_site(tmp_path: Path, monkeypatch:
     for left in interrupted(tmp_path, monkeypatch, {}, new.secrets):
         again = build(left, new.site.topology)
         assert again.secrets.keys() == new.secrets.keys()
+
+
+def test_old_accounts_remain_until_their_last_client_has_gone(
+    workstation: Workstation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clients = ["192.0.2.101"]
+    removals: list[Accounts] = []
+
+    def remove_old(accounts: Accounts) -> None:
+        removals.append(accounts)
+
+    monkeypatch.setattr(Accounts, "clients_of_old", lambda _accounts: clients)
+    monkeypatch.setattr(Accounts, "remove_old", remove_old)
+    workstation.run("rotate passwords --yes")
+    assert not removals
+    clients.clear()
+    workstation.run("deploy --yes")
+    assert len(removals) == 1
