@@ -1,4 +1,4 @@
-"""Find the certificates that a service's configuration names, for the doctor and for the sentinel's metrics."""
+"""Find the certificates that a service's configuration names, for the doctor, the status and the metrics."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from quorate.agents.galera.layout import READ_TIMEOUT, server_options
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.lib.ocf.agent import Agent
+from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import TIMED_OUT
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
@@ -43,8 +45,7 @@ def certificate_files(agent: Agent, galera: Mapping[str, str]) -> Iterator[tuple
         files = [*_listed(host, _RABBITMQ, (".conf", ".config")), *_listed(host, f"{_RABBITMQ}/conf.d", (".conf",))]
         yield from _named_in(host, _ERLANG, *files, f"{_RABBITMQ}/quorate-tls/erlang.config")
     elif agent.name.startswith("ndb-"):
-        yield from ((path, False) for path in _listed(host, params.get("certificates", ""), ("-cert",)))
-        yield from _matches(_MYSQL, params.get("options", ""))
+        yield from _ndb_files(agent)
     elif agent.name == "dashboard" or params.get("unit", "") == "apache2":
         for directory in ("conf-enabled", "sites-enabled"):
             yield from _named_in(host, _APACHE, *_listed(host, f"/etc/apache2/{directory}", (".conf",)))
@@ -75,9 +76,29 @@ def galera_options(agent: Agent, deadline: Deadline) -> dict[str, str]:
     options = server_options(agent.host, agent.params, deadline)
     argv = ["my_print_defaults", "sst"]
     sst = agent.host.run(argv, timeout=deadline.at_most(READ_TIMEOUT), user=agent.params.text("user"), env={})
+    if sst.rc == TIMED_OUT:
+        raise OcfError(ERR_GENERIC, "my_print_defaults did not finish in time")
+    # The SST script also accepts the server's names for these options.
+    options.update((f"t{name}", path) for name, path in re.findall(r"(?m)^--ssl[-_](ca|cert)=(.*)", sst.out))
     options.update(re.findall(r"(?m)^--(tca|tcert)=(.*)", sst.out))
     pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
     return options | {name.strip(): value.strip() for name, _, value in pairs}
+
+
+def _ndb_files(agent: Agent) -> Iterator[tuple[str, bool]]:
+    host = agent.host
+    params = agent.params
+    for path in _listed(host, params.get("certificates", ""), ("-cert",)):
+        # ndb_sign_keys keeps the certificate that it has replaced.
+        if not path.endswith("-retired-cert"):
+            yield path, False
+    if agent.name == "ndb-sql" and not re.search(_MYSQL, params.text("options")):
+        # Without options, the server uses the files in its datadir.
+        for name in ("ca.pem", "server-cert.pem"):
+            path = f"{params.text('datadir')}/{name}"
+            if host.files.exists(path):
+                yield path, name == "ca.pem"
+    yield from _matches(_MYSQL, params.get("options", ""))
 
 
 def _listed(host: Host, directory: str, suffixes: tuple[str, ...]) -> list[str]:

@@ -42,9 +42,9 @@ def status(*, access: Access, local: bool, full: bool, as_json: bool, watch: int
 
     An instance gets the expensive checks only if its sentinel or its monitor does not show that it works.
 
-    Exits like a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), 2 CRITICAL (a resource has no
-    usable instance, clients wait for a sick node or cannot reach an address, or there is no quorum),
-    3 UNKNOWN (something was not verified).
+    Exits like a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable, or something will run out),
+    2 CRITICAL (a resource has no usable instance, clients wait for a sick node or cannot reach an address, or there is
+    no quorum), 3 UNKNOWN (something was not verified).
 
     \b
     Examples:

@@ -4,6 +4,17 @@ from __future__ import annotations
 
 from quorate.lib.ocf.declare import Parameter
 
+CERTIFICATE_DAYS = Parameter(
+    "certificate_days",
+    "integer",
+    "30",
+    shortdesc="Certificate expiry warning in days",
+    longdesc="quorate status warns if a certificate of this resource expires within this many days. It always warns "
+    "during the last 30 days.",
+    minimum=1,
+    maximum=3650,
+    reloadable=True,
+)
 MYSQL_USER = Parameter("user", default="mysql", shortdesc="User", longdesc="The system user that the server runs as.")
 MYSQL_SOCKET = Parameter(
     "socket",

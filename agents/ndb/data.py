@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import TRANSFER_WAIT, Diverged, Joining
 from quorate.agents.common.parameters import (
+    CERTIFICATE_DAYS,
     MYSQL_USER,
     check_timeout_parameter,
     port_parameter,
@@ -94,17 +95,7 @@ class NdbData(NdbNode):
         ),
         TRANSFER_WAIT,
         CERTIFICATES,
-        Parameter(
-            "certificate_days",
-            "integer",
-            "14",
-            shortdesc="Certificate expiry warning in days",
-            longdesc="The depth-10 monitor reports degraded if an NDB certificate on this host expires within this "
-            "many days. A node with an expired certificate cannot restart.",
-            minimum=1,
-            maximum=3650,
-            reloadable=True,
-        ),
+        CERTIFICATE_DAYS,
         Parameter(
             "options",
             default="",
@@ -369,7 +360,7 @@ class NdbData(NdbNode):
             raise Diverged(ERR_GENERIC, cause)
 
     def deep_check(self) -> None:
-        from quorate.agents.ndb.monitor import check_certificates, check_checkpoint_numbers, check_restart_due
+        from quorate.agents.ndb.monitor import check_restart_due
 
         try:
             client = self.management_client()
@@ -379,5 +370,3 @@ class NdbData(NdbNode):
             restart_due = False
         if restart_due and self.may_change("restart the data node for its new configuration"):
             raise OcfError(ERR_GENERIC, "Rolling restart: this data node must restart to apply a configuration change")
-        check_certificates(self.context, self.params)
-        check_checkpoint_numbers(self.store())

@@ -1,4 +1,4 @@
-"""Depth-10 checks of a data node: rolling restart after a configuration change, and limits that come near.
+"""The depth-10 check of a data node: a rolling restart after a configuration change.
 
 A data node reads its configuration only when it starts, so the agent records a digest of it then. Once the current
 digest differs and all data nodes are started, the first outdated node in ``peers`` fails its monitor, and Pacemaker
@@ -12,17 +12,9 @@ import hashlib
 from quorate.agents.ndb import config
 from quorate.agents.ndb.client import STARTED, ManagementClient
 from quorate.agents.ndb.state import DataNodeStore
-from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.params import Params
-from quorate.lib.rc import DEGRADED, OcfError
-from quorate.lib.system.certificates import expiry_times
 from quorate.lib.system.deadline import Deadline
-
-CERTIFICATE_NAMES = ("ndb-mgm-server", "ndb-data-node", "ndb-api")
-SECONDS_PER_DAY = 86400
-# This leaves four months at the gcp_interval of durable commits.
-GCI_WARNING_SHARE = 0.9
 
 
 def current_config_digest(client: ManagementClient, params: Params, deadline: Deadline) -> str:
@@ -58,49 +50,3 @@ def check_restart_due(
     if next_node != me:
         log.info(f"monitor: configuration changed; {next_node} is next in the rolling restart")
     return next_node == me
-
-
-def check_checkpoint_numbers(store: DataNodeStore) -> None:
-    """Raise OcfError(DEGRADED) if NDB will soon run out of numbers for its global checkpoints."""
-    used = max(store.checkpoints().values(), default=0) / config.MAX_GCI
-    if used >= GCI_WARNING_SHARE:
-        raise OcfError(
-            DEGRADED,
-            f"NDB has used {used:.0%} of its checkpoint numbers, and stops at 100%: restore a backup in a new cluster",
-        )
-
-
-def check_certificates(context: Context, params: Params) -> None:
-    """Raise OcfError(DEGRADED) if an NDB certificate on this host expires within ``certificate_days``.
-
-    Open connections survive the expiry, so it would go unnoticed until a node has to restart. By default, a data
-    node's certificate is valid for only about four months.
-    """
-    directory = params.text("certificates")
-    days = params.number("certificate_days")
-    paths = [f"{directory}/{name}-cert" for name in CERTIFICATE_NAMES]
-    limit = context.host.clock.time() + days * SECONDS_PER_DAY
-    expiring = []
-    for path in filter(context.host.files.exists, paths):
-        try:
-            if _expiry_time(context.host.files.read(path)) <= limit:
-                expiring.append(path)
-        except OSError as error:
-            context.log.info(f"monitor: cannot check the expiry of certificate {path}: {error.strerror}")
-        except Exception as error:
-            # Neither an invalid file nor a broken library may restart the data node.
-            context.log.info(f"monitor: cannot check the expiry of certificate {path}: {error}")
-    if expiring:
-        raise OcfError(
-            DEGRADED,
-            f"{' and '.join(expiring)} will expire within {days} days or has expired: "
-            "renew it with ndb_sign_keys and restart the node that uses it",
-        )
-
-
-def _expiry_time(pem: bytes) -> float:
-    """Return the Unix time at which the node's own certificate, the first in *pem*, expires. Raises ValueError."""
-    times = expiry_times(pem)
-    if not times:
-        raise ValueError("it contains no certificate")
-    return times[0]

@@ -43,7 +43,7 @@ class RabbitMQ(Clustered):
         "stopped until quorate-recover rebuilds it. The agent never deletes a data directory. A policy mirrors "
         "classic queues. All nodes must share the Erlang cookie. The monitor checks the AMQP handshake. At depth 10 it "
         "also checks for partitions and alarms, and publishes a test message if credentials_file is set. At depth 20 "
-        "it also checks members, queues and certificates, and restores the mirroring policy."
+        "it also checks members and queues, and restores the mirroring policy."
     )
     parameters = PARAMETERS
     actions = (

@@ -6,7 +6,7 @@ from quorate.agents.common.clustered import (
     PEERS,
     disconnection_timeout_parameter,
 )
-from quorate.agents.common.parameters import READINESS_TIMEOUT, supervision_parameters
+from quorate.agents.common.parameters import CERTIFICATE_DAYS, READINESS_TIMEOUT, supervision_parameters
 from quorate.lib.ocf.declare import Parameter
 
 UNSET = "unset"
@@ -99,10 +99,24 @@ PARAMETERS = (
         reloadable=True,
     ),
     Parameter(
+        "notification_limit",
+        "integer",
+        "100000",
+        shortdesc="Most messages in a notification queue",
+        longdesc="The max-length of the queues notifications.* and versioned_notifications.*, beyond which RabbitMQ "
+        "drops their oldest messages. Without a consumer, they would grow until an alarm blocks all publishers. It is "
+        "set as an operator policy, so the queues keep their ordinary policy. It is not set while a queue has more "
+        "messages than this. 0 removes the limit.",
+        minimum=0,
+        maximum=1_000_000_000,
+        safest="0",
+        reloadable=True,
+    ),
+    Parameter(
         "vhosts",
         default="/",
         shortdesc="Virtual hosts",
-        longdesc="Space-separated virtual hosts to which the mirroring policy and the default queue type are applied. "
+        longdesc="Space-separated virtual hosts to which the policies and the default queue type are applied. "
         "This parameter does not create them.",
         reloadable=True,
     ),
@@ -200,22 +214,12 @@ PARAMETERS = (
         "0",
         shortdesc="AMQP TLS port",
         longdesc="The port of a TLS listener defined in RabbitMQ's configuration. The monitor checks its handshake at "
-        "depth 10 and certificate expiry at depth 20. 0 disables these checks.",
+        "depth 10. 0 disables that check.",
         minimum=0,
         maximum=65535,
         reloadable=True,
     ),
-    Parameter(
-        "certificate_days",
-        "integer",
-        "14",
-        shortdesc="Certificate expiry warning in days",
-        longdesc="With tls_port, the depth-20 monitor reports the broker as degraded if one of its certificates "
-        "expires within this many days.",
-        minimum=1,
-        maximum=3650,
-        reloadable=True,
-    ),
+    CERTIFICATE_DAYS,
     READINESS_TIMEOUT,
     Parameter(
         "check_timeout",

@@ -175,6 +175,12 @@ CONNECTIONS = StateFile(
     lifetime="Until the stop.",
     if_lost="If the broker fails before the next deep monitor, its restart does not wait for the clients.",
 )
+LONGEST_QUEUES = StateFile(
+    "{run}/{id}.longest-queues",
+    purpose="The ready messages of the longest queues at the last depth-20 monitor, as JSON.",
+    lifetime="Until the stop.",
+    if_lost="The status and the metrics miss a long queue until the next depth-20 monitor.",
+)
 CLIENT_WAIT = StateFile(
     "{run}/{id}.client-wait",
     purpose="The number of a failed broker's connections, the monotonic time of its stop, and the number of starts "
@@ -316,6 +322,7 @@ class NodeState:
         self.unfinished = marker(UNFINISHED)
         self.closed = marker(CLOSED)
         self.connections = marker(CONNECTIONS)
+        self.longest_queues = marker(LONGEST_QUEUES)
         self.client_wait = marker(CLIENT_WAIT)
         self.status_cache = marker(STATUS_CACHE)
 

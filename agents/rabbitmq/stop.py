@@ -140,6 +140,7 @@ def clean_up(broker: Broker) -> None:
     if broker.deadline().remaining() > MEMBERSHIP_TIME and broker.state.membership.exists():
         broker.try_synchronise_membership()
     broker.state.node_env.remove()
+    broker.state.longest_queues.remove()
     broker.state.clear_monitor_markers()
     for name in ("port", "distribution_port"):
         port = broker.params.number(name)

@@ -24,7 +24,7 @@ from quorate.agents.sentinel.act.reporter import Outcome, OutcomeKind, Reporter
 from quorate.agents.sentinel.coordinator import Coordinator
 from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey, State, StateMachine
 from quorate.agents.sentinel.observe.alias_leases import AliasChecks
-from quorate.agents.sentinel.observe.certificates import Certificates
+from quorate.agents.sentinel.observe.capacity import Capacity
 from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
 from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
 from quorate.agents.sentinel.observe.pid_watch import POLL_INTERVAL, PidWatcher
@@ -101,7 +101,7 @@ class Sentinel:
         self._coordinator = Coordinator(host, log, load=load, cluster=self._cluster, options=options)
         self._readiness_fd: int | None = None
         self._aliases = AliasChecks(host, log, self._cluster, lambda: self._coordinator.configuration.settings.aliases)
-        self._certificates = Certificates(host, log, load)
+        self._capacity = Capacity(host, log, load)
         self._reporter = Reporter(
             self._cluster,
             host.clock,
@@ -147,10 +147,11 @@ class Sentinel:
             return
 
         def page() -> str:
+            backup = self._coordinator.configuration.settings.last_backup
             return Metrics(
                 status=self._document(),
                 report_counts=self._machine.counts,
-                expiry_times=self._certificates.expiry_times(self._watched.values()),
+                readings=[*self._capacity.readings(self._watched.values()), *backup],
             ).render()
 
         self._metrics = Server(self._poll, listener, server.has_http_headers, partial(server.http, page=page))

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
+
+from quorate.agents.capacity import RULES, Reading, Unmeasured
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)
@@ -18,12 +20,12 @@ class Metrics(Collector):
     Attributes:
         status: The result of :func:`quorate.agents.sentinel.status.document`.
         report_counts: The number of reported failures by resource id, also for those that are no longer watched.
-        expiry_times: The Unix time at which each certificate file expires, by its path.
+        readings: The measurements of what can run out.
     """
 
     status: Mapping[str, Any]
     report_counts: Mapping[str, int]
-    expiry_times: Mapping[str, float]
+    readings: Sequence[Reading | Unmeasured]
 
     def render(self) -> str:
         """Return the metrics in Prometheus's text format, version 0.0.4."""
@@ -34,12 +36,21 @@ class Metrics(Collector):
     def collect(self) -> Iterator[Metric]:
         yield from self._liveness()
         yield from self._readiness()
-        expiry = GaugeMetricFamily(
-            "quorate_certificate_expiry_timestamp_seconds", "When the certificate file expires.", labels=["path"]
-        )
-        for path, unix_time in sorted(self.expiry_times.items()):
-            expiry.add_metric([path], unix_time)
-        yield expiry
+        yield from self._capacity()
+
+    def _capacity(self) -> Iterator[Metric]:
+        readings = [entry for entry in self.readings if isinstance(entry, Reading)]
+        for kind, rule in RULES.items():
+            gauge = GaugeMetricFamily(rule.metric, rule.documentation, labels=[rule.label] if rule.label else [])
+            values = {reading.subject: reading.value for reading in readings if reading.kind is kind}
+            for subject, value in sorted(values.items()):
+                gauge.add_metric([subject] if rule.label else [], value)
+            yield gauge
+        unmeasured = _resource_gauge("quorate_unmeasured", "1 if something that can run out was not measured.", "kind")
+        failures = {(entry.resource, entry.kind.value) for entry in self.readings if isinstance(entry, Unmeasured)}
+        for labels in sorted(failures):
+            unmeasured.add_metric(labels, 1)
+        yield unmeasured
 
     def _liveness(self) -> list[Metric]:
         watched = _resource_gauge("quorate_sentinel_watched", "1 for the state of the watched process.", "state")

@@ -177,3 +177,63 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1, path: /etc/a.pem}
             exp_annotations: {summary: "/etc/a.pem on n1 expires within 3 days, or has expired. Run quorate-doctor."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_ndb_data_memory_used_ratio{instance="n1"}', values: '0.79x9 0.81x30'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateNdbMemoryLow}
+      - eval_time: 20m
+        alertname: QuorateNdbMemoryLow
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "NDB has used 80% of its DataMemory. Raise data_memory."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_ndb_checkpoints_used_ratio{instance="n1"}', values: '0.89x9 0.91x30'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateNdbCheckpointNumbersLow}
+      - eval_time: 20m
+        alertname: QuorateNdbCheckpointNumbersLow
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "NDB has used 90% of its checkpoint numbers. Restore a backup in a new cluster."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_data_disk_used_ratio{instance="n1",path="/data"}', values: '0.84x9 0.86x30'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateDataDiskLow}
+      - eval_time: 20m
+        alertname: QuorateDataDiskLow
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, path: /data}
+            exp_annotations: {summary: "The disk of /data on n1 is nearly full."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_rabbitmq_queue_ready_messages{instance="n1",queue="events"}', values: '9999x9 10000x30'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateQueueNotConsumed}
+      - eval_time: 20m
+        alertname: QuorateQueueNotConsumed
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: events}
+            exp_annotations: {summary: "Messages pile up in the queue events. Check its consumers."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_last_backup_timestamp_seconds{instance="n1"}', values: '-172200x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateBackupOld}
+      - eval_time: 20m
+        alertname: QuorateBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "The last backup is more than two days old. Check the timer of quorate backup."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_unmeasured{instance="n1",kind="disk"}', values: '1x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateNotMeasured}
+      - eval_time: 20m
+        alertname: QuorateNotMeasured
+        exp_alerts:
+          - exp_labels: {severity: info, instance: n1, kind: disk}
+            exp_annotations: {summary: "n1 cannot measure what will run out (disk). Run quorate-status."}

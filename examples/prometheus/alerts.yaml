@@ -120,6 +120,7 @@ groups:
         annotations:
           summary: "{{ $labels.resource }} blocks publishers because of a memory or disk alarm. Run rabbitmq-diagnostics alarms."
 
+      # The remaining rules announce what will run out. Their warnings have the thresholds of quorate-status.
       - alert: QuorateCertificateExpiresSoon
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}
@@ -131,3 +132,40 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.path }} on {{ $labels.instance }} expires within 3 days, or has expired. Run quorate-doctor."
+
+      - alert: QuorateNdbMemoryLow
+        expr: max(quorate_ndb_data_memory_used_ratio) >= 0.8
+        labels: {severity: warning}
+        annotations:
+          summary: "NDB has used 80% of its DataMemory. Raise data_memory."
+
+      - alert: QuorateNdbCheckpointNumbersLow
+        expr: max(quorate_ndb_checkpoints_used_ratio) >= 0.9
+        labels: {severity: warning}
+        annotations:
+          summary: "NDB has used 90% of its checkpoint numbers. Restore a backup in a new cluster."
+
+      - alert: QuorateDataDiskLow
+        expr: quorate_data_disk_used_ratio >= 0.85
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.path }} on {{ $labels.instance }} is nearly full."
+
+      - alert: QuorateQueueNotConsumed
+        expr: max by (queue) (quorate_rabbitmq_queue_ready_messages) >= 10000
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages pile up in the queue {{ $labels.queue }}. Check its consumers."
+
+      - alert: QuorateBackupOld
+        expr: time() - max(quorate_last_backup_timestamp_seconds) > 2 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup is more than two days old. Check the timer of quorate backup."
+
+      - alert: QuorateNotMeasured
+        expr: quorate_unmeasured > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} cannot measure what will run out ({{ $labels.kind }}). Run quorate-status."

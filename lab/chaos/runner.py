@@ -348,7 +348,8 @@ class _Run:
         """Record samples until *ended* is set. A later one could show the healed cluster, and is dropped."""
         while not ended.is_set():
             try:
-                report = collect_status(self.cluster.remote)
+                # An old backup must not pass for the status having noticed the fault.
+                report = replace(collect_status(self.cluster.remote), shortages=())
             except Exception as error:
                 self.log.mark(history.HARNESS_ERROR, message=f"cannot sample the status: {with_notes(error)}")
             else:

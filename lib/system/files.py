@@ -164,6 +164,16 @@ class RealFiles:
             usage = os.statvfs(resolved.fd)
         return usage.f_bavail * usage.f_frsize
 
+    def used_share(self, path: str, reserved: int = 0) -> float:
+        with resolve(f"{path}/") as resolved:
+            usage = os.statvfs(resolved.fd)
+        used = (usage.f_blocks - usage.f_bfree) * usage.f_frsize
+        usable = used + max(0, usage.f_bavail * usage.f_frsize - reserved)
+        # A file system without such a limit reports a total of 0.
+        space = used / usable if usable else 0.0
+        inodes = 1 - usage.f_favail / usage.f_files if usage.f_files else 0.0
+        return max(space, inodes)
+
     def write_obstacle(self, path: str) -> str:
         with resolve(f"{path}/") as resolved:
             usage = os.statvfs(resolved.fd)

@@ -91,6 +91,9 @@ if TYPE_CHECKING:
         def free(self, path: str) -> int:
             """Return the bytes available to unprivileged users on the file system of *path*."""
 
+        def used_share(self, path: str, reserved: int = 0) -> float:
+            """Return the higher of the shares that ``df`` and ``df -i`` show, with *reserved* fewer bytes available."""
+
         def write_obstacle(self, path: str) -> str:
             """Return "is read-only", "is full" or "has no free inodes" for the file system of *path*, or else ""."""
 

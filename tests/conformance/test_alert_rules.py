@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import math
 import re
 import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 
+from quorate.agents.capacity import RULES, Kind
 from quorate.agents.sentinel.metrics import Metrics
 
 FOLDER = Path(__file__).parents[2] / "examples" / "prometheus"
@@ -22,7 +25,7 @@ def test_promtool_accepts_the_rules(argv: list[str]) -> None:
 
 def test_rules_use_only_metrics_that_the_sentinel_exports() -> None:
     status = {"watched": [], "stalls": 0, "node": "", "readiness": {}}
-    page = Metrics(status=status, report_counts={}, expiry_times={}).render()
+    page = Metrics(status=status, report_counts={}, readings=[]).render()
     exported = set(re.findall(r"# TYPE (\w+)", page))
     # The agents name their gauges where they measure them.
     for path in ("galera/readiness.py", "rabbitmq/checks/amqp_check.py"):
@@ -31,3 +34,12 @@ def test_rules_use_only_metrics_that_the_sentinel_exports() -> None:
     used = set(re.findall(r"quorate_\w+", (FOLDER / "alerts.yaml").read_text(encoding="utf-8")))
     assert used
     assert used <= exported
+
+
+@pytest.mark.parametrize("kind", Kind)
+def test_rules_warn_of_what_runs_out_when_the_status_does(kind: Kind) -> None:
+    (group,) = yaml.safe_load((FOLDER / "alerts.yaml").read_text(encoding="utf-8"))["groups"]
+    warnings = [rule["expr"] for rule in group["rules"] if rule["labels"]["severity"] == "warning"]
+    (expression,) = [text for text in warnings if RULES[kind].metric in text]
+    _, threshold = re.split("[<>]=?", expression)
+    assert math.prod(map(float, threshold.split("*"))) == RULES[kind].threshold

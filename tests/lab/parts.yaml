@@ -52,7 +52,7 @@ galera-data:
   - test_absent_nodes.py::test_galera_does_not_wait_for_a_node_that_left_before_the_outage
   - test_absent_nodes.py::test_galera_recovers_from_a_total_outage_during_ddl
   - test_damaged_files.py::test_galera[zero-galera-redo-log]
-  - test_galera_backup.py::test_backup_is_restored_to_all_nodes
+  - test_backup.py::test_killed_halfway
   - test_galera_defaults.py
   - test_galera_divergence.py
   - test_galera_filter.py
@@ -132,6 +132,9 @@ agents:
   - test_temporary_measures.py
   - test_upgrade.py
 
+backup:
+  - test_backup.py
+
 incidents:
   - test_absent_nodes.py
   - test_broker_failover.py
@@ -162,6 +165,7 @@ security:
 tools:
   - test_horizon.py
   - test_doctor.py
+  - test_growth_and_updates.py
   - test_foreign_schemas.py
   - test_loading.py
   - test_migration_one_node.py
@@ -170,6 +174,7 @@ tools:
   - test_prove.py
   - test_prove_differential.py
   - test_safe_load.py
+  - test_shortages.py
   - test_status.py
 
 harness:

@@ -51,6 +51,7 @@ from tests.support.lab.damage import advised_rebuild, assert_rejoins
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.sandbox import open_sandbox
+from tests.support.lab.shortages import assert_ndb_warns_before_a_write_fails
 from tests.support.lab.tables import prepare_database
 
 DATABASES = ("keystone", "nova", "nova_api", "nova_cell0")
@@ -89,6 +90,10 @@ def test_every_table_of_the_services_is_in_ndb(cluster: Lab) -> None:
         assert rows[0] == "ndbcluster"
         assert len(rows) == 2
         assert int(rows[1]) > 150
+
+
+def test_full_memory_is_announced(cluster: Lab) -> None:
+    assert_ndb_warns_before_a_write_fails(cluster)
 
 
 def test_a_partly_loaded_database_is_not_taken_for_complete(cluster: Lab) -> None:

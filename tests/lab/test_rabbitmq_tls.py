@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from quorate.admin.node.status.command import collect
 from quorate.admin.workstation.cluster import File
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
@@ -56,15 +57,13 @@ def encrypted(lab: Lab) -> Iterator[Lab]:
         restart_broker(lab)
 
 
-def test_monitor_checks_the_tls_listener_and_certificate_expiry(encrypted: Lab) -> None:
-    short_warning = {"tls_port": PORT, "certificate_days": str(DAYS // 2)}
+def test_the_monitor_checks_the_tls_listener_and_the_status_its_certificate(encrypted: Lab) -> None:
     for depth in (0, 10, 20):
-        result = run_action(encrypted, "rabbitmq", "monitor", depth=depth, params=short_warning)
+        result = run_action(encrypted, "rabbitmq", "monitor", depth=depth, params={"tls_port": PORT})
         assert result.rc == SUCCESS, f"level {depth}"
         assert exit_reason(result) == "", f"level {depth}"
-    expiring = run_action(encrypted, "rabbitmq", "monitor", depth=20, params={"tls_port": PORT})
-    assert expiring.rc == DEGRADED
-    assert f"the certificate {TLS_DIR}/node.pem expires on " in exit_reason(expiring)
+    shortages = collect(encrypted.remote, timeout=60).shortages
+    assert [shortage.subject for shortage in shortages] == [f"{TLS_DIR}/node.pem"]
     refused = run_action(encrypted, "rabbitmq", "monitor", depth=10, params={"tls_port": "5670"})
     assert refused.rc == DEGRADED
     assert exit_reason(refused) == "127.0.0.1:5670: connection refused"

@@ -195,6 +195,10 @@ class FakeFiles:
     def free(self, path: str) -> int:
         return self.free_bytes
 
+    def used_share(self, path: str, reserved: int = 0) -> float:
+        used = 10**9
+        return used / (used + max(0, self.free_bytes - reserved))
+
     def write_obstacle(self, path: str) -> str:
         return self.obstacles.get(path, "")
 

@@ -61,8 +61,8 @@ class RabbitNode:
             self.host.commands[f"{TOOLS}/{tool}"] = self.ctl
         self.host.commands["/usr/lib/rabbitmq/bin/rabbitmq-streams"] = self.ctl
         self.queues: list[dict[str, object]] = []
+        self.operator_policies: dict[str, list[dict[str, object]]] = {}
         self.raft: list[dict[str, object]] = []
-        self.certificates = Result(0, '{"result":"ok"}', "")
         # The answer to the question why the broker accepts no clients.
         self.closed = Result(0, "paused\n", "")
         self.down_vhosts: list[str] = []
@@ -146,6 +146,21 @@ class RabbitNode:
         self.policies = [row for row in self.policies if (row.get("vhost", "/"), row["name"]) != (vhost, args[-1])]
         return Result(0, "", "")
 
+    def ctl_list_operator_policies(self, args: list[str], vhost: str) -> Result:
+        return Result(0, json.dumps(self.operator_policies.get(vhost, [])), "")
+
+    def ctl_set_operator_policy(self, args: list[str], vhost: str) -> Result:
+        option, name, pattern, definition = args[-4:]
+        priority = int(option.removeprefix("--priority="))
+        self.operator_policies[vhost] = [
+            {"name": name, "pattern": pattern, "definition": definition, "priority": priority}
+        ]
+        return Result(0, "", "")
+
+    def ctl_clear_operator_policy(self, args: list[str], vhost: str) -> Result:
+        del self.operator_policies[vhost]
+        return Result(0, "", "")
+
     def ctl_list_vhosts(self, args: list[str], vhost: str) -> Result:
         return Result(0, json.dumps([{"name": n, "default_queue_type": t} for n, t in self.vhosts.items()]), "")
 
@@ -206,9 +221,6 @@ class RabbitNode:
 
     def ctl_quorum_status(self, args: list[str], vhost: str) -> Result:
         return Result(0, json.dumps(self.raft), "")
-
-    def ctl_check_certificate_expiration(self, args: list[str], vhost: str) -> Result:
-        return self.certificates
 
     def critical(self, check: str) -> Result:
         queues = self.critical_queues.get(check, [])

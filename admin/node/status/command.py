@@ -247,7 +247,8 @@ def argument_parser() -> argparse.ArgumentParser:
         "state, where HAProxy and DNS send clients, and each root cause with its next step. "
         "Without --host, the other nodes are checked over ssh if that needs no prompt. A node that is not checked is "
         "judged by what the others know about it.",
-        epilog="Exit code, as for a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable), "
+        epilog="Exit code, as for a monitoring plugin: 0 OK, "
+        "1 WARNING (an instance or node is not usable, or something will run out), "
         "2 CRITICAL (a resource has no usable instance, clients wait for a sick node or cannot reach an address, "
         "a node's data has diverged, or there is no quorum), "
         "3 UNKNOWN (something was not verified).",

@@ -7,8 +7,10 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from enum import IntEnum, StrEnum
+from itertools import groupby
 
 from quorate.admin.node.status.findings import Decision, Finding, Step
+from quorate.admin.node.status.shortages import Shortage
 from quorate.lib.cluster import crm_mon
 from quorate.lib.untrusted import is_plain_name, printable
 
@@ -123,6 +125,8 @@ class Report:
         aliases: The nodes, or foreign addresses, that each DNS name resolves to.
         findings: What the majority of the sentinels finds sick now.
         decisions: Its stops and evictions whose node is not fully back. They do not count for the verdict.
+        shortages: What will run out. They count for the verdict, but not for the health or the problems.
+        unmeasured: Why some shortages may be missing. That does not count for the verdict.
     """
 
     rows: tuple[Row, ...]
@@ -133,6 +137,8 @@ class Report:
     aliases: dict[str, list[str]] = field(default_factory=dict)
     findings: tuple[Finding, ...] = ()
     decisions: tuple[Decision, ...] = ()
+    shortages: tuple[Shortage, ...] = ()
+    unmeasured: tuple[str, ...] = ()
 
     @classmethod
     def of_error(cls, message: str) -> Report:
@@ -141,7 +147,12 @@ class Report:
 
     @property
     def verdict(self) -> Verdict:
-        """The worst verdict. It is CRITICAL if a resource is unavailable."""
+        """The :attr:`health`, but at least WARNING if something will run out."""
+        return min(self.health, Verdict.WARNING if self.shortages else Verdict.OK, key=_BY_SEVERITY.index)
+
+    @property
+    def health(self) -> Verdict:
+        """The worst verdict of the rows. It is CRITICAL if a resource is unavailable."""
         verdicts = {row.verdict for row in self.rows} | {Verdict.CRITICAL if self.unavailable else Verdict.OK}
         return min(verdicts, key=_BY_SEVERITY.index)
 
@@ -169,7 +180,11 @@ class Report:
     @property
     def summary(self) -> str:
         """One line, which monitoring systems display."""
-        if groups := self._root_causes():
+        groups = self._root_causes()
+        if self.verdict is not self.health:
+            others = len(self.shortages) - 1 + len(groups)
+            text = self.shortages[0].describe() + (f" (and {others} more)" if others else "")
+        elif groups:
             text = _describe(groups[0]) + (f" (and {len(groups) - 1} more)" if groups[1:] else "")
             # Without quorum, this is the view of a minority, and the resources may be available elsewhere.
             if self.unavailable and groups[0][0].verdict is not Verdict.CRITICAL:
@@ -180,6 +195,8 @@ class Report:
             text = f"{len(self.rows)} instances, checked on {', '.join(self.checked)}"
             if self.indirect:
                 text += f"; {', '.join(self.indirect)} only as seen from there"
+            if self.unmeasured:
+                text += "; not everything that can run out was measured"
         return printable(f"{self.verdict.name}: {text}")
 
     def as_json(self) -> str:
@@ -187,7 +204,9 @@ class Report:
         rows = [{**asdict(row), "verdict": row.verdict.name, "next_step": row.next_step} for row in self.rows]
         for row in rows:
             del row["advice"]
-        return json.dumps({**asdict(self), "verdict": self.verdict.name, "summary": self.summary, "rows": rows})
+        shortages = [{**asdict(shortage), "next_step": shortage.next_step} for shortage in self.shortages]
+        verdicts = {"verdict": self.verdict.name, "health": self.health.name, "summary": self.summary}
+        return json.dumps({**asdict(self), **verdicts, "rows": rows, "shortages": shortages})
 
     def as_text(self) -> str:
         """Return the summary, each root cause with its next step, and the tables of the resources and the traffic."""
@@ -204,6 +223,7 @@ class Report:
                 lines += ["", *_describe_obstacle(finding)]
         for decision in self.decisions:
             lines += ["", *_describe_decision(decision)]
+        lines += _describe_shortages(self.shortages, self.unmeasured)
         cells: dict[str, dict[str, str]] = {}
         for row in self.rows:
             if row.resource != CLUSTER:
@@ -245,6 +265,15 @@ def _table(title: str, columns: Sequence[str], cells: Mapping[str, Mapping[str, 
 
 def _describe(rows: Sequence[Row]) -> str:
     return f"{_name(rows)}: {rows[0].cause}"
+
+
+def _describe_shortages(shortages: Sequence[Shortage], unmeasured: Sequence[str]) -> list[str]:
+    lines = []
+    for step, group in groupby(shortages, key=lambda shortage: shortage.next_step):
+        lines += ["", *(shortage.describe() for shortage in group), f"  Next step: {step}"]
+    if unmeasured:
+        lines += ["", *(f"Not measured on {cause}" for cause in unmeasured)]
+    return lines
 
 
 def _describe_obstacle(finding: Finding) -> list[str]:

@@ -9,6 +9,7 @@ from typing import Any
 
 from quorate.admin.node.status.findings import MAJORITY_SHAPE, Majority, parse_majority
 from quorate.admin.node.status.indirect import Symptom
+from quorate.admin.node.status.shortages import SHORTAGE_SHAPE, Shortage, parse_shortages
 from quorate.agents.sentinel.decide.reports import UNKNOWN
 from quorate.lib.cluster.crm_mon import parse as parse_crm_mon
 from quorate.lib.errors import Failed
@@ -160,6 +161,8 @@ _OBSERVATION = {
     "late": bool,
     "majority": MAJORITY_SHAPE,
     "addresses": {str: {"address": str, "holder": str, "reach": str}},
+    "shortages": [SHORTAGE_SHAPE],
+    "unmeasured": [str],
 }
 
 
@@ -183,6 +186,8 @@ class Observation:
         late: Whether the *error* is only that something did not answer in time.
         majority: What its sentinel knows about sick nodes, or None if that does not say.
         addresses: Its tests of the floating addresses, by resource id.
+        shortages: What will run out. It is not measured for fresh evidence, which a change asks for again and again.
+        unmeasured: Why some shortages may be missing.
     """
 
     node: str
@@ -197,6 +202,8 @@ class Observation:
     late: bool = False
     majority: Majority | None = None
     addresses: dict[str, AddressTest] = field(default_factory=dict)
+    shortages: list[Shortage] = field(default_factory=list)
+    unmeasured: list[str] = field(default_factory=list)
 
     def missing_nodes(self) -> list[str]:
         """Return the nodes that Pacemaker has lost or shows as offline, or none if it has not answered."""
@@ -232,6 +239,8 @@ class Observation:
                     name: AddressTest(test["address"], test["holder"], Reach(test["reach"]))
                     for name, test in fields.get("addresses", {}).items()
                 },
+                shortages=parse_shortages(fields.get("shortages", ())),
+                unmeasured=fields.get("unmeasured", []),
             )
         except (KeyError, TypeError, ValueError):
             return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
 
@@ -27,7 +28,8 @@ from quorate.admin.node.status.observation import (
     Records,
     parse_readiness,
 )
-from quorate.agents import registry
+from quorate.admin.node.status.shortages import Shortage
+from quorate.agents import capacity, registry
 from quorate.agents.common.clustered import Clustered, Diverged, Joining
 from quorate.agents.network.dns_alias import Alias, DnsAlias
 from quorate.agents.network.haproxy import Haproxy
@@ -75,6 +77,7 @@ FRESH_POLL_INTERVAL = 0.5
 OVERVIEW_LIFETIME = 2.0
 """Seconds by which the answers of Pacemaker and the sentinel may be older than the checks."""
 _LATE = Check(running=True, answers=None, problem="The check did not finish in time", late=True)
+_MEASURED_LATE = "The measurements did not finish in time"
 _SENTINEL_SHAPE = {
     "node": str,
     "readiness": READINESS_SHAPE,
@@ -91,6 +94,7 @@ class _JobKind(Enum):
     PROXY = auto()
     ALIAS = auto()
     ADDRESS = auto()
+    CAPACITY = auto()
 
 
 @dataclass(frozen=True)
@@ -102,6 +106,7 @@ class _JobKey:
 _PACEMAKER = _JobKey(_JobKind.PACEMAKER)
 _SENTINEL = _JobKey(_JobKind.SENTINEL)
 _SYMPTOMS = _JobKey(_JobKind.SYMPTOMS)
+_CAPACITY = _JobKey(_JobKind.CAPACITY)
 _Results = dict[_JobKey, Any]
 
 
@@ -146,6 +151,7 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
 
     checks = {key.resource: results.get(key, _LATE) for key in jobs if key.kind is _JobKind.CHECK}
     symptoms, error = results.get(_SYMPTOMS, ([], f"{node.name} did not get the other nodes' states in time"))
+    shortages, unmeasured = results.get(_CAPACITY, ([], [_MEASURED_LATE] if _CAPACITY in jobs else []))
     overview = _observation_of(results)
     return replace(
         overview,
@@ -156,6 +162,8 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         aliases=results_of(_JobKind.ALIAS),
         peers=peers,
         addresses=results_of(_JobKind.ADDRESS),
+        shortages=shortages,
+        unmeasured=unmeasured,
     )
 
 
@@ -243,6 +251,9 @@ def _jobs(
     for resource in node.resources:
         if node.source is Source.CIB and is_foreign_proxy(resource.agent):
             jobs[_JobKey(_JobKind.PROXY, resource.id)] = partial(_check_foreign_proxy, node.host, deadline)
+    if evidence is not Evidence.FRESH:
+        limit = deadline.share(DETAIL_SHARE) if evidence is Evidence.RECENT else deadline
+        jobs[_CAPACITY] = partial(_shortages, node, services, limit)
     return jobs
 
 
@@ -283,6 +294,25 @@ def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Sympto
                 yield [*symptoms, *(Symptom(resource, "", cause) for resource, cause in causes.items())], ""
     except (OcfError, Problem, OSError) as cause:
         yield [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
+
+
+def _shortages(node: Node, services: list[Service], deadline: Deadline) -> Iterator[tuple[list[Shortage], list[str]]]:
+    """Yield what will run out and what was not measured, again after each finding, because the next one may hang."""
+    agents = {service.resource.id: service.agent for service in services}
+    for agent in agents.values():
+        agent.deadline = deadline
+    shortages: list[Shortage] = []
+    unmeasured: list[str] = []
+    for entry in chain(capacity.last_backup(node.cib), capacity.measure(list(agents.values()))):
+        if isinstance(entry, capacity.Unmeasured):
+            agent = agents[entry.resource]
+            # A stopped instance has a row of its own, or does not belong on this node.
+            if isinstance(agent, Daemon) and agent.processes.main():
+                unmeasured.append(redact(f"{entry.kind} of {entry.resource}: {entry.error}"))
+        elif cause := entry.warning(node.host.clock.time()):
+            shortages.append(Shortage(entry.kind, entry.subject, cause))
+            yield shortages, [*unmeasured, _MEASURED_LATE]
+    yield shortages, unmeasured
 
 
 def check(agent: Daemon, node: Node, missing: Collection[str] = (), *, brief: bool = False) -> Iterator[Check]:

@@ -27,6 +27,7 @@ from quorate.admin.node.status.model import (
     for_command,
 )
 from quorate.admin.node.status.observation import PACEMAKER_DOWN, Check, Observation, Readiness
+from quorate.admin.node.status.shortages import merge_shortages
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
@@ -78,7 +79,13 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
     """
     majority = sick_nodes.agreed(observations)
     report = _judge(sick_nodes.without_sick_claims(observations, majority), majority, login_errors or {})
-    return replace(report, findings=tuple(majority.findings), decisions=tuple(majority.decisions))
+    return replace(
+        report,
+        findings=tuple(majority.findings),
+        decisions=tuple(majority.decisions),
+        shortages=merge_shortages({observation.node: observation.shortages for observation in observations}),
+        unmeasured=tuple(f"{source.node}: {cause}" for source in observations for cause in source.unmeasured),
+    )
 
 
 def _judge(observations: Sequence[Observation], majority: Majority, login_errors: Mapping[str, str]) -> Report:

@@ -120,8 +120,7 @@ def expected_disk_alarm(broker: Broker) -> str:
     """Return why the stopped *broker* would raise a disk alarm, or "" if it would not, or if that is unknown."""
     files = broker.host.files
     try:
-        settings = configured_settings(broker.host, broker.params, broker.deadline().at_most(ENV_TIMEOUT))
-        limit = _disk_limit(broker, settings)
+        limit = disk_free_limit(broker)
         directory = broker.env().directory
         free = files.free(directory)
     except (OSError, OcfError, ValueError):
@@ -131,7 +130,9 @@ def expected_disk_alarm(broker: Broker) -> str:
     return f"Only {free // MEGABYTE} MB are free in {directory}, and disk_free_limit is {limit // MEGABYTE} MB"
 
 
-def _disk_limit(broker: Broker, settings: Mapping[str, str]) -> int:
+def disk_free_limit(broker: Broker) -> int:
+    """Return the configured free bytes below which *broker* raises an alarm. Raises OSError, OcfError or ValueError."""
+    settings = configured_settings(broker.host, broker.params, broker.deadline().at_most(ENV_TIMEOUT))
     if absolute := settings.get("disk_free_limit.absolute"):
         return parse_size(absolute)
     if relative := settings.get("disk_free_limit.relative"):

@@ -17,7 +17,7 @@ from quorate.agents.rabbitmq.queues import policies
 from quorate.agents.rabbitmq.queues.queue_check import MIN_COMMAND_TIME, OutOfTime, QueueCheck, run_check
 from quorate.agents.rabbitmq.server import cluster_status, stores
 from quorate.agents.rabbitmq.server.broker import Broker
-from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, EX_UNAVAILABLE, EX_USAGE, TOOL_TIMED_OUT, ControlError
+from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, EX_UNAVAILABLE, TOOL_TIMED_OUT, ControlError
 from quorate.lib.ocf.readiness import LocalFault, Unverified
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
@@ -273,18 +273,8 @@ class DeepMonitor:
         broker = self._broker
         version = cluster_status.version_of(status, broker.name())
         problems = run_check(self._deadline, "policies", lambda: policies.apply(broker, self._may_change, version))
-        if self._params.number("tls_port"):
-            problems += run_check(self._deadline, "certificates", self._check_certificates)
         if "partition_handling" in self._params.given:
             problems += run_check(self._deadline, "partition handling", self._check_partition_handling)
-        return problems
-
-    def _check_certificates(self) -> list[str]:
-        options = ("--unit", "days", "--within", self._params.text("certificate_days"), "--formatter", "json")
-        result = self._control.run("rabbitmq-diagnostics", "check_certificate_expiration", *options)
-        problems = cluster_status.expiring_certificates(result.err) or cluster_status.expiring_certificates(result.out)
-        if result.rc not in (0, EX_USAGE) and not problems:
-            raise ControlError("rabbitmq-diagnostics check_certificate_expiration", result)
         return problems
 
     def _check_partition_handling(self) -> list[str]:

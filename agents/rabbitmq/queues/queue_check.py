@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
 
 # The number of suspect quorum queues for which one monitor runs quorum_status.
 MAX_RAFT_CHECKS = 3
+# The number of queues whose length is kept for the status and the metrics.
+MAX_LONGEST_QUEUES = 10
 # Seconds that must remain to start another command.
 MIN_COMMAND_TIME = 3.0
 
@@ -87,6 +91,8 @@ class Scan:
     problems: list[tuple[str, str]] = field(default_factory=list)
     # One message per virtual host whose queues could not be listed.
     errors: list[str] = field(default_factory=list)
+    # The messages that wait for a consumer, by the queue's name for display.
+    backlogs: Counter[str] = field(default_factory=Counter)
     # Mirrored queues that use our policy.
     vhosts_missing_mirrors: set[str] = field(default_factory=set)
     unsynchronised: list[QueueId] = field(default_factory=list)
@@ -126,6 +132,7 @@ class QueueCheck:
     def check_and_repair(self) -> list[str]:
         """Repair the queues where possible, and return the remaining problems. Raises ControlError."""
         scan = self.scan()
+        self._record_longest_queues(scan)
         added = self.add_missing_mirrors(scan)
         synchronised = self._synchronise_mirrors(scan)
         if added or synchronised:
@@ -155,6 +162,16 @@ class QueueCheck:
             problems += run_check(self._deadline, f"members of queue {name}", partial(self._check_raft, vhost, name))
         return problems + cluster_status.summarise(scan.problems) + scan.errors
 
+    def _record_longest_queues(self, scan: Scan) -> None:
+        # An incomplete list must not end a warning.
+        if scan.errors:
+            return
+        marker = self._broker.state.longest_queues
+        try:
+            marker.write(json.dumps(dict(scan.backlogs.most_common(MAX_LONGEST_QUEUES))))
+        except OSError as error:
+            self._log.warning(f"monitor: cannot write {marker.path}: {error.strerror}")
+
     def scan(self) -> Scan:
         """List and classify all queues. Raises ControlError if the virtual hosts cannot be listed."""
         scan = Scan()
@@ -170,10 +187,13 @@ class QueueCheck:
             uses_our_policy = row.get("policy") == policies.NAME
             if cluster_status.is_probe_queue(name):
                 continue
+            label = name if vhost == "/" else f"{name} ({vhost})"
+            if messages := cluster_status.backlog(row):
+                scan.backlogs[label] = messages
             mirrors = self._expected_mirrors() if uses_our_policy else 1
             problem = cluster_status.queue_problem(row, self._cluster_size, self._serving, mirrors)
             if problem:
-                scan.problems.append((problem, name if vhost == "/" else f"{name} ({vhost})"))
+                scan.problems.append((problem, label))
             if uses_our_policy and problem == cluster_status.MISSING_MIRRORS:
                 scan.vhosts_missing_mirrors.add(vhost)
             not_syncing = row.get("state") in cluster_status.NOT_SYNCING_STATES

@@ -3,9 +3,6 @@
 Messages name only the first of several queues, because crm_mon shows about 130 characters of an exit reason.
 """
 
-# A probe or a failing depth-0 monitor loads this module, so expensive modules are imported where they are used.
-# ruff: noqa: PLC0415
-
 from __future__ import annotations
 
 TYPE_CHECKING = False
@@ -16,7 +13,7 @@ if TYPE_CHECKING:
     # The output of ``rabbitmqctl cluster_status``.
     Status = Mapping[str, object]
 
-COLUMNS = ("name", "type", "state", "policy", "members", "online", "leader")
+COLUMNS = ("name", "type", "state", "policy", "members", "online", "leader", "messages_ready")
 MIRRORING_REMOVED_IN = (4, 0)
 PROBE_PREFIX = "quorate-probe-"
 # Versions without mirroring reject these list_queues columns.
@@ -240,22 +237,10 @@ def raft_problems(name: str, rows: Sequence[Row]) -> list[str]:
     return [f"queue {name} has no leader: {details}"]
 
 
-def expiring_certificates(output: str) -> list[str]:
-    """Describe the certificates listed in the JSON *output* of ``check_certificate_expiration``."""
-    import json
-
-    try:
-        data = json.loads(output)
-    except ValueError:
-        return []
-    listeners = data.get("expired", ()) if isinstance(data, dict) else ()
-    messages = []
-    for listener in listeners:
-        for file in ("certfile", "cacertfile"):
-            dates = string_list(listener.get(f"{file}_expires_on"))
-            if dates:
-                messages.append(f"the certificate {listener.get(file)} expires on {min(dates)}")
-    return list(dict.fromkeys(messages))
+def backlog(row: Row) -> int:
+    """Return the messages of a queue that wait for a consumer. A stream has none, because it keeps what was read."""
+    ready = row.get("messages_ready")
+    return ready if isinstance(ready, int) and row.get("type") != "stream" else 0
 
 
 def _log_index(row: Row) -> int:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
+from quorate.agents.capacity import last_backup
 from quorate.agents.network.steering import steered_services
 from quorate.agents.sentinel.observe.links import floating_addresses
 from quorate.agents.sentinel.pacemaker import Cluster
@@ -49,6 +50,7 @@ class Settings:
         self.aliases = configured_aliases(cib)
         self.addresses = floating_addresses(cib)
         self.can_fence = fencing_enabled(cib)
+        self.last_backup = last_backup(cib)
         self.node_ids = {node.get("uname", ""): node.get("id", "") for node in cib.iterfind("configuration/nodes/node")}
 
     def unmanaged_reason(self, resource: str, node: str) -> str:

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from quorate.agents.capacity import DAY, Reading, measure
 from quorate.agents.common.clustered import Diverged, Joining
 from quorate.agents.common.membership import Membership
 from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
 from quorate.agents.ndb.client import ManagementClient
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
-from quorate.agents.ndb.monitor import SECONDS_PER_DAY
 from quorate.agents.ndb.sql import NdbSql
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Verdict
 from quorate.agents.sentinel.observe.readiness_checks import assess
@@ -112,19 +112,30 @@ def test_tls_search_path_is_passed_only_if_it_exists(site: Site) -> None:
     assert "--ndb-tls-search-path=/tls" in host.spawned[-1]
 
 
-def test_expiring_certificate_is_degraded(site: Site, tmp_path: Path) -> None:
+def announced(site: Site, **parameters: str) -> list[str]:
+    host = site.hosts["n1"]
+    params = Params(NdbData.parameters, {**PEERS, **parameters})
+    agent = NdbData(context(host, "status", instance="ndb-data", node="n1"), params)
+    warnings = [entry.warning(host.clock.time()) for entry in measure([agent]) if isinstance(entry, Reading)]
+    return list(filter(None, warnings))
+
+
+def test_an_expiring_certificate_is_announced_and_degrades_nothing(site: Site, tmp_path: Path) -> None:
     host = running_node(site)
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     certificate = Path(f"{issue(tmp_path, 'node')}-cert").read_text()
     host.files.put("/etc/mysql/ndb-tls/ndb-api-cert", certificate)
     host.files.put("/etc/mysql/ndb-tls/ndb-data-node-cert", "not a certificate")
     (expiry,) = expiry_times(certificate.encode())
-    host.clock.sleep(expiry - host.clock.time() - 15 * SECONDS_PER_DAY)
+    host.files.directories.add("/etc/mysql/ndb-tls")
+    host.files.put("/etc/mysql/ndb-tls/ndb-api-retired-cert", certificate)
+    host.clock.sleep(expiry - host.clock.time() - 31 * DAY)
+    assert announced(site) == []
+    assert announced(site, certificate_days="40")
+    host.clock.sleep(30 * DAY)
+    (warning,) = announced(site)
+    assert "/etc/mysql/ndb-tls/ndb-api-cert" in warning
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
-    host.clock.sleep(2 * SECONDS_PER_DAY)
-    rc, reason = site.act(NdbData, "monitor", depth=10)
-    assert rc == DEGRADED
-    assert reason.partition(" will expire")[0] == "/etc/mysql/ndb-tls/ndb-api-cert"
 
 
 def test_start_with_all_nodes_present_excludes_none(site: Site) -> None:
@@ -336,10 +347,11 @@ def test_changed_options_cause_a_rolling_restart(site: Site) -> None:
 
 def test_the_end_of_the_checkpoint_numbers_is_announced(site: Site) -> None:
     running_node(site)
+    assert announced(site) == []
     site.write_sysfile("n1", 2_000_000_000)
-    rc, reason = site.act(NdbData, "monitor", depth=10)
-    assert rc == DEGRADED
-    assert "93% of its checkpoint numbers" in reason
+    (warning,) = announced(site)
+    assert "93% of its checkpoint numbers" in warning
+    assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
 
 
 def test_only_the_sentinel_checks_the_disk_of_a_data_node(site: Site, disk_problems: list[DiskProblem]) -> None:

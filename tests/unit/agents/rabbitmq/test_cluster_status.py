@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from quorate.agents.rabbitmq.server.cluster_status import (
@@ -13,7 +11,6 @@ from quorate.agents.rabbitmq.server.cluster_status import (
     QUORUM_CRITICAL,
     TOO_FEW_MEMBERS,
     UNSYNCHRONISED,
-    expiring_certificates,
     maintenance_problems,
     missing_members,
     needs_raft_check,
@@ -135,16 +132,3 @@ def test_cluster_status_problems() -> None:
     assert service_problems(healthy) == []
     assert missing_members(healthy, BROKERS) == []
     assert maintenance_problems(healthy) == []
-
-
-def test_certificates_about_to_expire() -> None:
-    listener = {
-        "certfile": "/etc/c.pem",
-        "certfile_expires_on": ["2026-12-03 18:34:02"],
-        "cacertfile": "/etc/ca.pem",
-        "cacertfile_expires_on": [],
-        "port": 5671,
-    }
-    output = json.dumps({"expired": [listener, {**listener, "port": 15671}], "result": "error"})
-    assert expiring_certificates(output) == ["the certificate /etc/c.pem expires on 2026-12-03 18:34:02"]
-    assert expiring_certificates('{"result":"ok"}') == expiring_certificates("Error: unable to connect") == []

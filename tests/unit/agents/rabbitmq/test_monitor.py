@@ -13,6 +13,7 @@ from quorate.admin.node.doctor.node import Node, Request
 from quorate.admin.node.doctor.resources import Resource
 from quorate.admin.node.status.observation import Check
 from quorate.admin.node.status.observe import check
+from quorate.agents.capacity import Kind, Reading, measure
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks import tls_check
 from quorate.agents.rabbitmq.checks.status_cache import parse_links
@@ -22,6 +23,7 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
+from tests.support.calling import context
 from tests.support.fake_host import FakeClock, FakeCluster, FakeHost
 from tests.support.fake_tls import TlsSocket, issue, server
 from tests.support.rabbit_connections import BROKERS, FROM_N3, LOGIN, TO_N2, at, connections
@@ -346,7 +348,7 @@ def test_second_message_failure_counts_only_if_the_tools_work(monitor: MonitorRu
 
 def test_configuration_is_checked_every_half_hour(monitor: MonitorRunner) -> None:
     monitor.connect(TO_N2, FROM_N3)
-    expected = [*STATUS, "list_vhosts", "list_queues", "list_policies"]
+    expected = [*STATUS, "list_vhosts", "list_queues", "list_policies", "list_operator_policies"]
     assert monitor(20) == expected
     for _ in range(5):
         monitor.node.host.clock.sleep(300)
@@ -475,11 +477,12 @@ def queue(name: str, **overrides: object) -> dict[str, object]:
     return {"name": name, **healthy, **overrides}
 
 
-def test_healthy_cluster_needs_four_commands(cluster: FakeCluster) -> None:
+def test_healthy_cluster_needs_five_commands(cluster: FakeCluster) -> None:
     node = started(cluster)
     node.host.ran.clear()
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    assert [argv[4] for argv in node.host.ran] == ["cluster_status", "list_vhosts", "list_queues", "list_policies"]
+    expected = ["cluster_status", "list_vhosts", "list_queues", "list_policies", "list_operator_policies"]
+    assert [argv[4] for argv in node.host.ran] == expected
 
 
 @pytest.mark.parametrize(("release", "repairs"), [("3.10.8", 1), ("4.0.5", 0)])
@@ -737,16 +740,23 @@ def test_unsupported_default_queue_type_is_reported(cluster: FakeCluster) -> Non
     assert "cannot be changed to quorum" in reason
 
 
-def test_certificates_are_checked_only_with_a_tls_port(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tls_check, "tls_handshake", lambda host, port, deadline: None)
+def test_a_long_queue_is_measured_and_degrades_nothing(cluster: FakeCluster) -> None:
     node = started(cluster)
-    listener = {"certfile": "/etc/c.pem", "certfile_expires_on": ["2026-12-03 18:34:02"]}
-    node.certificates = Result(69, "", json.dumps({"expired": [listener], "result": "error"}))
-    assert node.act("monitor", depth=20) == (SUCCESS, "")
-    rc, reason = node.act("monitor", depth=20, tls_port="5671", certificate_days="30")
-    assert rc == DEGRADED
-    assert reason == "the certificate /etc/c.pem expires on 2026-12-03 18:34:02"
-    assert "30" in node.calls_to("check_certificate_expiration")[0]
+    agent = RabbitMQ.create(context(node.host, "status", instance="rabbitmq"), {"peers": "n1=192.0.2.1"})
+
+    def lengths() -> list[object]:
+        assert node.act("monitor", depth=20) == (SUCCESS, "")
+        return [entry for entry in measure([agent]) if entry.kind is Kind.QUEUE]
+
+    brokers = ["rabbit@n1", "rabbit@n2", "rabbit@n3"]
+    stream = {"type": "stream", "members": brokers, "online": brokers, "leader": brokers[0]}
+    node.queues = [
+        {"name": "unread", "type": "classic", "state": "running", "messages_ready": 20000},
+        {"name": "fanout", "state": "running", "messages_ready": 30000, **stream},
+    ]
+    assert lengths() == [Reading(Kind.QUEUE, 20000, "unread")]
+    node.queues[0]["messages_ready"] = 0
+    assert lengths() == []
 
 
 def test_failed_tls_handshake_of_the_cli_tool_restarts_no_broker(cluster: FakeCluster) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+from quorate.agents.capacity import Kind, Reading, Unmeasured
 from quorate.agents.sentinel.decide.state_machine import ProcessKey, StateMachine
 from quorate.agents.sentinel.metrics import Metrics
 from quorate.agents.sentinel.status import MAX_REPORTS, ReportEntry, document, table
@@ -115,9 +116,9 @@ def test_empty_table() -> None:
 
 
 def test_the_metrics() -> None:
-    text = Metrics(
-        status=sample_status(), report_counts={"b": 1, "gone": 4}, expiry_times={"/etc/a.pem": 1900000000.0}
-    ).render()
+    shared = Reading(Kind.CERTIFICATE, 1900000000.0, "/etc/a.pem")
+    readings = [shared, shared, Reading(Kind.BACKUP, 5), Unmeasured(Kind.DISK, "b", "gone")]
+    text = Metrics(status=sample_status(), report_counts={"b": 1, "gone": 4}, readings=readings).render()
     samples = [line for line in text.splitlines() if not line.startswith("#")]
     assert samples == [
         'quorate_sentinel_watched{resource="a",state="suspect"} 1.0',
@@ -136,13 +137,15 @@ def test_the_metrics() -> None:
         'quorate_sentinel_withdrawn{resource="b"} 0.0',
         'quorate_galera_cluster_size{resource="b"} 3.0',
         'quorate_certificate_expiry_timestamp_seconds{path="/etc/a.pem"} 1.9e+09',
+        "quorate_last_backup_timestamp_seconds 5.0",
+        'quorate_unmeasured{kind="disk",resource="b"} 1.0',
     ]
     assert text.endswith("\n")
 
 
 def test_labels_are_escaped() -> None:
     status = {**sample_status(), "watched": []}
-    assert 'resource="a\\"b\\\\c\\n"' in Metrics(status=status, report_counts={'a"b\\c\n': 1}, expiry_times={}).render()
+    assert 'resource="a\\"b\\\\c\\n"' in Metrics(status=status, report_counts={'a"b\\c\n': 1}, readings=[]).render()
 
 
 def test_a_peers_reason_can_neither_drive_the_terminal_nor_add_a_line() -> None:

@@ -14,6 +14,7 @@ import pytest
 from quorate.admin.node.status import observe
 from quorate.admin.node.status.forked import run_forked
 from quorate.admin.node.status.observation import Backend, Evidence, Observation, Readiness, Records
+from quorate.agents.capacity import DAY, LAST_BACKUP, Kind
 from quorate.agents.common.clustered import Diverged
 from quorate.agents.galera.agent import Galera
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR
@@ -23,6 +24,7 @@ from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from quorate.lib.system.process import PidRecord
+from tests.support.expiring_certificates import certificate
 from tests.support.fake_host import FakeCluster, FakeHost
 
 # pytest may have threads, but the children use none of their locks.
@@ -225,3 +227,21 @@ def test_a_node_passes_on_the_findings_that_it_understands(host: FakeHost) -> No
     majority = observed(host).majority
     assert majority is not None
     assert [finding.node for finding in majority.findings] == ["n2"]
+
+
+def test_a_node_reports_what_will_run_out(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(type(host.files), "executable", lambda *_: True)
+    host.clock.sleep(time.time() - host.clock.time())
+    pair = f'<nvpair name="{LAST_BACKUP}" value="{time.time() - DAY:.0f}"/>'
+    properties = f"<crm_config><cluster_property_set>{pair}</cluster_property_set></crm_config>"
+    host.commands["cibadmin"] = Result(0, CIB.replace("<nodes>", f"{properties}<nodes>"), "")
+    host.commands["my_print_defaults"] = Result(0, "--tcert=/etc/sst.crt\n--tca=/etc/missing.pem\n", "")
+    host.files.put("/etc/sst.crt", certificate(31).decode())
+    assert observed(host).shortages == []
+    host.clock.sleep(2 * DAY)
+    host.files.free_bytes = 10**8
+    found = observed(host)
+    subjects = {shortage.kind: shortage.subject for shortage in found.shortages}
+    assert subjects == {Kind.BACKUP: "", Kind.CERTIFICATE: "/etc/sst.crt", Kind.DISK: "/var/lib/mysql"}
+    assert found.unmeasured == ["certificate of db: /etc/missing.pem has no readable certificate"]
+    assert found.checks["db"].problem == ""

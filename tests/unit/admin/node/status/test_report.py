@@ -18,8 +18,10 @@ from quorate.admin.node.status.indirect import Symptom, degraded_monitors, publi
 from quorate.admin.node.status.model import Report, Verdict
 from quorate.admin.node.status.observation import Backend, Check, Evidence, Observation, Readiness, Records
 from quorate.admin.node.status.report import build_report
+from quorate.admin.node.status.shortages import Shortage
 from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker, is_chosen
 from quorate.agents import registry
+from quorate.agents.capacity import Kind
 from quorate.agents.common import recovery
 from quorate.agents.common.recovery import Condition, DataState
 from quorate.cli.main import quorate_command
@@ -560,3 +562,15 @@ def test_disabled_fencing_is_a_warning_unless_there_is_no_device() -> None:
     found = report(view.replace("</resources>", f"{device}</resources>"))
     assert found.verdict == Verdict.WARNING
     assert next_steps(found) == ["crm_attribute --name stonith-enabled --update true"]
+
+
+def test_a_shortage_warns_but_is_no_problem_that_a_change_waits_for() -> None:
+    shortage = Shortage(Kind.DISK, "/data", "Nearly full")
+    report = build_report([Observation(node, crm_mon(), {"db": SYNCED}, shortages=[shortage] * 2) for node in NODES])
+    assert report.summary == "WARNING: n1, n2, n3: Nearly full"
+    assert report.as_text().count(shortage.next_step) == 1
+    assert report.health is Verdict.OK
+    assert report.problems == []
+    outage = build_report([Observation(node, crm_mon(), {"db": DEAD}, shortages=[shortage]) for node in NODES])
+    assert outage.verdict is Verdict.CRITICAL
+    assert DEAD.problem in outage.summary

@@ -1,4 +1,4 @@
-"""The sentinel's cache of the certificates' expiry times."""
+"""The sentinel's cache of what can run out."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import threading
 import time
 
 from quorate.agents import registry
-from quorate.agents.sentinel.observe.certificates import LIFETIME, Certificates
+from quorate.agents.capacity import Reading
+from quorate.agents.sentinel.observe.capacity import LIFETIME, Capacity
 from quorate.lib.ocf.watch_records import WatchRecord
 from tests.support.calling import RecordingLog
 from tests.support.expiring_certificates import certificate
@@ -15,13 +16,14 @@ from tests.support.fake_host import FakeHost
 PROXY = WatchRecord("proxy", "haproxy", pid=1, start=1, parameters={"config": "/etc/proxy.cfg"})
 
 
-def days_left(cache: Certificates, *records: WatchRecord) -> dict[str, int]:
+def days_left(cache: Capacity, *records: WatchRecord) -> dict[str, int]:
     """Scrape, wait for any reading that this has caused, and scrape again."""
-    cache.expiry_times(records)
+    cache.readings(records)
     for thread in threading.enumerate():
-        if thread.name == "certificates":
+        if thread.name == "capacity":
             thread.join()
-    return {path: round((at - time.time()) / 86400) for path, at in cache.expiry_times(records).items()}
+    readings = [entry for entry in cache.readings(records) if isinstance(entry, Reading)]
+    return {reading.subject: round((reading.value - time.time()) / 86400) for reading in readings}
 
 
 def test_files_are_read_again_only_after_the_lifetime_or_for_a_new_instance() -> None:
@@ -31,7 +33,7 @@ def test_files_are_read_again_only_after_the_lifetime_or_for_a_new_instance() ->
     host.files.directories.add("/etc/all")
     host.files.put("/etc/a.pem", certificate(5).decode())
     host.files.put("/etc/all/b.pem", certificate(7).decode())
-    cache = Certificates(host, log, registry.load)
+    cache = Capacity(host, log, registry.load)
     assert days_left(cache, WatchRecord("foreign", "", pid=1, start=1, parameters={})) == {}
     assert days_left(cache, PROXY) == {"/etc/a.pem": 5, "/etc/all/b.pem": 7}
     host.files.put("/etc/a.pem", certificate(90).decode())
@@ -46,7 +48,7 @@ def test_one_instance_with_an_error_hides_no_other() -> None:
     log = RecordingLog()
     host.files.put("/etc/proxy.cfg", "bind :1 ssl crt /etc/a.pem\n")
     host.files.put("/etc/a.pem", certificate(5).decode())
-    cache = Certificates(host, log, registry.load)
+    cache = Capacity(host, log, registry.load)
     assert days_left(cache, WatchRecord("new", "no-such-agent", pid=1, start=1, parameters={}), PROXY) == {
         "/etc/a.pem": 5
     }

@@ -1,0 +1,60 @@
+"""Keep the readings of :mod:`quorate.agents.capacity` for the metrics."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
+
+from quorate.agents.capacity import Reading, Unmeasured, measure
+from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf.log import Log
+from quorate.lib.ocf.watch_records import WatchRecord
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+# Seconds for which a result is used.
+LIFETIME = 120.0
+# Seconds for all programs and queries.
+TIMEOUT = 20.0
+
+
+class Capacity:
+    """A cache that a thread fills, so that a hung disk cannot block the event loop. Without scrapes, it reads nothing.
+
+    *load* returns the agent class for an agent name.
+    """
+
+    def __init__(self, host: Host, log: Log, load: Callable[[str], type[Agent]]) -> None:
+        self._host = host
+        self._log = log
+        self._load = load
+        self._readings: list[Reading | Unmeasured] = []
+        self._instances: set[str] = set()
+        self._expires = 0.0
+        self._reader: threading.Thread | None = None
+
+    def readings(self, records: Iterable[WatchRecord]) -> list[Reading | Unmeasured]:
+        """Return the last readings. If they are old or lack one of *records*, begin to renew them."""
+        readings = self._readings
+        now = self._host.clock.monotonic()
+        ours = {record.instance: record for record in records if record.agent}
+        is_outdated = now >= self._expires or not self._instances.issuperset(ours)
+        is_reading = self._reader is not None and self._reader.is_alive()
+        if is_outdated and not is_reading:
+            self._instances = set(ours)
+            self._expires = now + LIFETIME
+            self._reader = threading.Thread(target=self._read, args=(ours.values(),), name="capacity", daemon=True)
+            self._reader.start()
+        return readings
+
+    def _read(self, records: Iterable[WatchRecord]) -> None:
+        agents = []
+        for record in records:
+            context = Context(self._host, self._log, instance=record.instance, action="metrics", timeout=TIMEOUT)
+            try:
+                agents.append(self._load(record.agent).create(context, record.parameters))
+            except Exception as error:
+                self._log.warning(f"{record.instance}: cannot load its agent for the metrics: {error}")
+        self._readings = list(measure(agents))
