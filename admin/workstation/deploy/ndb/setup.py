@@ -93,6 +93,12 @@ class NdbSetup:
                 _require_fit(name, facts[name], self._archive)
         return planned
 
+    def require_mounted(self, nodes: Collection[str]) -> None:
+        """Raise Problem if a directory on *nodes* is unusable, above all because its volume is not mounted."""
+        for node, facts in call_each(self._survey, nodes).items():
+            for service, found in zip(self._services(node), facts.services, strict=True):
+                _require_directory(node, service, found, was_sql_node=True)
+
     def _open_archive(self, facts: Mapping[str, MachineFacts]) -> Archive | None:
         """A missing file that no node needs must not block a repair, for example from another workstation."""
         path = self._site.config.ndb_archive
