@@ -166,7 +166,7 @@ def _declared(entry: model.Service) -> Service:
 
 _BACK_ENDS = (
     replace(_built_in("rabbitmq"), hello=b"AMQP\0\0\t\1", data="/var/lib/rabbitmq", disk=1536 * _MIB),
-    replace(_built_in("galera"), hello=b"", data="/var/lib/mysql", disk=1536 * _MIB),
+    replace(_built_in("galera"), hello=b"", data="/var/lib/mysql", disk=3072 * _MIB),
     # A lab has either Galera or these three.
     replace(_built_in("ndb-mgmd"), hello=b"get status\ntypes: NDB\n\n"),
     _built_in("ndb-data"),
