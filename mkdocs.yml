@@ -25,6 +25,7 @@ nav:
   - In an outage:
       - guides/troubleshooting.md
       - guides/recovery.md
+      - guides/backup.md
   - Set up:
       - guides/deploy.md
       - guides/first-server.md
@@ -35,6 +36,7 @@ nav:
       - guides/compute.md
   - Operate:
       - guides/change.md
+      - guides/growth.md
       - guides/add-service.md
       - guides/cib.md
       - guides/health.md

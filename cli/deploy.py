@@ -1,8 +1,9 @@
-"""``quorate deploy``, ``quorate restart`` and ``quorate rotate``: build a cluster, and change it while it serves."""
+"""The commands that lock a cluster: ``quorate deploy``, ``restart``, ``rotate``, ``backup`` and ``restore``."""
 
 from __future__ import annotations
 
 import sys
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -14,8 +15,11 @@ from rich.console import Console
 
 from quorate.admin.node.access import SSH_HELP
 from quorate.admin.workstation.cluster import Cluster
+from quorate.admin.workstation.deploy.backup.archive import Archive
+from quorate.admin.workstation.deploy.changes.back_up import back_up
 from quorate.admin.workstation.deploy.changes.deploy import plan_deployment
 from quorate.admin.workstation.deploy.changes.restart import plan_restart
+from quorate.admin.workstation.deploy.changes.restore import plan_restore
 from quorate.admin.workstation.deploy.changes.rotate import KINDS, plan_rotation
 from quorate.admin.workstation.deploy.compare.cluster import compare
 from quorate.admin.workstation.deploy.executor import execute
@@ -32,7 +36,7 @@ from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Failed, Problem
 
 
-def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
+def _session_options(command: Callable[..., Any]) -> Callable[..., Any]:
     options = (
         click.argument("topology"),
         click.option(
@@ -51,13 +55,6 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
             type=click.Path(file_okay=False, path_type=Path),
             help="The directory with the cluster's secrets. Use the same one every time, and for no other cluster.",
         ),
-        click.option("--dry-run", is_flag=True, help="Show the plan, and change nothing."),
-        click.option("--yes", is_flag=True, help="Do not ask before making the changes."),
-        click.option(
-            "--allow-outage",
-            is_flag=True,
-            help="Accept a step that stops all instances of a service, or removes a URL of the front end.",
-        ),
         click.option(
             "--timeout",
             metavar="SECONDS",
@@ -72,18 +69,33 @@ def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return command
 
 
+def _common_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    options = (
+        click.option("--dry-run", is_flag=True, help="Show the plan, and change nothing."),
+        click.option("--yes", is_flag=True, help="Do not ask before making the changes."),
+        click.option(
+            "--allow-outage",
+            is_flag=True,
+            help="Accept a step that stops all instances of a service, or removes a URL of the front end.",
+        ),
+    )
+    for option in reversed(options):
+        command = option(command)
+    return _session_options(command)
+
+
 @dataclass(frozen=True)
 class _Options:
-    """The values of the options that all three commands have."""
+    """The values of the options that the commands share."""
 
     topology: str
     overlays: Sequence[str]
     ssh: str
     site: Path
-    dry_run: bool
-    yes: bool
-    allow_outage: bool
     timeout: int
+    dry_run: bool = False
+    yes: bool = False
+    allow_outage: bool = False
 
     @contextmanager
     def session(self, intent: Intent) -> Iterator[Session]:
@@ -236,4 +248,47 @@ def restart(*, services: tuple[str, ...], machines: bool, upgrade: bool, nodes: 
         _confirm_and_execute(session, plan_restart(session, services, nodes, upgrade=upgrade), options)
         report = status_after_restart(session)
     echo(report.summary)
-    return int(bool(report.verdict))
+    return int(bool(report.health))
+
+
+@click.command()
+@_session_options
+@click.argument("archive", type=click.Path(path_type=Path))
+def backup(archive: Path, **common: Any) -> None:
+    """Write all databases and the site's secrets to the new file ARCHIVE, while the cluster serves.
+
+    If ARCHIVE is a directory, the file in it is named after the cluster and the time. The file appears only when it is
+    complete, and only you can read it. It is not encrypted.
+
+    \b
+    Examples:
+      quorate backup topology.yaml cloud.tar
+      quorate backup topology.yaml /srv/backups
+    """
+    with _Options(**common).session(Intent(only_reads=True)) as session:
+        if archive.is_dir():
+            archive /= f"{session.cluster.name}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.tar"
+        back_up(session, archive)
+    echo(f"The backup is in {archive}. Keep it private, because it has the cluster's passwords and keys.")
+
+
+@click.command()
+@_common_options
+@click.argument("archive", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+def restore(archive: Path, **common: Any) -> None:
+    """Replace all databases by those in ARCHIVE, which `quorate backup` has written.
+
+    The archive, its site and the free space are checked first. Then the database and all OpenStack services stop, which
+    needs --allow-outage. The nodes keep their present data. Run the command again to continue after an interruption.
+
+    \b
+    Examples:
+      quorate restore topology.yaml cloud.tar --dry-run
+      quorate restore topology.yaml cloud.tar --allow-outage
+    """
+    options = _Options(**common)
+    with ConsoleProgress(Console()).step(f"checking {archive}"):
+        checked = Archive(archive)
+    with options.session(Intent(restores=True)) as session:
+        _confirm_and_execute(session, plan_restore(session, checked), options)
+        echo(session.pacemaker.report().summary)

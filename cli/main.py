@@ -23,6 +23,7 @@ Exit codes:
 
 COMMANDS = {
     "agent": "agent:agent",
+    "backup": "deploy:backup",
     "chaos": "chaos:chaos",
     "cib": "cib.group:cib",
     "collect": "collect:collect",
@@ -33,6 +34,7 @@ COMMANDS = {
     "ndb": "ndb:ndb",
     "rabbitmq": "rabbitmq:rabbitmq",
     "restart": "deploy:restart",
+    "restore": "deploy:restore",
     "rotate": "deploy:rotate",
     "status": "status:status",
 }

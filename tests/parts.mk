@@ -3,7 +3,8 @@
 
 TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents ndb deploy migration servers
 SOAK_PARTS := agents incidents matrices security tools harness random compute ndb-matrices heartbeat khepri \
-  address sick declared changes drill cloud first-server current-openstack ndb-servers debian13 debian13-cloud host corpus
+  address sick declared changes drill cloud first-server current-openstack ndb-servers debian13 debian13-cloud host corpus \
+  backup ndb-backup
 
 # A part that fails does not keep the others from running. Each has its own make, so that lab-down runs again.
 define run_parts
@@ -50,6 +51,11 @@ part-address part-sick: engine lab-down
 	$(ON_LAB) --part $(PART) --capture no
 	$(DOWN)
 
+part-backup: engine
+	$(UP)
+	$(ON_LAB) --part backup --capture no
+	$(DOWN)
+
 part-declared: engine
 	$(UP)
 	$(ON_LAB) --part declared --capture no
@@ -79,6 +85,11 @@ part-cloud: engine lab-down
 # These repeat other parts on the other database or release.
 part-ndb-servers: engine lab-down
 	QUORATE_DB=ndb QUORATE_PROFILE=cloud $(ON_LAB) --part servers --part cloud -k test_servers_boot_during_a_fault
+	$(DOWN)
+
+part-ndb-backup: engine lab-down
+	$(UP) --topology lab/topologies/ndb.yaml
+	$(ON_LAB) --part backup --part galera-data -k 'test_backup.py and not constant_memory' --capture no
 	$(DOWN)
 
 part-debian13: engine lab-down

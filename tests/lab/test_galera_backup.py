@@ -1,4 +1,4 @@
-"""Galera backup and restore, and Keystone's downtime during a database failover."""
+"""mariabackup during a failure, and Keystone's downtime during a database failover."""
 
 from __future__ import annotations
 
@@ -16,9 +16,6 @@ from tests.support.lab.tables import (
     assert_one_primary_component,
     kill_service,
     prepare_database,
-    reset_datadir,
-    rows,
-    stopped,
     write,
 )
 
@@ -33,16 +30,6 @@ setsid mariadbd --no-defaults --user=mysql --datadir={BACKUP} --socket={BACKUP}/
 for turn in $(seq 100); do mariadb --socket={BACKUP}/sock -e 'SELECT 1' >/dev/null 2>&1 && break; sleep 0.2; done
 mariadb --socket={BACKUP}/sock -NBe 'SELECT COUNT(*) FROM {DATABASE}.rows_written'
 kill $(cat {BACKUP}/pid)
-"""
-
-# The procedure from docs/guides/galera.md.
-RESTORE_BACKUP = f"""\
-set -eu
-find /var/lib/mysql -mindepth 1 -delete
-mariabackup --copy-back --target-dir={BACKUP}
-set -- $(cat {BACKUP}/*_galera_info | head -n 1 | tr : ' ')
-printf 'version: 2.1\\nuuid: %s\\nseqno: %s\\nsafe_to_bootstrap: 1\\n' "$1" "$2" > /var/lib/mysql/grastate.dat
-chown -R mysql: /var/lib/mysql
 """
 
 
@@ -74,30 +61,6 @@ def test_backup_survives_the_failure_of_another_member(lab: Lab, password: str) 
         assert "completed OK!" in run(lab, backup_node, f"mariabackup --prepare --target-dir={BACKUP} 2>&1", 120)
         assert int(run(lab, backup_node, COUNT_BACKUP_ROWS)) >= ROWS * len(lab.nodes)
         health.wait_serving(lab, 120)
-        assert_one_primary_component(lab)
-    finally:
-        run(lab, backup_node, f"rm -rf {BACKUP}")
-
-
-@pytest.mark.timeout(900)
-def test_backup_is_restored_to_all_nodes(lab: Lab, password: str) -> None:
-    first, *others, backup_node = lab.nodes
-    before = rows(lab, first, password)
-    try:
-        run(
-            lab,
-            backup_node,
-            f"rm -rf {BACKUP}; mariabackup --backup --galera-info --user=root --target-dir={BACKUP}",
-            300,
-        )
-        run(lab, backup_node, f"mariabackup --prepare --target-dir={BACKUP}", 120)
-        write(lab, first, password, ROWS)
-        with stopped(lab):
-            run(lab, backup_node, RESTORE_BACKUP, 120)
-            for node in (first, *others):
-                reset_datadir(lab, node)
-        health.wait_serving(lab)
-        assert [rows(lab, node, password) for node in lab.nodes] == [before] * len(lab.nodes)
         assert_one_primary_component(lab)
     finally:
         run(lab, backup_node, f"rm -rf {BACKUP}")

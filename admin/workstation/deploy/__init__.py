@@ -6,6 +6,7 @@ of :mod:`.steps`. The operator confirms that list, and the :mod:`.executor` runs
 Layers, each of which imports only from those below it:
     :mod:`.changes`: The steps of each kind of change.
     :mod:`.compare`, :mod:`.executor`, :mod:`.verification`: Find what differs, run the steps, and check the result.
+    :mod:`.backup`: The archive, and how each kind of database is copied and restored.
     :mod:`.context`: The result of the comparison.
     :mod:`.target`: The files and the CIB that the topology asks for.
     :mod:`.session`: One locked and identified cluster.
@@ -20,4 +21,5 @@ Invariants:
     An OpenStack service is added to the CIB only after its schema and its Keystone user exist.
     Unless an outage was allowed, an instance is stopped only while its peers are ready.
     Every temporary measure ends by itself: the lock, a drained server, and the constraint that stops a service.
+    Only the constraints of a restore stay, because no service may see half of the data.
 """

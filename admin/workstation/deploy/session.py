@@ -47,11 +47,15 @@ class Intent:
         removes: The names of the nodes that are to leave the cluster.
         adopts: The site directory is to be used although it is out of date, or was made for other machines.
         downgrades: The nodes are to get older agents.
+        restores: A backup is to be restored, so an earlier restore need not have finished.
+        only_reads: No node is to be changed, so those that cannot be reached are left out.
     """
 
     removes: tuple[str, ...] = ()
     adopts: bool = False
     downgrades: bool = False
+    restores: bool = False
+    only_reads: bool = False
 
 
 @dataclass(frozen=True)
@@ -74,7 +78,7 @@ class _GuardedRemote:
 
 
 class Session:
-    """One run of ``deploy``, ``rotate`` or ``restart`` on *cluster*, with the site *directory*.
+    """One run of a command such as ``deploy`` on *cluster*, with the site *directory*.
 
     Within :meth:`locked`, a command calls :meth:`identify` and makes its plan. One of its steps calls
     :meth:`record_revision` before any changes the site or a node's files. *timeout* is in seconds, for each wait.
@@ -117,7 +121,7 @@ class Session:
     def locked(self, *, dry_run: bool = False) -> Iterator[None]:
         """Keep other runs away from the nodes, unless this is a *dry_run*. Remove secrets from any error."""
         try:
-            with nullcontext() if dry_run else self._lock.held():
+            with nullcontext() if dry_run else self._lock.held(needs_all=not self.intent.only_reads):
                 yield
         except Problem as problem:
             values = [value.decode("ascii", "ignore").strip() for value in self.secrets.values.values()]
@@ -156,10 +160,14 @@ class Session:
         topology = self.cluster.topology
         site = self.directory.state()
         self._state = site
-        self.facts = call_each(lambda node: self._survey(node, questions(node)), self.cluster.nodes)
+        nodes = self.cluster.nodes
+        if self.intent.only_reads:
+            # If none can be reached, the survey says why.
+            nodes = self.cluster.running() or nodes
+        self.facts = call_each(lambda node: self._survey(node, questions(node)), nodes)
         if not (needs_site or site.corosync_key or any(facts.record for facts in self.facts.values())):
             site = replace(site, corosync_key=self.facts[self.cluster.nodes[0]].corosync_key)
-        for node in topology.nodes:
+        for node in (node for node in topology.nodes if node.name in nodes):
             identification.require_described(node, self.facts[node.name])
             identification.require_ours_or_unused(node.name, self.facts[node.name], site)
         self.members = {node: facts for node, facts in self.facts.items() if identification.is_member(facts, site)}
@@ -168,7 +176,9 @@ class Session:
             identification.require_same_cluster(site, topology, self.facts)
             identification.require_current(site, self.facts)
         identification.require_one_release(self.facts)
-        if not self.intent.downgrades:
+        if not self.intent.restores:
+            identification.require_no_restore(self.members)
+        if not (self.intent.downgrades or self.intent.only_reads):
             identification.require_no_downgrade(site, self.members, quorate.__version__, self.agents)
         self._identify_members()
 

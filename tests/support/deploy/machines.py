@@ -225,8 +225,8 @@ class Machines:
             words = words[4:] if words[3] in ("to_completion", "sh") else words[3:]
         with self._mutex:
             self.commands.append((words, (stdin or b"").decode()))
-            handler = getattr(self, "_" + words[0].rpartition("/")[2].replace("-", "_"))
-            answer = self.intercept(node, words) or handler(node, words[1:], (stdin or b"").decode())
+            handler = "_" + words[0].rpartition("/")[2].replace("-", "_")
+            answer = self.intercept(node, words) or getattr(self, handler)(node, words[1:], (stdin or b"").decode())
             self.schedule()
             self.after_command()
         return answer if isinstance(answer, Result) else Result(0, answer or "", "")
@@ -248,8 +248,10 @@ class Machines:
         hold = "configuration/constraints/*[@id='quorate-deploy-hold']"
         held = _values(cib, f"{hold}//resource_ref/@id")
         held_on = _values(cib, f"{hold}//expression/@value")
+        banned = _values(cib, "configuration/constraints/*[starts-with(@id, 'quorate-restore')]//resource_ref/@id")
         for node, machine in self.state.machines.items():
             wanted = set(parameters) - machine.failed if self.is_online(node) and not machine.standby else set()
+            wanted = {name for name in wanted if f"{name}-clone" not in banned}
             if held_on in ((), (node,)):
                 wanted = {name for name in wanted if f"{name}-clone" not in held}
             for name in machine.processes.keys() - wanted:
@@ -519,5 +521,5 @@ class Machines:
         return Result(1, "", "")
 
     _adapt = _python3 = _empty_list
-    _address_owner = _await_replicas = _env = _ndb_prepare = _touch = _true
+    _address_owner = _await_replicas = _env = _ndb_prepare = _timers = _touch = _true
     _database_is_starting = _test = _false

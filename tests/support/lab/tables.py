@@ -79,6 +79,6 @@ def stopped(lab: Lab) -> AbstractContextManager[object]:
 
 
 def reset_datadir(lab: Lab, node: str) -> None:
-    """Replace the data directory of the stopped server on *node* with an empty one (docs/guides/galera.md)."""
+    """Replace the data directory of the stopped server on *node* with an empty one."""
     script = "find /var/lib/mysql -mindepth 1 -delete && mariadb-install-db --user=mysql --datadir=/var/lib/mysql"
     lab.exec(node, ["sh", "-c", script], timeout=60)

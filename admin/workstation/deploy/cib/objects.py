@@ -6,6 +6,7 @@ import copy
 from collections.abc import Collection
 
 from lxml import etree
+from lxml.builder import E
 
 from quorate.cib.plan.update import level_key, update
 
@@ -101,6 +102,20 @@ def without_hold(cib: etree._Element) -> etree._Element:
     return result
 
 
+def with_ban(cib: etree._Element, constraint: str, resources: Collection[str]) -> etree._Element:
+    """Return a copy of *cib* in which the constraint with that id bans exactly the primitives *resources*, if any."""
+    result = copy.deepcopy(cib)
+    for earlier in result.xpath("configuration/constraints/*[@id=$id]", id=constraint):
+        _remove(earlier)
+    tops = sorted({top for primitive, top in primitives(cib).items() if primitive in resources})
+    if tops:
+        members = E.resource_set(*(E.resource_ref(id=top) for top in tops), id=f"{constraint}-set")
+        everywhere = E.expression(id=f"{constraint}-nodes", attribute="#uname", operation="defined")
+        rule = E.rule(everywhere, id=f"{constraint}-rule", score="-INFINITY")
+        result.findall("configuration/constraints")[0].append(E.rsc_location(members, rule, id=constraint))
+    return result
+
+
 def without_handover(cib: etree._Element) -> etree._Element:
     """Return a copy of *cib* without the constraints :data:`HANDOVER`, and the resources that they have stopped."""
     path = f"configuration/constraints/*[starts-with(@id, '{HANDOVER}')]"
@@ -164,6 +179,9 @@ def target(
             _remove(element)
     for section in pruned.xpath("configuration/*[self::tags or self::fencing-topology][not(*)]"):
         _remove(section)
+    # Unlike the other defaults, this one changes no behaviour, so a cluster that is in use gets it too.
+    if not live.xpath("configuration/crm_config//nvpair[@name = 'pe-error-series-max']"):
+        implied = set(implied) - {"pe-error-series-max"}
     return update(pruned, without(wanted, postponed), implied).cib
 
 

@@ -158,7 +158,7 @@ class Pacemaker:
     def hold(self, resources: Collection[str], node: str = "") -> None:
         """Stop *resources* on *node*, or everywhere, and keep them stopped until :meth:`release`."""
         tops = objects.primitives(self.cib())
-        end = datetime.fromtimestamp(self._clock() + _HOLD_LIFETIME, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
+        end = datetime.fromtimestamp(self.clock() + _HOLD_LIFETIME, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
         rule = E.rule(
             E.date_expression(id=f"{HOLD}-end", operation="lt", end=end), id=f"{HOLD}-rule", score="-INFINITY"
         )
@@ -175,7 +175,15 @@ class Pacemaker:
         self.load(change)
         self.wait(f"{', '.join(sorted(resources))} to stop", lambda: self._active(resources, node))
 
-    def _clock(self) -> int:
+    def ban(self, constraint: str, resources: Collection[str]) -> None:
+        """Make the constraint with the id *constraint* stop exactly *resources* on all nodes, and wait for that.
+
+        Unlike :meth:`hold`, it does not expire. Without any resources, it is removed.
+        """
+        self.load(lambda live: objects.with_ban(live, constraint, resources))
+        self.wait(f"{', '.join(sorted(resources))} to stop", lambda: self._active(resources, ""))
+
+    def clock(self) -> int:
         """Return the time on the nodes, in seconds since 1970. The workstation's clock may differ."""
         answer = self.run("date", "+%s").strip()
         if not answer.isdecimal() or len(answer) > 11:

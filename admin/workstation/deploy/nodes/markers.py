@@ -29,13 +29,17 @@ RESTART = "restart."
 """The prefix for the name of a service, or for ``corosync``, that must read its files again."""
 STOP_EVERYWHERE = "stop-everywhere."
 """The prefix for the id of a primitive, or for ``corosync``, whose outage has begun."""
+RESTORE = "restore"
+"""A restore has begun to stop the services, and has not finished."""
+RESTORE_STEP = "restore."
+"""The prefix for the id of a restore and the number of a step. Unlike the others, it records finished work."""
 
-_STEPS = (RUN, PREPARE, PASSWORDS, OLD_ACCOUNTS, PLAIN_LOGINS, MOVE)
+_STEPS = (RUN, PREPARE, PASSWORDS, OLD_ACCOUNTS, PLAIN_LOGINS, MOVE, RESTORE)
 
 
 def is_valid(name: str) -> bool:
     """Return whether *name* is a marker, and therefore a plain file name."""
-    if name.startswith((RESTART, STOP_EVERYWHERE)):
+    if name.startswith((RESTART, STOP_EVERYWHERE, RESTORE_STEP)):
         return re.fullmatch(r"[\w.-]{1,200}", name) is not None
     return name in _STEPS
 

@@ -70,6 +70,13 @@ class Schemas:
             self._wait_for_proxy(node)
         _for_each(lambda project: self._migrate(project, self._node(project), {}), names)
 
+    def reset_admin(self) -> None:
+        """Give Keystone's user ``admin`` the site's password, as ``keystone-manage bootstrap`` does. Raises Failed."""
+        node = self._node("keystone")
+        self._wait_for_proxy(node)
+        env = {"OS_BOOTSTRAP_PASSWORD": self._secrets.password(keystone.ADMIN_PASSWORD)}
+        self._manage("keystone", node, [f"{self._configured('keystone', 'keystone-manage')} bootstrap"], env)
+
     def update_cells(self) -> None:
         """Make the cells cell0 and cell1 follow Nova's configuration, if Nova is in the CIB. Raises Failed."""
         nova = [service.name for service in self._site.services.values() if service.project == "nova"]

@@ -112,6 +112,15 @@ def require_current(site: SiteState, machines: Mapping[str, Facts]) -> None:
             )
 
 
+def require_no_restore(members: Mapping[str, Facts]) -> None:
+    """Refuse *members* whose data may be half restored."""
+    if any(markers.RESTORE in facts.pending for facts in members.values()):
+        raise Problem(
+            "a restore has not finished, so nothing was changed. Run `quorate restore` again, or see "
+            "'If a restore is interrupted' in docs/guides/backup.md"
+        )
+
+
 def require_same_name(site: Site, members: Mapping[str, Facts]) -> None:
     """Refuse a topology whose cluster name is not the one in the corosync.conf of the *members*."""
     wanted = site.config.options("corosync").get("cluster_name", site.topology.name)
