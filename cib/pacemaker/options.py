@@ -177,6 +177,8 @@ CLUSTER_DEFAULTS: Mapping[str, str] = {
     # When two nodes fail together, an unresponsive fencing device for one must not delay fencing the other.
     "concurrent-fencing": "true",
     "no-quorum-policy": "stop",
+    # By default, Pacemaker keeps every scheduler input that had an error. This is its limit for those with a warning.
+    "pe-error-series-max": "5000",
     # By default one failed start bans an instance from its node. A clone instance has no other node to move to, and
     # starts fail for transient reasons (a busy SST donor, a peer not up yet). So count a failed start towards
     # migration-threshold like any other failure.

@@ -13,6 +13,8 @@ from quorate.cib.topology.model import SERVICE_NAMES, Config
 from quorate.cib.topology.names import parameter_name, plain_value, section_name
 from quorate.lib.redact import is_secret
 
+_NOVA_PURGE = "nova-purge-days"
+
 
 def read_config(entry: Entry) -> Config:
     """Return the settings. Only the services know which options exist, so just their syntax is checked.
@@ -23,6 +25,7 @@ def read_config(entry: Entry) -> Config:
     items = dict(keys.CONFIG.read(entry))
     archive = _path(items.pop("ndb-archive")) if "ndb-archive" in items else ""
     commits = ndb.read_commits(items.pop(ndb.KEY)) if ndb.KEY in items else Config().ndb_commits
+    purge_days = _days(items.pop(_NOVA_PURGE)) if _NOVA_PURGE in items else 0
     others = items.pop("other-services").sequence("a list of services") if "other-services" in items else ()
     for item in others:
         if item.string("the name of a service") not in SERVICE_NAMES:
@@ -39,7 +42,22 @@ def read_config(entry: Entry) -> Config:
         queues="" if queues is None else queues.text,
         ndb_archive=archive,
         ndb_commits=commits,
+        nova_purge_days=purge_days,
     )
+
+
+def check_nova_purge(items: dict[str, Entry], config: Config) -> None:
+    """Raise Problem if the topology with the top-level *items* schedules a purge that no node would run."""
+    if config.nova_purge_days and "nova-api" not in items["services"].items:
+        place = items["config"].items[_NOVA_PURGE].place
+        raise place.problem("needs nova-api under 'services', because it runs on the nodes of that service")
+
+
+def _days(entry: Entry) -> int:
+    text = entry.scalar("a number of days")
+    if re.fullmatch(r"[1-9][0-9]{0,3}", text) is None:
+        raise entry.place.problem(f"must be a number of days from 1 to 9999, not {text!r}; remove it to purge nothing")
+    return int(text)
 
 
 def _path(entry: Entry) -> str:

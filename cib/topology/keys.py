@@ -237,6 +237,9 @@ CONFIG = Record(
             "Required with MySQL Cluster. `replicated` can lose the last seconds if the whole database fails. "
             "`durable` waits for the disks, is much slower, and needs a restore after 3.4 years.",
         ),
+        "nova-purge-days": Key(
+            _COUNT, "Archive and purge the rows that Nova deleted more than this many days ago. By default, they stay."
+        ),
         "corosync": Key(Table(VALUE), "Options of the totem section of corosync.conf."),
         "haproxy": Key(Table(VALUE), "Keywords of the global section of haproxy.cfg."),
         "galera": Key(Table(VALUE), "MariaDB server options."),

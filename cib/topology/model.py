@@ -199,6 +199,7 @@ class Config:
     ``mirrored``, ``quorum``, or empty if the topology does not say.
     *ndb_archive* is the path of MySQL Cluster's archive on the workstation, or empty. The file need not exist.
     *ndb_commits* is stated by every topology file that has MySQL Cluster.
+    *nova_purge_days* is how long Nova's deleted rows are kept, or 0 to keep them for ever.
     """
 
     settings: tuple[tuple[tuple[str, ...], str], ...] = ()
@@ -206,6 +207,7 @@ class Config:
     queues: str = ""
     ndb_archive: str = ""
     ndb_commits: NdbCommits = NdbCommits.DURABLE
+    nova_purge_days: int = 0
 
     def options(self, *path: str) -> dict[str, str]:
         """Return the settings directly below *path*, by name."""

@@ -13,7 +13,7 @@ from quorate.cib.pacemaker.quorum import VOTING_SERVICES, no_majority_message
 from quorate.cib.topology import keys, ndb, overlay
 from quorate.cib.topology.addresses import check_addresses
 from quorate.cib.topology.compute import read_compute
-from quorate.cib.topology.config import read_config
+from quorate.cib.topology.config import check_nova_purge, read_config
 from quorate.cib.topology.declaration_conflicts import check_declarations
 from quorate.cib.topology.dns import read_dns
 from quorate.cib.topology.extra import Fragment, read_extra
@@ -73,6 +73,7 @@ def _read_root(root: Entry) -> Topology:
         services = services_with_tls(services)
     config = read_config(items["config"]) if "config" in items else Config()
     ndb.require_commits(items, config)
+    check_nova_purge(items, config)
     services = tuple(ndb.with_gcp_interval(service, config.ndb_commits) for service in services)
     frontend, resources, resource_warnings = _read_all_resources(items, nodes, services, ordering)
     if "frontend" in items and "dns" in items["frontend"].items:

@@ -14,12 +14,14 @@ from quorate.admin.node.doctor import (
     queues,
     sriov,
     units,
+    updates,
 )
 
 CHECKS = (
     packages.PACKAGES,
     units.UNITS,
     units.LIMITS,
+    updates.UPDATES,
     agents.AGENTS,
     galera.GALERA,
     queues.QUEUES,

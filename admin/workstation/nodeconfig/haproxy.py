@@ -24,12 +24,8 @@ _BIND = re.compile(r" +bind ([\[\]\da-f.:]+:\d+) (maxconn \d+(?: transparent)?(?
 _UPLOADS = ("glance-api", "dashboard")
 """The services that receive images, which can take any time."""
 _MAXCONN_STEP = 8000
-_GLOBAL = {
-    "user": "haproxy",
-    "group": "haproxy",
-    # AMQP connections never end, so each reload would leave a worker that the sentinel cannot steer.
-    "hard-stop-after": "1h",
-}
+_HARD_STOP_MINUTES = 60
+_HARD_STOP_SPACING_MINUTES = 10
 _BROKER_PARTS = 8
 """The hypervisors' short checks get one of this many parts of the brokers' share of maxconn, and AMQP gets the rest."""
 
@@ -76,7 +72,17 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "loopback": sum(bool(service.project) for service in http),
         "front_end": sum(map(len, addresses.values())),
     }
-    settings = {"maxconn": str(_maxconn(site, host, secrets, listeners))} | _GLOBAL | site.config.options("haproxy")
+    settings = {
+        "maxconn": str(_maxconn(site, host, secrets, listeners)),
+        "user": "haproxy",
+        "group": "haproxy",
+        "hard-stop-after": _hard_stop_after(site, host),
+    } | site.config.options("haproxy")
+    if "hard-stop-after" in site.config.options("haproxy") and len(site.proxy_hosts) > 1:
+        site.warnings.add(
+            "config.haproxy.hard-stop-after: with one value, all proxies close their old connections together after a "
+            "reload; remove it, so that each node gets its own"
+        )
     galera_members = len(site.services["galera"].hosts) if "galera" in site.services else 0
     content = render_template(
         "haproxy.cfg",
@@ -113,6 +119,16 @@ def read_listeners(text: str) -> Iterator[Listener]:
             service = heading[1] if heading else ""
         elif service and (bind := _BIND.fullmatch(line)):
             yield Listener(service, socket=bind[1], options=bind[2])
+
+
+def _hard_stop_after(site: Site, host: Host) -> str:
+    """Return how long the old worker of *host* keeps its connections after a reload. Each host has another time.
+
+    AMQP connections never end, so each reload would otherwise leave a worker that the sentinel cannot steer.
+    A deployment reloads the last node first. That one has the shortest time, so a slow deployment widens the gaps.
+    """
+    position = list(reversed(site.proxy_hosts)).index(host.name)
+    return f"{_HARD_STOP_MINUTES + position * _HARD_STOP_SPACING_MINUTES}m"
 
 
 def _maxconn(site: Site, host: Host, secrets: Secrets, listeners: dict[str, int]) -> int:

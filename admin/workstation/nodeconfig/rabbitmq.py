@@ -22,6 +22,10 @@ _LOGIN = "/etc/quorate/rabbitmq.login"
 _INETRC = "/etc/rabbitmq/erl_inetrc"
 _TLS = "/etc/rabbitmq/quorate-tls"
 _EPMD_SOCKET = "/etc/systemd/system/epmd.socket.d/60-quorate.conf"
+# oslo.messaging gives its streams a maximum age, but RabbitMQ deletes only whole segments, of 500 MB or 256,000 chunks.
+# Unlike the policy key stream-max-segment-size-bytes, this also reaches existing streams, and displaces no other
+# policy. See init() in osiris_log.erl, and update_config() in rabbit_stream_coordinator.erl of RabbitMQ 4.0.
+_SMALL_SEGMENTS = "-osiris max_segment_size_chunks 2000"
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -57,7 +61,10 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     } | site.config.options("rabbitmq")
     content = render_template("settings.conf", settings=settings)
     yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, owner="root", group=user, mode=0o640)
-    content = render_template("rabbitmq-env.conf", variables=_environment(site, broker, host), inetrc=_INETRC)
+    variables = _environment(site, broker, host)
+    if uses_quorum_queues(site, secrets) and "max_segment_size_chunks" not in variables["SERVER_ADDITIONAL_ERL_ARGS"]:
+        variables["SERVER_ADDITIONAL_ERL_ARGS"] += f" {_SMALL_SEGMENTS}"
+    content = render_template("rabbitmq-env.conf", variables=variables, inetrc=_INETRC)
     same_protocol = render_template("erlang-tls.sh", user=user, tls=site.tls_everywhere).decode()
     yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content, precondition=same_protocol)
     if site.tls_everywhere:

@@ -14,10 +14,13 @@ from quorate.admin.workstation.nodeconfig import (
     declarations,
     dns,
     haproxy,
+    logs,
     memcached,
+    nova_purge,
     openstack,
     rabbitmq,
     tls,
+    updates,
 )
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
@@ -62,6 +65,9 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
             *read_by(["rabbitmq"], rabbitmq.files(site, host, secrets)),
             *memcached.files(site, host),
             *openstack.files(site, host, secrets),
+            *nova_purge.files(site, host),
+            *logs.files(site, host),
+            *updates.files(site, host),
         ]
         for host in site.hosts
     }

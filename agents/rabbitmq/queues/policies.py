@@ -1,12 +1,14 @@
-"""Keep the mirroring policy and the default queue type of the virtual hosts in line with the parameters.
+"""Keep the policies and the default queue type of the virtual hosts in line with the parameters.
 
 RabbitMQ applies only the matching policy of highest priority to a queue. Ours has a priority far below the default
-of 0, so that the operator's policies win.
+of 0, so that the operator's policies win. The limit of the notification queues is an *operator policy*, which RabbitMQ
+merges with that one policy: https://www.rabbitmq.com/docs/policies#operator-policies.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING
@@ -25,6 +27,8 @@ Definition = dict[str, object]
 
 NAME = "quorate-mirror"
 PRIORITY = -1_000_000
+LIMIT_NAME = "quorate-notifications"
+NOTIFICATION_QUEUES = r"^(versioned_)?notifications\."
 
 
 class PolicyChange(StrEnum):
@@ -49,9 +53,11 @@ def mirror_definition(mirror: str, count: int, sync: str) -> Definition | None:
     return definition
 
 
-def required_change(policies: Sequence[Row], pattern: str, definition: Definition | None) -> PolicyChange:
-    """Return what to do with our policy, given a virtual host's ``list_policies`` rows."""
-    current = next((row for row in policies if row.get("name") == NAME), None)
+def required_change(
+    policies: Sequence[Row], pattern: str, definition: Definition | None, name: str = NAME
+) -> PolicyChange:
+    """Return what to do with our policy *name*, given the rows of ``list_policies`` or ``list_operator_policies``."""
+    current = next((row for row in policies if row.get("name") == name), None)
     if definition is None:
         return PolicyChange.CLEAR if current else PolicyChange.KEEP
     up_to_date = (
@@ -85,6 +91,7 @@ def apply(broker: Broker, may_change: MayChange, version: tuple[int, int] = (0, 
     for vhost in managed_vhosts(broker.params):
         try:
             _apply_mirroring(broker, may_change, vhost, version)
+            _apply_notification_limit(broker, may_change, vhost)
         except ControlError as error:
             if error.status != EX_DATAERR:
                 raise
@@ -139,6 +146,34 @@ def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version:
         )
         return
     broker.log.info(f"Set policy {NAME}{where}: ha-mode {mode} for queues matching {pattern}")
+
+
+def _apply_notification_limit(broker: Broker, may_change: MayChange, vhost: str) -> None:
+    control = broker.control()
+    limit = broker.params.number("notification_limit")
+    definition: Definition | None = {"max-length": limit} if limit else None
+    policies = control.rows("list_operator_policies", "--vhost", vhost)
+    change = required_change(policies, NOTIFICATION_QUEUES, definition, LIMIT_NAME)
+    subject = f"operator policy {LIMIT_NAME} in virtual host {vhost}"
+    if change is PolicyChange.KEEP or not may_change(f"update {subject}"):
+        return
+    if change is PolicyChange.CLEAR:
+        control.text("clear_operator_policy", "--vhost", vhost, LIMIT_NAME)
+        broker.log.info(f"Removed {subject}")
+        return
+    # RabbitMQ would shorten a longer queue at once, and an upgrade of this agent must not delete a backlog.
+    for row in control.rows("list_queues", "--vhost", vhost, "name", "messages"):
+        messages = row.get("messages")
+        is_within_limit = isinstance(messages, int) and messages <= limit
+        if re.match(NOTIFICATION_QUEUES, str(row.get("name"))) and not is_within_limit:
+            broker.log.warning(
+                f"Queue {row.get('name')} has more than {limit} messages or does not answer, so {subject} is not set. "
+                "Consume or purge the messages, or change notification_limit"
+            )
+            return
+    options = ("--vhost", vhost, "--apply-to", "queues", f"--priority={PRIORITY}")
+    control.text("set_operator_policy", *options, LIMIT_NAME, NOTIFICATION_QUEUES, json.dumps(definition))
+    broker.log.info(f"Set {subject}: max-length {limit}")
 
 
 def _apply_default_queue_type(broker: Broker, may_change: MayChange) -> list[str]:

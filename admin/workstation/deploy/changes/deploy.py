@@ -22,8 +22,9 @@ from quorate.admin.workstation.deploy.changes.rolling_update import RollingUpdat
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
 from quorate.admin.workstation.deploy.context import Context
 from quorate.admin.workstation.deploy.differences import NodeDiff
-from quorate.admin.workstation.deploy.nodes import markers
+from quorate.admin.workstation.deploy.nodes import machines, markers
 from quorate.admin.workstation.deploy.steps import Plan, Step, nothing_to_undo
+from quorate.admin.workstation.nodeconfig import nova_purge
 from quorate.cib.topology.model import SENTINEL
 from quorate.lib.cluster.parallel import call_each
 
@@ -127,11 +128,16 @@ def _begin(context: Context) -> None:
 
 
 def _finish(context: Context) -> None:
+    def start_timers(node: NodeDiff) -> None:
+        timers = [nova_purge.TIMER] if node.name in nova_purge.hosts(context.session.site) else []
+        machines.start_timers(context.session.cluster, node.name, timers)
+
     def remove_markers(node: NodeDiff) -> None:
         finished = (node.pending | _markers(context, node)) - {markers.OLD_ACCOUNTS}
         markers.remove(context.session.cluster, [node.name], finished)
 
     context.cib.save()
+    call_each(start_timers, context.diff.nodes)
     context.session.pacemaker.clear_failures()
     call_each(remove_markers, context.diff.nodes)
 

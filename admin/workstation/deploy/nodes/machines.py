@@ -68,6 +68,11 @@ def adapt(cluster: Cluster, node: str, *, dry_run: bool = False) -> tuple[str, .
     return tuple(dict.fromkeys(shell.decode(node, output, list[_Correctable])))
 
 
+def start_timers(cluster: Cluster, node: str, timers: Sequence[str]) -> None:
+    """Enable and start the systemd *timers* on *node*, and start that of logrotate if it is enabled."""
+    shell.run(cluster.remote, node, "timers", *timers)
+
+
 def systemctl(cluster: Cluster, node: str, *arguments: str) -> None:
     """Run systemctl on *node*, which may be leaving the topology. Without systemd, do nothing."""
     label = f"{node}: `systemctl {' '.join(arguments)}`"

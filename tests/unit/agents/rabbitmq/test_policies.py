@@ -174,3 +174,20 @@ def test_partition_handling_is_validated_and_passed_to_the_broker(cluster: FakeC
     rc, reason = node.act("start", partition_handling="pause_if_all_down")
     assert rc == ERR_CONFIGURED
     assert "partition_handling must be one of pause_minority, autoheal, ignore" in reason
+
+
+def test_a_running_broker_gets_the_notification_limit_unless_that_deletes_a_backlog(cluster: FakeCluster) -> None:
+    node = started(cluster, notification_limit="0")
+    node.queues = [{"name": "notifications.info", "messages": 100_001}]
+    assert node.act("reload-agent") == (SUCCESS, "")
+    assert node.operator_policies == {}
+    assert any(line.startswith("WARNING") and "notifications.info" in line for line in node.log.lines)
+
+    node.queues = []
+    assert node.act("monitor", depth=20) == (SUCCESS, "")
+    assert [row["definition"] for row in node.operator_policies["/"]] == ['{"max-length": 100000}']
+    assert node.act("reload-agent") == (SUCCESS, "")
+    assert len(node.calls_to("set_operator_policy")) == 1
+
+    assert node.act("reload-agent", notification_limit="0") == (SUCCESS, "")
+    assert node.operator_policies == {}

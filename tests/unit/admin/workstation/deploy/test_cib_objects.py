@@ -122,3 +122,11 @@ def test_only_a_device_whose_agent_gets_other_settings_is_changed(name: str, val
         return etree.fromstring(f"<cib><configuration><resources>{device}</resources></configuration></cib>")
 
     assert objects.changed_devices(with_device(ip="a"), with_device(**{"ip": "a", name: value})) == expected
+
+
+@pytest.mark.parametrize(("attribute", "value", "expected"), [("name", "other", "5000"), ("value", "7", "7")])
+def test_a_cluster_in_use_gets_a_limit_for_scheduler_inputs(attribute: str, value: str, expected: str) -> None:
+    path = "//nvpair[@name = 'pe-error-series-max']"
+    live = generated()
+    live.xpath(path)[0].set(attribute, value)
+    assert objects.target(live, generated(), live, IMPLIED).xpath(f"{path}/@value") == [expected]

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from quorate.admin.node.updates import APT_FILE, NEEDRESTART_FILE
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT, GALERA_OPTIONS
 from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS
 from quorate.lib.errors import Problem
@@ -15,7 +16,8 @@ from tests.support.rendered_files import HAPROXY, NODES, NOVA, SPLIT, files, ren
 def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
     database = files("b")
     api = files("c")
-    assert database.keys() & api.keys() == {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY}
+    shared = {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY, APT_FILE, NEEDRESTART_FILE}
+    assert database.keys() & api.keys() == shared
     assert "gcomm://192.0.2.1:4567,192.0.2.2:4567\n" in database[GALERA_OPTIONS]
     assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
     assert re.findall(r"server \w ([\d.]+):5672", api[HAPROXY]) == ["192.0.2.1", "192.0.2.2"]
@@ -149,8 +151,8 @@ def test_https_service_is_never_offered_without_tls() -> None:
         rendered(services="{keystone: {parameters: {tls: true}}}", frontend="{kind: virtual-ip, addresses: {a: '::a'}}")
 
 
-def test_remote_nodes_get_only_the_pacemaker_key() -> None:
-    assert list(files("r2", remotes="[{name: 'r[1-2]'}]")) == ["/etc/pacemaker/authkey"]
+def test_remote_nodes_get_only_the_files_for_pacemaker() -> None:
+    assert list(files("r2", remotes="[{name: 'r[1-2]'}]")) == ["/etc/pacemaker/authkey", APT_FILE, NEEDRESTART_FILE]
 
 
 @pytest.mark.parametrize(

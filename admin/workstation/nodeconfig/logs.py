@@ -1,0 +1,19 @@
+"""The logrotate rule for the error log of an NDB SQL node. The other services' packages have their own rules."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from quorate.admin.workstation.nodeconfig.model import ConfigFile
+from quorate.admin.workstation.nodeconfig.site import Host, Site
+from quorate.admin.workstation.nodeconfig.templating import render_template
+
+NDB_RULE = "/etc/logrotate.d/60-quorate-ndb"
+"""It must sort before the rules of MariaDB and MySQL, because ``ignoreduplicates`` applies only to later matches."""
+
+
+def files(site: Site, host: Host) -> Iterator[ConfigFile]:
+    """Yield the files of *host*."""
+    if server := site.on(host, "ndb-sql"):
+        content = render_template("ndb-logrotate.conf", log=server.parameters["log"], user=server.parameters["user"])
+        yield ConfigFile(NDB_RULE, content)
