@@ -24,9 +24,12 @@ from quorate.agents.rabbitmq.checks.alarms import disk_free_limit
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.system import libraries
 from quorate.lib.system.certificates import read_expiry
+from quorate.lib.system.systemd import systemctl
 
 LAST_BACKUP = "quorate-last-backup"
 """The cluster property with the Unix time at which the last complete backup began."""
+PURGE_UNIT = "quorate-nova-purge.service"
+"""The unit that ``config.nova-purge-days`` installs beside nova-api."""
 DAY = 86400
 # https://dev.mysql.com/doc/refman/8.4/en/mysql-cluster-ndbinfo-memoryusage.html
 _MEMORY_QUERY = "SELECT used, total FROM ndbinfo.memoryusage WHERE memory_type = 'Data memory' AND total > 0"
@@ -40,6 +43,7 @@ class Kind(StrEnum):
     DISK = "disk"
     QUEUE = "queue"
     CERTIFICATE = "certificate"
+    PURGE = "purge"
     BACKUP = "backup"
 
 
@@ -77,7 +81,7 @@ RULES = {
         # This leaves four months at the gcp_interval of durable commits.
         threshold=0.9,
         warning="NDB has used {value:.0%} of its checkpoint numbers, and stops at 100%",
-        advice="restore a backup in a new cluster; see 'Commits' in the NDB guide",
+        advice="back up and restore it; see 'Reset the checkpoint numbers' in the NDB guide",
     ),
     Kind.DISK: Rule(
         metric="quorate_data_disk_used_ratio",
@@ -102,6 +106,13 @@ RULES = {
         threshold=30 * DAY,
         warning="The certificate {subject} is not valid after {date}",
         advice="see 'Renew a certificate' in the TLS guide; NDB's own certificates come from ndb_sign_keys",
+    ),
+    Kind.PURGE: Rule(
+        metric="quorate_nova_purge_failed",
+        documentation="1 if this node's last purge of Nova's deleted rows has failed.",
+        threshold=1,
+        warning="The last purge of Nova's deleted rows has failed",
+        advice=f"see journalctl -u {PURGE_UNIT}. The warning ends with the next run, or with systemctl reset-failed",
     ),
     Kind.BACKUP: Rule(
         metric="quorate_last_backup_timestamp_seconds",
@@ -161,6 +172,7 @@ def measure(agents: Sequence[Agent]) -> Iterator[Reading | Unmeasured]:
     sources: dict[Kind, Callable[[Agent], Iterator[Reading | Unmeasured]]] = {
         Kind.QUEUE: _queues,
         Kind.CERTIFICATE: _certificates,
+        Kind.PURGE: _purge,
         Kind.DISK: _disk,
         Kind.NDB_CHECKPOINTS: _ndb_checkpoints,
         Kind.NDB_MEMORY: _ndb_memory,
@@ -194,6 +206,12 @@ def _certificates(agent: Agent) -> Iterator[Reading | Unmeasured]:
             yield Reading(Kind.CERTIFICATE, read_expiry(agent.host, path, is_ca=is_ca), path, notice)
         except (OSError, ValueError):
             yield Unmeasured(Kind.CERTIFICATE, agent.context.instance, f"{path} has no readable certificate")
+
+
+def _purge(agent: Agent) -> Iterator[Reading]:
+    if agent.name == "nova-api" and agent.host.files.exists(f"/etc/systemd/system/{PURGE_UNIT}"):
+        state = systemctl(agent.host, agent.deadline.remaining(), "show", "-p", "ActiveState", "--value", PURGE_UNIT)
+        yield Reading(Kind.PURGE, float(state.strip() == "failed"))
 
 
 def _disk(agent: Agent) -> Iterator[Reading]:

@@ -253,8 +253,8 @@ def restart(*, services: tuple[str, ...], machines: bool, upgrade: bool, nodes: 
 
 @click.command()
 @_session_options
-@click.argument("archive", type=click.Path(path_type=Path))
-def backup(archive: Path, **common: Any) -> None:
+@click.argument("destination", metavar="ARCHIVE", type=click.Path())
+def backup(destination: str, **common: Any) -> None:
     """Write all databases and the site's secrets to the new file ARCHIVE, while the cluster serves.
 
     If ARCHIVE is a directory, the file in it is named after the cluster and the time. The file appears only when it is
@@ -263,8 +263,13 @@ def backup(archive: Path, **common: Any) -> None:
     \b
     Examples:
       quorate backup topology.yaml cloud.tar
-      quorate backup topology.yaml /srv/backups
+      quorate backup topology.yaml /srv/backups/
     """
+    archive = Path(destination)
+    if destination in ("", "-"):
+        raise Problem("ARCHIVE must name a file or a directory. A backup cannot go to standard output")
+    if destination.endswith("/") and not archive.is_dir():
+        raise Problem(f"{destination} is not a directory, so no backup was made. Create or mount it")
     with _Options(**common).session(Intent(only_reads=True)) as session:
         if archive.is_dir():
             archive /= f"{session.cluster.name}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.tar"

@@ -196,7 +196,7 @@ tests:
         alertname: QuorateNdbCheckpointNumbersLow
         exp_alerts:
           - exp_labels: {severity: warning}
-            exp_annotations: {summary: "NDB has used 90% of its checkpoint numbers. Restore a backup in a new cluster."}
+            exp_annotations: {summary: "NDB has used 90% of its checkpoint numbers. Reset them with a backup and a restore."}
   - interval: 1m
     input_series:
       - {series: 'quorate_data_disk_used_ratio{instance="n1",path="/data"}', values: '0.84x9 0.86x30'}
@@ -237,3 +237,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: info, instance: n1, kind: disk}
             exp_annotations: {summary: "n1 cannot measure what will run out (disk). Run quorate-status."}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_nova_purge_failed{instance="n1"}', values: '0x9 1x30'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: QuorateNovaPurgeFailed}
+      - eval_time: 20m
+        alertname: QuorateNovaPurgeFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "Nova's purge has failed on n1. Run journalctl -u quorate-nova-purge."}

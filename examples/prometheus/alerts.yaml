@@ -143,7 +143,7 @@ groups:
         expr: max(quorate_ndb_checkpoints_used_ratio) >= 0.9
         labels: {severity: warning}
         annotations:
-          summary: "NDB has used 90% of its checkpoint numbers. Restore a backup in a new cluster."
+          summary: "NDB has used 90% of its checkpoint numbers. Reset them with a backup and a restore."
 
       - alert: QuorateDataDiskLow
         expr: quorate_data_disk_used_ratio >= 0.85
@@ -156,6 +156,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Messages pile up in the queue {{ $labels.queue }}. Check its consumers."
+
+      - alert: QuorateNovaPurgeFailed
+        expr: quorate_nova_purge_failed >= 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Nova's purge has failed on {{ $labels.instance }}. Run journalctl -u quorate-nova-purge."
 
       - alert: QuorateBackupOld
         expr: time() - max(quorate_last_backup_timestamp_seconds) > 2 * 86400

@@ -90,6 +90,7 @@ ndb:
   - test_ndb.py::test_deploy_changes_parameters_on_one_node_at_a_time
   - test_ndb.py::test_every_table_of_the_services_is_in_ndb
   - test_ndb.py::test_nothing_acknowledged_is_lost[kill-ndb-data]
+  - test_ndb.py::test_only_old_receipts_expire
   - test_ndb.py::test_total_outage_loses_replicated_commits_but_no_durable_commits
   - test_ndb.py::test_total_outage_with_an_absent_node_needs_confirmation
   - test_ndb.py::test_transactions_that_a_data_node_restart_aborts_are_applied_exactly_once

@@ -13,10 +13,12 @@ from quorate.admin.workstation.deploy.nodes import machines
 from quorate.admin.workstation.nodeconfig import logs, nova_purge
 from quorate.admin.workstation.nodeconfig.installer import install_script
 from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.agents.capacity import PURGE_UNIT, Kind
 from quorate.lab.cluster.database import CLIENT
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
 from tests.support.lab.environment import NAME
+from tests.support.lab.shortages import announced
 
 NODE = "n1"
 QUEUE = "notifications.test"
@@ -114,7 +116,7 @@ def test_nova_purges_only_old_deleted_rows_and_only_with_the_key(running: Lab) -
         return running.exec(NODE, [*CLIENT, "nova", "-e", statement]).out.split()
 
     def names_after_a_run() -> set[str]:
-        sh(running, f"systemctl start {nova_purge.SERVICE} || {{ journalctl -u {nova_purge.SERVICE} >&2; exit 1; }}")
+        sh(running, f"systemctl start {PURGE_UNIT} || {{ journalctl -u {PURGE_UNIT} >&2; exit 1; }}")
         query = f"SELECT hostname FROM {{}} WHERE project_id = '{project}';"
         return set(sql(query.format("instances") + query.format("shadow_instances")))
 
@@ -132,7 +134,11 @@ def test_nova_purges_only_old_deleted_rows_and_only_with_the_key(running: Lab) -
         assert names_after_a_run() == {"old", "recent"}
         install_purge(running, 30)
         assert names_after_a_run() == {"recent"}
+        assert Kind.PURGE not in announced(running)
+        sh(running, f"echo DAYS=invalid >{nova_purge.SETTINGS}; ! systemctl start {PURGE_UNIT}")
+        assert Kind.PURGE in announced(running)
     finally:
+        sh(running, f"systemctl reset-failed {PURGE_UNIT} || true")
         sh(running, f"rm -f {nova_purge.SCRIPT} /etc/systemd/system/quorate-nova-purge.*")
         install_purge(running, running.topology.config.nova_purge_days)
         sql(f"DELETE FROM instances WHERE project_id = '{project}'")

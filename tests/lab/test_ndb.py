@@ -255,6 +255,18 @@ def test_a_commit_whose_receipt_is_gone_is_not_acknowledged(cluster: Lab) -> Non
     assert {item.error for item in writers} == {durable.UNKNOWN}
 
 
+def test_only_old_receipts_expire(cluster: Lab) -> None:
+    rows = "('age 0', 3), ('age 6', UNIX_TIMESTAMP() - 6 * 86400), ('age 8', UNIX_TIMESTAMP() - 8 * 86400)"
+    ours = "FROM quorate.receipts WHERE id LIKE 'age %'"
+    ages = f"SELECT ROUND((UNIX_TIMESTAMP() - looks) / 86400) {ours} ORDER BY id"
+    schedule = "ALTER EVENT quorate.expire_receipts ON SCHEDULE EVERY 1"
+    query(cluster, "n1", f"INSERT INTO quorate.receipts VALUES {rows}; {schedule} SECOND")
+    try:
+        wait_until("the event has run", lambda: query(cluster, "n1", ages).split() == ["0", "6"], 30)
+    finally:
+        query(cluster, "n1", f"{schedule} HOUR; DELETE {ours}")
+
+
 @pytest.mark.parametrize("kind", NdbCommits)
 def test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client(cluster: Lab, kind: NdbCommits) -> None:
     """oslo.db would repeat the committed transaction after error 1205. NDB gives up on a lock after 1.2 s."""

@@ -29,7 +29,7 @@ class Shortage:
 
     def describe(self) -> str:
         """Return the cause, after the nodes unless it concerns the whole cluster."""
-        if self.kind in (Kind.DISK, Kind.CERTIFICATE):
+        if self.kind in (Kind.DISK, Kind.CERTIFICATE, Kind.PURGE):
             return f"{', '.join(self.nodes)}: {self.cause}"
         return self.cause
 

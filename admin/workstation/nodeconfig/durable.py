@@ -15,6 +15,9 @@ NDB 9.7 answered "4010 Node failure caused abort of transaction" for transaction
 tells the outcome, so the client then calls ``quorate.resume_commit()``, which looks for it.
 
 ``replicated_commit`` and ``resume_replicated_commit`` use the receipt only for that, and do not wait for the disk.
+
+A call that is never resumed leaves its receipt. The event ``expire_receipts`` deletes it after a week. It keeps the
+time in ``looks``, because the procedures of an existing cluster would fail if the table got another column.
 """
 
 from __future__ import annotations

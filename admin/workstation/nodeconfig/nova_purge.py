@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.site import Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.agents.capacity import PURGE_UNIT
 from quorate.lib.scripts import read_script
 
 TIMER = "quorate-nova-purge.timer"
-SERVICE = "quorate-nova-purge.service"
 SETTINGS = "/etc/default/quorate-nova-purge"
 SCRIPT = "/usr/local/sbin/quorate-nova-purge"
 
@@ -52,5 +52,5 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
         timeout=min(_MAX_MINUTES, spacing // 2) * 60,
     )
     yield ConfigFile(SCRIPT, read_script(__name__, "nova_purge.sh").encode(), mode=0o755)
-    yield ConfigFile(f"/etc/systemd/system/{SERVICE}", service)
+    yield ConfigFile(f"/etc/systemd/system/{PURGE_UNIT}", service)
     yield ConfigFile(f"/etc/systemd/system/{TIMER}", render_template("nova-purge.timer", hour=hour, minute=minute))

@@ -59,7 +59,7 @@ def plan_restore(session: Session, archive: Archive) -> Plan:
         journal.close()
         session.progress.note(f"The backup has been restored. {engine.kept}")
 
-    steps += journal.remaining(_outage(session, archive, engine, live, rendered))
+    steps += _outage(session, archive, engine, live, rendered, journal=journal)
     steps.append(Step("Remove the nodes' copy of the backup, and record the end of the restore", finish))
     steps.append(
         Step("Wait until every instance is ready, and clear the failed actions", session.pacemaker.clear_failures)
@@ -68,6 +68,8 @@ def plan_restore(session: Session, archive: Archive) -> Plan:
     warnings = [f"the databases return to their state of {began}"]
     if journal.is_resumed:
         warnings.append("this continues a restore that was interrupted")
+    elif journal.is_pending:
+        warnings.append("an earlier restore is unfinished. Keep its copy too: the present data may be half replaced")
     return Plan(steps, warnings)
 
 
@@ -120,8 +122,10 @@ def _preparation(session: Session, archive: Archive, engine: RestorePlan, journa
     return [replace(step, apply=partial(apply_or_free_space, step)) for step in (copy, *engine.prepare)]
 
 
-def _outage(session: Session, archive: Archive, engine: RestorePlan, live: LiveState, rendered: Rendered) -> list[Step]:
-    """Return the steps that the journal counts. Their number must not depend on the cluster's state."""
+def _outage(
+    session: Session, archive: Archive, engine: RestorePlan, live: LiveState, rendered: Rendered, *, journal: Journal
+) -> list[Step]:
+    """Return the unfinished steps of the outage. The journal counts them, so every run must begin with the same."""
     services = {
         resource: service
         for name, service in session.site.services.items()
@@ -144,7 +148,7 @@ def _outage(session: Session, archive: Archive, engine: RestorePlan, live: LiveS
         if session.secrets.generation > 1:
             rotate_passwords.remove_old_accounts(session).apply()
 
-    return [
+    while_stopped = [
         Step(
             f"Stop {', '.join(clients) or 'any client of the database'} on all nodes",
             stop_clients,
@@ -155,9 +159,19 @@ def _outage(session: Session, archive: Archive, engine: RestorePlan, live: LiveS
             "Create the accounts and schemas that the backup lacks",
             partial(_update_database, session, archive, rendered, services.values()),
         ),
+    ]
+    starts = [
         Step("Start Keystone, and bring its users and endpoints to the topology", start_keystone),
         Step("Start the other services", partial(_start, session, CLIENTS_BAN, late)),
     ]
+    is_banned = live.cib.find(f"configuration/constraints/*[@id='{CLIENTS_BAN}']") is not None
+    if clients and not is_banned and 0 < journal.finished < len(while_stopped):
+        raise Problem(
+            f"the constraint {CLIENTS_BAN} of the interrupted restore is gone, so the data may have changed since it "
+            "was kept. Nothing was changed. To begin again, run `rm /var/lib/quorate-deploy/restore.*` on every node, "
+            "and repeat this command"
+        )
+    return journal.remaining([*while_stopped, *starts])
 
 
 def _start(session: Session, ban: str, resources: Collection[str], still_banned: Collection[str] = ()) -> None:

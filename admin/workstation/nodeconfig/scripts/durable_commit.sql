@@ -122,4 +122,13 @@ BEGIN
   END;
   CALL quorate.discard_receipt();
 END//
+CREATE EVENT IF NOT EXISTS quorate.expire_receipts ON SCHEDULE EVERY 1 HOUR
+COMMENT 'Deletes the receipts of interrupted commits after a week' DO
+BEGIN
+  -- No commit polls this often, so a larger number is the time at which this event first saw the row.
+  DECLARE earliest_time INT UNSIGNED DEFAULT 1000000000;
+  SET SESSION autocommit = 1;
+  DELETE FROM quorate.receipts WHERE looks BETWEEN earliest_time AND UNIX_TIMESTAMP() - 7 * 86400 LIMIT 1000;
+  UPDATE quorate.receipts SET looks = UNIX_TIMESTAMP() WHERE looks < earliest_time LIMIT 1000;
+END//
 DELIMITER ;

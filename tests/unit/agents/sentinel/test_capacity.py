@@ -5,10 +5,13 @@ from __future__ import annotations
 import threading
 import time
 
+import pytest
+
 from quorate.agents import registry
-from quorate.agents.capacity import Reading
+from quorate.agents.capacity import PURGE_UNIT, Kind, Reading, Unmeasured
 from quorate.agents.sentinel.observe.capacity import LIFETIME, Capacity
 from quorate.lib.ocf.watch_records import WatchRecord
+from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog
 from tests.support.expiring_certificates import certificate
 from tests.support.fake_host import FakeHost
@@ -16,13 +19,17 @@ from tests.support.fake_host import FakeHost
 PROXY = WatchRecord("proxy", "haproxy", pid=1, start=1, parameters={"config": "/etc/proxy.cfg"})
 
 
-def days_left(cache: Capacity, *records: WatchRecord) -> dict[str, int]:
+def scrape(cache: Capacity, *records: WatchRecord) -> list[Reading | Unmeasured]:
     """Scrape, wait for any reading that this has caused, and scrape again."""
     cache.readings(records)
     for thread in threading.enumerate():
         if thread.name == "capacity":
             thread.join()
-    readings = [entry for entry in cache.readings(records) if isinstance(entry, Reading)]
+    return cache.readings(records)
+
+
+def days_left(cache: Capacity, *records: WatchRecord) -> dict[str, int]:
+    readings = [entry for entry in scrape(cache, *records) if isinstance(entry, Reading)]
     return {reading.subject: round((reading.value - time.time()) / 86400) for reading in readings}
 
 
@@ -53,3 +60,12 @@ def test_one_instance_with_an_error_hides_no_other() -> None:
         "/etc/a.pem": 5
     }
     assert len(log.lines) == 1
+
+
+@pytest.mark.parametrize(("state", "value"), [("failed", 1), ("inactive", 0), ("activating", 0)])
+def test_a_failed_purge_is_reported(state: str, value: int) -> None:
+    host = FakeHost()
+    host.files.put(f"/etc/systemd/system/{PURGE_UNIT}", "")
+    host.commands["systemctl"] = Result(0, f"{state}\n", "")
+    nova = WatchRecord("compute", "nova-api", pid=1, start=1, parameters={})
+    assert Reading(Kind.PURGE, value) in scrape(Capacity(host, RecordingLog(), registry.load), nova)

@@ -6,6 +6,7 @@ import base64
 import hashlib
 import json
 import os
+import re
 import subprocess
 import tracemalloc
 from collections.abc import Sequence
@@ -96,6 +97,11 @@ def test_archive_is_private_and_needs_only_standard_tools(workstation: Workstati
     assert "replaces no file" in workstation.run("backup backup.tar", code=2)
 
 
+@pytest.mark.parametrize(("name", "cause"), [("-", "standard output"), ("unmounted/", "not a directory")])
+def test_backup_takes_no_pipe_or_missing_directory_for_a_file(workstation: Workstation, name: str, cause: str) -> None:
+    assert cause in workstation.run(f"backup {name}", code=2)
+
+
 def test_backup_avoids_the_active_server_and_a_dead_node(workstation: Workstation, servers: Servers) -> None:
     assert servers.source == "n3"
     del workstation.machines.state.machines["n1"]
@@ -149,6 +155,19 @@ def test_resumed_restore_repeats_no_finished_step(workstation: Workstation, serv
     assert workstation.machines.serving("keystone") == ["n1", "n2", "n3"]
     assert not workstation.machines["n1"].markers
     assert "Copy the backup" in workstation.run("restore backup.tar --dry-run")
+
+
+def test_restore_does_not_trust_its_copy_once_the_services_have_run(workstation: Workstation, servers: Servers) -> None:
+    servers.failing = "install_backup"
+    assert "stays stopped" in workstation.run(RESTORE, code=1)
+    state = workstation.machines.state
+    state.cib = re.sub(r'(?s)<rsc_location id="quorate-restore-.*?</rsc_location>', "", state.cib)
+    workstation.machines.schedule()
+    assert "is gone" in workstation.refusal("restore backup.tar")
+    for machine in state.machines.values():
+        machine.markers &= {"restore"}
+    assert "Keep its copy too" in workstation.run(RESTORE)
+    assert servers.actions.count("keep") == 2
 
 
 def test_restore_keeps_the_passwords_of_a_later_rotation(workstation: Workstation, servers: Servers) -> None:
