@@ -6,11 +6,8 @@ from collections.abc import Iterable, Mapping
 
 from lxml import etree
 
-from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.lib.cluster.crm_mon import PROMOTED, ClusterStatus, NodeState
-
-_ACTIVE_PASSIVE = frozenset(f"{agent.name}-clone" for agent in SERVICE_AGENTS if ("clone-max", "1") in agent.meta)
 
 
 def membership_problems(status: ClusterStatus, nodes: Iterable[str]) -> tuple[str, ...]:
@@ -25,19 +22,18 @@ def membership_problems(status: ClusterStatus, nodes: Iterable[str]) -> tuple[st
 def health_problems(status: ClusterStatus, nodes: Iterable[str], clones: Mapping[str, int]) -> tuple[str, ...]:
     """Return one message per health problem.
 
-    A healthy cluster has a DC and quorum, all *nodes* online, every active/active clone on every node, and all
+    A healthy cluster has a DC and quorum, all *nodes* online, every clone on each node or at its clone-max, and all
     other resources active. *clones* maps clone ids to their promoted-max (0 if not promotable).
     """
     wanted = tuple(nodes)
     problems = list(membership_problems(status, wanted))
     for clone, promoted in clones.items():
-        running = {
-            instance.node: instance.role
-            for instance in status.instances
-            if instance.clone == clone and instance.healthy
-        }
+        instances = [instance for instance in status.instances if instance.clone == clone]
+        running = {instance.node: instance.role for instance in instances if instance.healthy}
+        # crm_mon lists as many instances as clone-max allows, including the stopped ones.
+        is_complete = bool(instances) and all(instance.healthy for instance in instances)
         absent = [name for name in wanted if name not in running]
-        if absent and not (running and clone in _ACTIVE_PASSIVE):
+        if absent and not is_complete:
             problems.append(f"{clone} is not Started on {', '.join(absent)}")
         promoted_count = sum(running.get(name) == PROMOTED for name in wanted)
         if promoted_count < min(promoted, len(wanted)):

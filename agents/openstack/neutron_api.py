@@ -20,6 +20,8 @@ class NeutronApi(ApiService):
     packages = ("neutron-api",)
     migrations = ("neutron-db-manage upgrade heads",)
     catalog_type = "network"
+    # Even without Nova: Debian's [nova] has an auth_type but no auth_url, with which no plugin of Neutron can load.
+    login_sections = ("nova",)
     needs = ("neutron-periodic-workers",)
     shortdesc = "Manages OpenStack's networking API (neutron-api)"
     longdesc = (

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
 
 from quorate.agents.registry import AGENTS, SERVICE_AGENTS, load
-from quorate.cib.formats.yaml_source import Entry, Place
+from quorate.cib.formats.yaml_source import Entry, Place, suggest
 from quorate.cib.topology.model import Service, Topology
 from quorate.lib.ocf.agent import Agent
 
@@ -75,6 +76,11 @@ def _check_migrations(service: Service, entries: Mapping[str, Entry], topology: 
         return
     project = [entries[other.name] for other in topology.declared if other.agent.project == agent.project]
     if agent.database_sections and not any("migrations" in other.items for other in project):
+        others = sorted({other.agent.project for other in topology.services} - {agent.project})
+        if get_close_matches(agent.project, others, cutoff=0.8):
+            raise _place(entry, "project").problem(
+                f"no service of {agent.project} has the key 'migrations'{suggest(agent.project, others)}"
+            )
         raise entry.place.problem(
             f"the key 'migrations' is missing: list the commands that create the schema of {agent.project}, or write "
             "'database_sections: []' if the service has no database"

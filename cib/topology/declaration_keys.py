@@ -74,7 +74,7 @@ _API = {
     "listen_options": Key(Sequence(_OPTION), "With a binary other than uWSGI: the options for its address and port."),
 }
 _DAEMON = {
-    "options": Key(Kind("command-line options, without shell syntax", f"-{_WORDS}"), "Options for the binary."),
+    "options": Key(Kind("one string of options, without shell syntax", f"-{_WORDS}"), "Options for the binary."),
     "lacks_unit": Key(FLAG, "Whether the package has only an init script, so that a unit must be rendered."),
     "topic": Key(Kind("an RPC topic, such as central", _FILE), "The monitor sends a ping to the queue TOPIC.HOST."),
     "uses_broker_when_idle": Key(FLAG, "Without a topic: whether it is always connected to a broker. Default: true."),

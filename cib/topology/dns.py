@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from quorate.agents.network.dns_alias import KEY_FILE, DnsAlias, parse_address
+from quorate.agents.openstack.rpc import RpcService
 from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import OrderKind, Pairs, Primitive
 from quorate.cib.pacemaker import options
@@ -60,6 +61,7 @@ def read_dns(
     }
     has_sentinel = targets.pop(SENTINEL, None) is not None
     floating = tuple(resource for resource in resources if resource.fails_back)
+    daemons = {candidate.name for candidate in services if issubclass(candidate.agent, RpcService)}
     aliases: dict[str, Resource] = {}
     for label, item in sorted(items["aliases"].mapping().items()):
         name = _full_name(label, common["zone"], item)
@@ -69,6 +71,8 @@ def read_dns(
         service = own["service"].string("the name of a service")
         if service not in targets:
             raise own["service"].place.problem(f"the topology has no clone {service!r}{suggest(service, targets)}")
+        if service in daemons and "port" not in own:
+            raise own["service"].place.problem(f"{service} is a daemon without a port; name its API, or set 'port'")
         server = _server(targets[service], own, frontend, floating)
         port = read_value(_PARAMETERS["service_port"], own["port"]) if "port" in own else str(server.port)
         addresses = _addresses(item, server, nodes, floating)

@@ -55,6 +55,8 @@ def section_name(entry: Entry, key: str) -> str:
     """Like :func:`parameter_name`, for a section of oslo.config, which may be called ``service:api``."""
     if _PARAMETER.fullmatch(key.replace(":", "-")) is None:
         raise entry.place.problem(f"{key!r} is not a valid name: use letters, digits, '_', '-', '.' and ':'")
+    if key != "DEFAULT" and key.upper() == "DEFAULT":
+        raise entry.place.problem("would be ignored by the service; write DEFAULT")
     return key
 
 

@@ -122,6 +122,8 @@ class RealCluster(ClusterUnderTest):
     @cached_property
     def _files(self) -> dict[str, dict[str, str]]:
         wanted = {*bundle.CONFIGURATION, *hosts.FILES, *(f"/etc/{project}" for project in settings.PROJECTS)}
+        # A run saves the logs of these projects, so their secrets must be known.
+        wanted |= {f"/etc/{service.agent.project}" for service in self.topology.declared}
         wanted |= {path + suffix for path in discovery.config_files(self.view) for suffix in ("", ".d")}
 
         def read(node: str) -> dict[str, str]:

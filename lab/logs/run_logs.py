@@ -23,11 +23,17 @@ _ACTION = re.compile(
 )
 
 
+def _log_paths(cluster: ClusterUnderTest) -> tuple[str, ...]:
+    declared = (f"/var/log/{service.agent.project}" for service in cluster.topology.declared)
+    return tuple(dict.fromkeys((*LOGS, *declared)))
+
+
 def log_offsets(cluster: ClusterUnderTest) -> dict[str, dict[str, int]]:
     """Return the current size in bytes of every log, by node and path."""
+    paths = _log_paths(cluster)
     with ThreadPoolExecutor(len(cluster.nodes)) as pool:
         return dict(
-            zip(cluster.nodes, pool.map(lambda node: files.sizes(cluster, node, LOGS), cluster.nodes), strict=True)
+            zip(cluster.nodes, pool.map(lambda node: files.sizes(cluster, node, paths), cluster.nodes), strict=True)
         )
 
 
@@ -55,9 +61,8 @@ def _collect_since(
     cluster: ClusterUnderTest, node: str, folder: Path, offsets: Mapping[str, int], since: float
 ) -> None:
     secrets = cluster.secrets.values()
-    texts = {
-        path.removeprefix("/var/log/"): text for path, text in files.read(cluster, node, LOGS, offsets).items() if text
-    }
+    logs = files.read(cluster, node, _log_paths(cluster), offsets)
+    texts = {path.removeprefix("/var/log/"): text for path, text in logs.items() if text}
     pacemaker = texts.get(PACEMAKER.removeprefix("/var/log/"), "")
     texts["actions.log"] = "".join(f"{line}\n" for line in pacemaker.splitlines() if _ACTION.match(line))
     texts |= _node_state(cluster, node)

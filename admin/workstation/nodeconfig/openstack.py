@@ -49,7 +49,6 @@ _CLIENTS: dict[str, dict[str, tuple[str, dict[str, str]]]] = {
         "neutron": ("neutron-api", {"http_retries": "4", "timeout": "30"}),
         "glance": ("glance-api", {"num_retries": "4", "timeout": "60"}),
     },
-    "neutron": {"nova": ("nova-api", {})},
 }
 """By project and section: the service that it calls with its own login, and further options."""
 
@@ -61,6 +60,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         if issubclass(service.agent, (ApiService, RpcService)) and host.name in service.hosts:
             projects[service.project].append(service)
             _warn_about_dependencies(site, service)
+            _warn_about_missing_alias(site, service)
             yield from read_by([service.name], [_default_file(site, host, service, service.agent, secrets)])
             if service.agent.lacks_unit:
                 yield _unit_file(service, service.agent.default_unit)
@@ -319,6 +319,17 @@ def _warn_about_dependencies(site: Site, service: Deployed) -> None:
     if absent := [name for name, is_absent in needs.items() if is_absent]:
         site.warnings.add(
             f"services.{service.name}: the topology lacks {' and '.join(absent)}; configure that yourself"
+        )
+
+
+def _warn_about_missing_alias(site: Site, service: Deployed) -> None:
+    """Warn if clients depend on DNS aliases, and *service* has none. All checks on the nodes would still pass."""
+    dns = site.frontend.dns
+    is_local = bool(site.proxy_hosts) and not site.frontend.addresses
+    if is_local and service.agent.catalog_type and dns and not dns.name_of(service.name):
+        site.warnings.add(
+            f"services.{service.name}: its public endpoint is on {LOOPBACK}, where only the nodes can reach it; "
+            "add it to frontend.dns.aliases"
         )
 
 

@@ -82,6 +82,13 @@ def test_degraded_first_monitor_does_not_count_as_pending(exit_status: str) -> N
     assert problems(crm_mon_xml(pending="Monitoring", failures=failed)), "the resource was restarted after the failure"
 
 
+def test_any_clone_may_be_limited_to_one_node() -> None:
+    nodes = NODE.format("n1", "true", "false") + NODE.format("n2", "true", "false")
+    single = HEALTHY.format(nodes=nodes, second="", failures="")
+    assert problems(single) == ()
+    assert problems(single.replace('id="keystone" role="Started"', 'id="keystone" role="Stopped"'))
+
+
 def test_a_promotable_clone_needs_its_promoted_instances() -> None:
     one = crm_mon_xml(role="Promoted").replace('id="keystone" role="Started"', 'id="keystone" role="Unpromoted"')
     both = one.replace('"Unpromoted"', '"Promoted"')

@@ -158,6 +158,8 @@ def test_a_unit_that_pacemaker_already_runs_gets_no_second_resource() -> None:
         (13, r'settings: {a: {b: "c\n[database]"}}', 13, "one line"),
         (13, "settings: {a: {password: hunter22}}", 13, "is a secret"),
         (13, "settings: {a: {b: '{adress}'}}", 13, "did you mean '{address}'"),
+        (13, "settings: {default: {debug: true}}", 13, "write DEFAULT"),
+        (16, "project: acm", 16, "did you mean 'acme'"),
         (18, "uses_broker: false", 19, "requires a broker"),
         (19, "config_name: ../shadow", 19, "without a directory"),
         (19, "unit: acme-api.service", 19, "belongs to acme-api"),
@@ -169,6 +171,7 @@ def test_a_unit_that_pacemaker_already_runs_gets_no_second_resource() -> None:
         (20, "workers: {acme-engine: 3}", 20, "unknown service with workers"),
         (24, "ports: {acme-api: 5001}", 24, "used by HAProxy for keystone"),
         (24, "ports: {acme-engine: 9401}", 24, "unknown proxied service"),
+        (25, "dns: {server: 192.0.2.53, zone: cloud.test, aliases: {a: acme-engine}}", 25, "name its API"),
     ],
 )
 def test_a_mistake_is_refused_with_its_line(line: int, text: str, reported: int, message: str) -> None:

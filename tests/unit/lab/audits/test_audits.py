@@ -138,9 +138,7 @@ def crm_mon(
 ) -> str:
     nodes = "".join(NODE.format(name, number, standby) for number, name in enumerate(NODES, 1))
     instances = "".join(
-        RESOURCE.format("galera", agent, role, managed, target, node)
-        for node, role in zip(NODES, roles, strict=False)
-        if role
+        RESOURCE.format("galera", agent, role, managed, target, node) for node, role in zip(NODES, roles, strict=False)
     )
     switch = "".join(RESOURCE.format("power", "stonith:fence_quorate_lab", "Started", "true", "", n) for n in power)
     return f"""\
@@ -209,7 +207,7 @@ def test_a_healthy_cluster_is_valid() -> None:
 @pytest.mark.parametrize(
     ("mon", "config", "message"),
     [
-        (crm_mon(roles=("Started", "Started", "")), cib(), "galera-clone is not Started on n3"),
+        (crm_mon(roles=("Started", "Started", "Stopped")), cib(), "galera-clone is not Started on n3"),
         (crm_mon(roles=("Started", "Started", "Stopping")), cib(), "galera-clone is not Started on n3"),
         (crm_mon(power=("n1", "n3")), cib(), "power is active on n1, n3 at once"),
         (

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from quorate.cib.topology.reader import parse_topology
@@ -9,8 +11,11 @@ from quorate.lab import paths
 from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import adapt_to_topology
 from quorate.lab.faults.process import Processes
+from quorate.lab.logs import files, run_logs
 from quorate.lab.services import Owner, service
 from tests.support.cib.declared import with_guide_services
+from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.remote import FakeRemote
 
 TOPOLOGY = parse_topology(with_guide_services(paths.DEFAULT_TOPOLOGY.read_text()))
 
@@ -27,3 +32,11 @@ def test_a_scenario_has_a_client_of_the_project(verb: str, name: str, api: str) 
 def test_a_signal_spares_the_other_services_of_the_project() -> None:
     selected = Processes.of(service("aodh-notifier", TOPOLOGY))
     assert selected == Processes("aodh", (), owner=Owner(pid_files=("/run/quorate/aodh-notifier.pid",)))
+
+
+def test_a_run_saves_the_logs_of_the_project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(files, "read", lambda _lab, _node, folders, _start: {f"{path}/a.log": "x" for path in folders})
+    lab = fake_cluster(FakeRemote(("n1", "n2", "n3"), default=""))
+    monkeypatch.setattr(lab, "topology", TOPOLOGY)
+    assert run_logs.collect_run(lab, tmp_path, {}, 0) == []
+    assert (tmp_path / "logs/n1/aodh/a.log").exists()

@@ -106,3 +106,16 @@ def test_metadata_api_is_private() -> None:
 )
 def test_warning(text: str, named: str) -> None:
     assert named in "".join(render(parse_topology(NODES + text), Secrets({})).warnings)
+
+
+def test_neutron_has_its_login_for_nova_without_nova_api() -> None:
+    assert "[nova]\nauth_url = " in FILES["a"]["/etc/neutron/neutron.conf.d/60-quorate.conf"]
+
+
+def test_a_forgotten_alias_is_reported() -> None:
+    text = """
+services: {galera: {}, keystone: {}, placement: {}}
+frontend: {kind: local, dns: {server: 192.0.2.53, zone: cloud.test, aliases: {identity: keystone}}}
+"""
+    warnings = render(parse_topology(NODES + text), Secrets({})).warnings
+    assert [line.partition(":")[0] for line in warnings if "public endpoint" in line] == ["services.placement"]
