@@ -95,7 +95,7 @@ check: $(VENV)/.installed docs check-scripts ## Run ruff, shellcheck, erlc, mypy
 
 .PHONY: check-scripts
 check-scripts:
-	@command -v shellcheck >/dev/null && command -v erlc >/dev/null || lab/setup.sh packages shellcheck erlang-base
+	@command -v shellcheck >/dev/null && command -v erlc >/dev/null || lab/setup.sh only shellcheck erlang-base
 	tests/check_scripts.sh
 
 .PHONY: coverage
@@ -155,11 +155,11 @@ engine: ## Install the missing packages and start Docker if it is not running
 lab-setup:
 	@$(MAKE) --no-print-directory --jobs=2 lab-images lab-packages && echo "setup: finished after $$SECONDS s"
 lab-engine:
-	@lab/setup.sh engine debootstrap ca-certificates && echo "setup: Docker is usable after $$SECONDS s"
+	@lab/setup.sh engine debootstrap debian-archive-keyring ca-certificates && echo "setup: Docker is usable after $$SECONDS s"
 lab-images: lab-engine $(VENV)/.runtime
 	@$(BIN)/python -m quorate.cli.lab.images $(RELEASE)
 lab-packages: lab-engine
-	@lab/setup.sh packages
+	@lab/setup.sh lab
 
 .PHONY: packages
 packages: ## Install the missing Debian packages for `make test`, with sudo unless you are root

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 
 import click
@@ -9,6 +10,9 @@ import click
 import quorate
 from quorate.cli.lazy import LazyGroup
 from quorate.lib.errors import Problem, Unavailable, with_notes
+
+SBIN = "/usr/sbin"
+"""Where Debian installs Pacemaker's tools. It is not in the PATH of an ordinary user."""
 
 EXIT_CODES = """\b
 Exit codes:
@@ -65,6 +69,11 @@ def _exit_with(code: int | None) -> int | None:
 
 def main(argv: list[str] | None = None) -> None:
     """Run ``quorate`` with *argv*, by default the process's arguments, and exit."""
+    if os.name != "posix":
+        click.echo("quorate: this command needs Linux or another Unix; on Windows, use Debian in WSL", err=True)
+        sys.exit(Unavailable.exit_code)
+    if SBIN not in os.get_exec_path():
+        os.environ["PATH"] = os.pathsep.join([*os.get_exec_path(), SBIN])
     run(quorate_command, "quorate", argv)
 
 

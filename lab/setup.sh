@@ -1,7 +1,8 @@
 #!/bin/bash
 # Prepare this host for the Quorate lab.
 #
-#   lab/setup.sh packages    install missing packages with apt, including any given as further arguments
+#   lab/setup.sh packages    install what the offline tests lack with apt, and any packages given as further arguments
+#   lab/setup.sh lab         also install the lab's packages
 #   lab/setup.sh engine      also start the Docker engine if it is not running, and check that it can run a container;
 #                            further arguments replace the list of packages
 #   lab/setup.sh only        install only the packages given as further arguments
@@ -14,10 +15,13 @@ readonly COMMAND=${1:-}
 readonly ENGINE_PACKAGES=(docker.io iptables iproute2)
 # The tests run the nodes' code with /usr/bin/python3, which does not see the Python environment.
 readonly NODE_LIBRARIES=(python3-cryptography python3-keystoneauth1 python3-pika python3-prometheus-client python3-pymysql)
-readonly PACKAGES=(debootstrap debhelper ca-certificates pacemaker-cli-utils crmsh libxml2-utils python3-venv
-    curl openssh-client mariadb-server-core mariadb-client-core "${NODE_LIBRARIES[@]}")
-# What the lab needs of those packages, for a host without apt.
-readonly PROGRAMS=(debootstrap dpkg-deb dh crm_simulate crm xmllint python3 curl ssh mariadb mariadb-install-db)
+readonly PACKAGES=(pacemaker-cli-utils crmsh python3-venv openssh-client mariadb-server-core mariadb-client-core
+    "${NODE_LIBRARIES[@]}")
+# A minimal Debian 13 has no e2fsprogs, which formats the data disks, and Ubuntu does not have Debian's keyring.
+readonly LAB_PACKAGES=("${PACKAGES[@]}" debootstrap debian-archive-keyring ca-certificates debhelper curl e2fsprogs iproute2)
+# The programs in those packages, for a host without apt.
+readonly PROGRAMS=(crm_simulate crm python3 ssh mariadb mariadb-install-db)
+readonly LAB_PROGRAMS=("${PROGRAMS[@]}" debootstrap dpkg-deb dh curl mkfs.ext4 ip)
 readonly UNWANTED_SERVICES=(haproxy memcached pcsd pcsd-ruby pacemaker corosync prometheus ssh)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
@@ -256,15 +260,20 @@ packages)
     acquire_lock
     install_missing "${PACKAGES[@]}" "${@:2}"
     ;;
+lab)
+    has_apt || require_programs "${LAB_PROGRAMS[@]}"
+    acquire_lock
+    install_missing "${LAB_PACKAGES[@]}"
+    ;;
 engine)
-    has_apt || require_programs "${PROGRAMS[@]}"
+    has_apt || require_programs "${LAB_PROGRAMS[@]}"
     acquire_lock
     start_engine
     check_containers
-    if [ $# -gt 1 ]; then install_missing "${@:2}"; else install_missing "${PACKAGES[@]}"; fi
+    if [ $# -gt 1 ]; then install_missing "${@:2}"; else install_missing "${LAB_PACKAGES[@]}"; fi
     ;;
 *)
-    echo "usage: ${0##*/} packages [PACKAGE...] | only PACKAGE... | engine [PACKAGE...]" >&2
+    echo "usage: ${0##*/} packages [PACKAGE...] | lab | only PACKAGE... | engine [PACKAGE...]" >&2
     exit 2
     ;;
 esac

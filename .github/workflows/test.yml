@@ -14,10 +14,14 @@ concurrency:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        release: [12, 13]
     runs-on: ubuntu-24.04
     # The offline tests run Pacemaker's and crmsh's own tools, so they need Debian's versions.
     container:
-      image: debian:12
+      image: debian:${{ matrix.release }}
       options: --init --cap-add SYS_PTRACE
     timeout-minutes: 30
     steps:
@@ -25,10 +29,14 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: make packages
+      - run: make demo
       - run: make test
 
   test-lab:
+    strategy:
+      fail-fast: false
+      matrix:
+        release: [12, 13]
     runs-on: ubuntu-24.04
     # This includes building the lab's images.
     timeout-minutes: 60
@@ -36,8 +44,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: sudo lab/setup.sh packages debian-archive-keyring
-      - run: sudo make test-lab
+      - run: sudo make test-lab RELEASE=${{ matrix.release }}
       - name: Collect the lab's logs
         if: failure()
         run: |
@@ -46,5 +53,5 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: lab-logs
+          name: lab-logs-${{ matrix.release }}
           path: lab.tar.gz

@@ -67,6 +67,14 @@ def isolate() -> None:
     sys.addaudithook(_refuse_programs_and_sockets)
 
 
+def accept_older_syntax() -> None:
+    """Make crmsh 5.0 read the text of an older cluster as crmsh 4.4 does."""
+    # It would rename the role Master to Promoted, which the schema that the rest of the text needs may not have.
+    utils.auto_convert_role = False
+    # Pacemaker 2 still has the node types that crmsh 5.0 has dropped.
+    parse._UNAME_RE = re.compile(r"([^:]+)(:(member|remote|normal|ping))?$", re.IGNORECASE)
+
+
 def _refuse_programs_and_sockets(event: str, _: tuple[object, ...]) -> None:
     if event.startswith(_FORBIDDEN_EVENTS):
         raise RuntimeError(f"{event} is not allowed during a conversion")
@@ -137,6 +145,7 @@ def main() -> None:
     # crmsh's loggers share the list of handlers with the root logger.
     logging.getLogger().addHandler(errors)
     isolate()
+    accept_older_syntax()
     for request in map(json.loads, sys.stdin):
         try:
             answer = convert(request["text"], request["cib"], errors)

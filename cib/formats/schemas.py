@@ -3,23 +3,41 @@
 from __future__ import annotations
 
 import copy
+import re
 from functools import cache
 from pathlib import Path
 
 from lxml import etree
 
-from quorate.lib.version import version_tuple
-
 SCHEMAS = Path("/usr/share/pacemaker")
 _LEGACY_SCHEMAS = ("pacemaker-2.10", "pacemaker-1.2")
 """The last schemas before each removal of syntax. Pacemaker upgrades them when it reads a CIB."""
+_COMMON_SCHEMA = "pacemaker-3.9"
+"""The newest schema that every supported cluster can read. It is the last one of Debian 12's Pacemaker 2.1.5."""
+
+
+def schema_version(name: str) -> tuple[int, ...]:
+    """Return (3, 7) for ``pacemaker-3.7``, and () for a name without a version, such as ``none``."""
+    match = re.fullmatch(r"pacemaker-([0-9]{1,9})\.([0-9]{1,9})", name)
+    return (int(match[1]), int(match[2])) if match else ()
+
+
+def readable_schema(current: str, wanted: str) -> str:
+    """Return *wanted* if a cluster that has the schema *current* can surely read it, or else the newest one it can.
+
+    A name without a version gives *current*. The schemas on this machine say nothing about those on the nodes.
+    """
+    if not schema_version(wanted):
+        return current or wanted
+    limit = max(current, _COMMON_SCHEMA, key=schema_version)
+    return min(wanted, limit, key=schema_version)
 
 
 @cache
 def newest_schema() -> str | None:
     """Return the name of the newest installed schema, or None if Pacemaker is not installed."""
     names = (path.stem for path in SCHEMAS.glob("pacemaker-[0-9]*.rng"))
-    return max(names, key=lambda name: version_tuple(name.removeprefix("pacemaker-")), default=None)
+    return max(names, key=schema_version, default=None)
 
 
 def matching_schema(root: etree._Element) -> str:
@@ -50,7 +68,8 @@ def schema_error(root: etree._Element) -> tuple[etree._Element, str] | None:
 
 
 def _accepts_property(grammar: etree.RelaxNG, name: str, value: str) -> bool:
-    root = etree.Element("cib")
+    # Pacemaker 3 requires this attribute. It need not name the schema of *grammar*.
+    root = etree.Element("cib", {"validate-with": _LEGACY_SCHEMAS[0]})
     configuration = etree.SubElement(root, "configuration")
     configuration.extend(etree.Element(tag) for tag in ("crm_config", "nodes", "resources", "constraints"))
     nvset = etree.SubElement(configuration[0], "cluster_property_set", id="set")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 import hashlib
-import re
 from dataclasses import dataclass
 
 from lxml import etree
@@ -12,11 +11,10 @@ from lxml import etree
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
 from quorate.cib.formats.safe_xml import parse_xml
+from quorate.cib.formats.schemas import readable_schema, schema_version
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.nvpairs import BOOTSTRAP_OPTIONS, value
 from quorate.cib.query.values import number
-
-_SCHEMA = re.compile(r"pacemaker-(\d+)\.(\d+)")
 
 
 @dataclass(frozen=True)
@@ -52,7 +50,7 @@ def merge_configuration(current: etree._Element, new: etree._Element) -> etree._
     """Return a copy of the CIB *current* with the configuration section of *new*.
 
     What Pacemaker maintains is preserved: status, epochs, properties such as ``dc-version``, node ids and types, and
-    remote node entries. The result uses the newer of the two schemas.
+    remote node entries. The schema is that of :func:`merged_schema`.
     """
     result = copy.deepcopy(current)
     old = configuration(result)
@@ -60,17 +58,15 @@ def merge_configuration(current: etree._Element, new: etree._Element) -> etree._
     _preserve_managed_properties(old, section)
     _preserve_nodes(old, section)
     result.replace(old, section)
-    result.set("validate-with", newer_schema(current.get("validate-with", ""), new.get("validate-with", "")))
+    result.set("validate-with", merged_schema(current.get("validate-with", ""), new.get("validate-with", "")))
     return result
 
 
-def newer_schema(one: str, other: str) -> str:
-    """Return the newer of two schema names (``pacemaker-3.7``), or the first non-empty one if not comparable."""
-    first = _SCHEMA.fullmatch(one)
-    second = _SCHEMA.fullmatch(other)
-    if first is None or second is None:
-        return one or other
-    return max((one, other), key=lambda name: tuple(int(part) for part in name.removeprefix("pacemaker-").split(".")))
+def merged_schema(current: str, new: str) -> str:
+    """Return the cluster's schema *current*, raised towards the schema *new* as far as the cluster can read it."""
+    if not schema_version(current):
+        return current or new
+    return max(current, readable_schema(current, new), key=schema_version)
 
 
 def set_node_id(node: etree._Element, identifier: str) -> None:

@@ -20,6 +20,7 @@ from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.formats.safe_xml import parse_xml
+from quorate.cib.formats.schemas import readable_schema
 from quorate.cib.plan.errors import StalePlan
 from quorate.cib.plan.merge import Version
 from quorate.cib.scheduler.runner import PACKAGE, parse
@@ -72,7 +73,8 @@ def load(
 ) -> None:
     """Replace the configuration of *cluster* with *section* (XML), if it still matches the CIB *current*.
 
-    Pacemaker checks the epoch and applies the change in one step. A non-empty *schema* becomes ``validate-with``.
+    Pacemaker checks the epoch and applies the change in one step. A non-empty *schema* becomes ``validate-with``,
+    but only as far as the cluster can read it, because a backup may come from a newer Pacemaker.
 
     Raises:
         StalePlan: The configuration no longer matches *current*.
@@ -83,7 +85,7 @@ def load(
     new_section = parse_xml(section)
     target.replace(configuration(target), new_section)
     if schema:
-        target.set("validate-with", schema)
+        target.set("validate-with", readable_schema(current.get("validate-with", ""), schema))
     try:
         _load_patch(cluster, current, target)
     except (_LoadError, Unreachable) as error:

@@ -14,7 +14,7 @@ from quorate.cib.canonical.normalize import configuration
 from quorate.cib.canonical.values import PACEMAKER_MANAGED_PROPERTIES
 from quorate.cib.lint.graph import reachable
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
-from quorate.cib.plan.merge import newer_schema, set_node_id
+from quorate.cib.plan.merge import merged_schema, set_node_id
 from quorate.cib.plan.nvsets import Editor, put
 from quorate.cib.plan.update_resources import update_resources
 from quorate.cib.query.cluster import CibView, read_cib
@@ -61,7 +61,7 @@ def update(current: etree._Element, new: etree._Element, implied: Collection[str
         Problem: *new* cannot be merged, for example because one of its ids belongs to another kind of object.
     """
     result = copy.deepcopy(current)
-    result.set("validate-with", newer_schema(current.get("validate-with", ""), new.get("validate-with", "")))
+    result.set("validate-with", merged_schema(current.get("validate-with", ""), new.get("validate-with", "")))
     target = configuration(result)
     source = configuration(new)
     in_use = bool(target.xpath("resources//primitive[not(@class='stonith')] | resources/bundle"))

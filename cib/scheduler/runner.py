@@ -276,7 +276,11 @@ class _CrmSimulate:
             except subprocess.TimeoutExpired:
                 raise SimulationTimeout(f"crm_simulate did not finish within {self.timeout:g} s") from None
             # crm_simulate also fails if it could run only a part of the transition, but then prints the result.
-            if done.returncode != 0 and "<revised_cluster_status" not in done.stdout:
+            # If it omits that after events, simulate() repeats the run without them, and any other error recurs.
+            has_run = "<revised_cluster_status" in done.stdout or (
+                "--simulate" in flags and _ENDS_AFTER_EVENTS.search(done.stdout)
+            )
+            if done.returncode != 0 and not has_run:
                 raise Failed(_schema_message(cib) or f"crm_simulate failed: {_failure_message(done, directory)}")
             saved = after.read_text(encoding="utf-8") if after.exists() else cib
             graph_file = Path(directory, _GRAPH_FILE)

@@ -15,19 +15,19 @@ from lxml import etree
 
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.formats.schemas import SCHEMAS, with_required_parts
-from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
+from quorate.cib.scheduler.newer_syntax import translate_newer_syntax, use_installed_schema
 from quorate.cib.scheduler.synthetic_status import set_running_status
 from quorate.lib.errors import Failed, Unavailable
 
 PACKAGE = "pacemaker-cli-utils"
-SBIN = "/usr/sbin"
-"""Where Debian installs crm_verify. It is not in the PATH of an ordinary user."""
 TIMEOUT = 120
 """Seconds allowed for crm_verify. It takes a second for 100 nodes, and minutes only beyond 1000."""
 
 _ERROR = re.compile(r"^(?:\(\w+\)\s+)?(?:crit|error): (.+)", re.MULTILINE)
 # "Blind faith" is logged whenever fencing is disabled, and crm_verify does not count it.
 _WARNING = re.compile(r"^(?:\(\w+\)\s+)?warning: (?!Blind faith)(.+)", re.MULTILINE)
+_SUMMARY = "CIB did not pass schema validation"
+"""Pacemaker 3.0 adds this to any error, even if the schema accepts the CIB (``pcmk__verify`` in pcmk_verify.c)."""
 
 
 @dataclass(frozen=True)
@@ -38,8 +38,10 @@ class VerifyMessages:
     warnings: tuple[str, ...] = ()
 
 
-def verify(xml: str, name: str = "the CIB") -> None:
+def verify(xml: str, name: str = "the CIB") -> tuple[str, ...]:
     """Validate the configuration of the CIB *xml*, ignoring its status section. Errors are prefixed with *name*.
+
+    Returns warnings. A CIB from a newer Pacemaker gets one, because an older schema has to stand in for its own.
 
     Raises :class:`Failed` if the schema rejects it or crm_verify prints anything, even a warning. Raises
     :class:`Unavailable` if Pacemaker's tools are not installed.
@@ -48,10 +50,16 @@ def verify(xml: str, name: str = "the CIB") -> None:
         root = parse_xml(xml)
     except etree.XMLSyntaxError as error:
         raise Failed(f"{name}: not well-formed XML: {error.msg}") from None
+    declared = root.get("validate-with", "")
+    use_installed_schema(root)
     _validate_schema(root, name)
     reported = run_crm_verify(root)
     if messages := reported.errors + reported.warnings:
         raise Failed(f"{name}: crm_verify reported: {'; '.join(messages)}")
+    used = root.get("validate-with", "")
+    if used != declared:
+        return (f"{name}: was checked with the schema {used}, because this machine does not have {declared}",)
+    return ()
 
 
 def run_crm_verify(root: etree._Element) -> VerifyMessages:
@@ -70,7 +78,8 @@ def run_crm_verify(root: etree._Element) -> VerifyMessages:
     if code == 0 and not output:
         return VerifyMessages()
     if errors := _messages(_ERROR, output):
-        return VerifyMessages(errors=errors)
+        causes = tuple(error for error in errors if error != _SUMMARY)
+        return VerifyMessages(errors=causes or errors)
     # Pacemaker 2.1.5 only counts the warnings with -V. -VV lists them, but also some that it does not count.
     warnings = _messages(_WARNING, output)
     if not warnings:
@@ -106,7 +115,7 @@ def _validate_schema(root: etree._Element, name: str) -> None:
 
 def _run(xml: str, verbosity: str) -> tuple[int, str]:
     """Return the exit code and the output of crm_verify."""
-    program = shutil.which("crm_verify") or shutil.which("crm_verify", path=SBIN)
+    program = shutil.which("crm_verify")
     if program is None:
         raise Unavailable(f"crm_verify is not installed; install it with: apt-get install {PACKAGE}")
     with tempfile.TemporaryDirectory(prefix="quorate-verify-") as directory:

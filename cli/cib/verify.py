@@ -49,7 +49,7 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...], access: 
             text = render_cib(build(topology))
         elif not text.lstrip().startswith("<"):
             text = parse_document(text, file).xml()
-        verify(text, file)
+        warnings += verify(text, file)
         errors, skipped = _check_fence_parameters(text, file)
         warnings += skipped
         if errors:

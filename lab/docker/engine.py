@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -30,8 +31,10 @@ DEFAULT_HOST = "unix:///var/run/docker.sock"
 def connect(timeout: float = 60.0) -> docker.DockerClient:
     """Connect to ``DOCKER_HOST`` or the default socket. *timeout* is in seconds per API call.
 
-    Raises Unavailable if the engine is not running or the user lacks permission.
+    Raises Unavailable if this is not Linux, the engine is not running or the user lacks permission.
     """
+    if platform.system() != "Linux":
+        raise Unavailable("the lab needs Linux, because it connects to the containers' addresses: use a Debian VM")
     host = os.environ.get("DOCKER_HOST") or DEFAULT_HOST
     try:
         client = docker.DockerClient.from_env(timeout=int(timeout), version="auto", max_pool_size=32)

@@ -60,6 +60,11 @@ def _try_pull(client: docker.DockerClient, suite: str, tag: str, labels: dict[st
 def _debootstrap(
     client: docker.DockerClient, sources: apt.Sources, tag: str, labels: dict[str, str], progress: Progress
 ) -> None:
+    if not Path(apt.KEYRING).is_file():
+        raise Unavailable(
+            f"cannot pull the base image, and Debian's packages cannot be verified without {apt.KEYRING}: "
+            "install your distribution's package of debian-archive-keyring"
+        )
     if shutil.which("debootstrap") is None:
         raise Unavailable("cannot pull the base image and debootstrap is missing: run `quorate lab setup`")
     if os.geteuid() != 0:
@@ -70,6 +75,8 @@ def _debootstrap(
         root = Path(folder) / "root"
         argv = [
             "debootstrap",
+            # If its default keyring is missing, debootstrap only warns, and runs the unverified packages as root.
+            f"--keyring={apt.KEYRING}",
             "--variant=minbase",
             "--include=ca-certificates",
             sources.suite,

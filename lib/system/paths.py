@@ -22,7 +22,8 @@ Principal = tuple[int, int]
 UNSET = -1
 MAX_SYMLINKS = 40
 # Open flags that hold an inode without opening it for I/O or following a symbolic link.
-PIN = os.O_PATH | os.O_NOFOLLOW
+# Only Linux has O_PATH. Other workstations import this module with the agents' declarations, but cannot call resolve().
+PIN = getattr(os, "O_PATH", 0) | os.O_NOFOLLOW
 # Permissions here depend on who opens a file, not only on its mode.
 KERNEL_FILE_SYSTEMS = ("/proc", "/sys")
 
@@ -93,6 +94,8 @@ def resolve(path: str, *, trust_root_entries: bool = False) -> Resolved:
         UnsafePathError: The path leads through a directory that one of its controllers cannot enter.
         OSError: As for ``os.stat``.
     """
+    if not hasattr(os, "O_PATH"):
+        raise UnsafePathError(path, "it can be checked only on Linux")
     if not path or path.startswith("/proc/") or path in ("/dev/stdout", "/dev/stderr"):
         # Users own /proc/PID but cannot change its entries, and only the kernel can follow the links in it.
         return Resolved(path, os.open(path, os.O_PATH), set())

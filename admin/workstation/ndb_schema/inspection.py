@@ -152,7 +152,7 @@ class _Inspector:
             engine=row["engine"],
             collation=row["table_collation"],
             columns=tuple(map(self._column, details["columns"])),
-            keys=tuple(map(self._key, _grouped(details["keys"], "index_name").values())),
+            keys=tuple(self._key(rows, row["engine"]) for rows in _grouped(details["keys"], "index_name").values()),
             foreign_keys=tuple(self._foreign_key(key, details["references"]) for key in foreign_keys),
             checks=tuple(map(self._check, details["checks"])),
             comment=row["table_comment"],
@@ -259,7 +259,7 @@ class _Inspector:
         )
         return f"_{row.get('character_set_name', 'binary')} X'{digits}'"
 
-    def _key(self, rows: list[Record]) -> Key:
+    def _key(self, rows: list[Record], engine: str) -> Key:
         first = rows[0]
         if first["index_name"] == "PRIMARY":
             kind = KeyKind.PRIMARY
@@ -279,11 +279,13 @@ class _Inspector:
             for row in sorted(rows, key=lambda row: int(row["seq_in_index"]))
         )
         invisible = ignored or first.get("is_visible") == "NO"
+        # MariaDB 11.8 also shows a USING HASH that the engine ignores. NDB would refuse it on a key that is not unique.
+        can_be_hashed = kind is not KeyKind.INDEX or engine.upper() == "MEMORY"
         return Key(
             kind=kind,
             name=first["index_name"],
             parts=parts,
-            hashed=first["index_type"] == "HASH",
+            hashed=can_be_hashed and first["index_type"] == "HASH",
             invisible=invisible,
             comment=first["index_comment"],
         )

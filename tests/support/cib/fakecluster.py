@@ -57,7 +57,14 @@ def changed(*pairs: tuple[str, str], cib: str = SMALL) -> str:
 
 def settled(cib: str) -> str:
     """Return *cib* with the status section of a settled cluster."""
-    return steady_state(cib).after
+    return etree.tostring(_with_schema_of(cib, steady_state(cib).after), encoding="unicode")
+
+
+def _with_schema_of(before: str, after: str) -> etree._Element:
+    """Pacemaker 3's crm_simulate saves the upgraded copy that it schedules, but a real cluster keeps its schema."""
+    root = parse(after)
+    root.set("validate-with", parse(before).attrib["validate-with"])
+    return root
 
 
 class FakeCluster(Gateway):
@@ -141,7 +148,7 @@ class FakeCluster(Gateway):
         failing = [each for each in self.failing if f'id="{each.value.split("_")[0]}"' in self.file.read_text()]
         for _ in range(3):
             run = simulate(self.file.read_text(), failing)
-            root = parse(run.after)
+            root = _with_schema_of(self.file.read_text(), run.after)
             set_promotion_scores(root, run)
             self.file.write_text(etree.tostring(root, encoding="unicode"))
             if not run.steps:

@@ -139,7 +139,7 @@ def test_verify_a_bad_cib(write: Write) -> None:
 
 def test_without_crm_verify(write: Write, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr("quorate.cib.scheduler.verify.SBIN", str(tmp_path))
+    monkeypatch.setattr("quorate.cli.main.SBIN", str(tmp_path))
     assert quorate("lint", write(LAB)).returncode == 3
     assert quorate("lint", write(LAB), "--no-agents", "--ignore", "crm-verify-error,crm-verify-warning").returncode == 0
     result = quorate("verify", write(LAB), "--json")

@@ -71,8 +71,10 @@ def test_setup_disables_only_services_that_it_installed(tmp_path: Path) -> None:
     assert "Unpacking" in (tmp_path / "log").read_text()
 
 
-@pytest.mark.parametrize(("missing", "calls"), [("nothing", []), ("haproxy", ["sudo bash setup packages haproxy"])])
-def test_setup_uses_sudo_only_for_missing_packages(missing: str, calls: list[str]) -> None:
+@pytest.mark.parametrize(
+    ("missing", "calls"), [("debootstrap", []), ("debhelper", []), ("haproxy", ["sudo bash setup packages haproxy"])]
+)
+def test_setup_uses_sudo_only_for_missing_packages_that_the_tests_use(missing: str, calls: list[str]) -> None:
     stubs = f"""
         id() {{ echo 1000; }}
         apt-get() {{ :; }}
@@ -91,5 +93,5 @@ def test_setup_lists_the_missing_programs_on_a_host_without_apt(tmp_path: Path) 
     result = subprocess.run(argv, env={"PATH": str(tmp_path)}, capture_output=True, text=True, check=False)
     assert result.returncode == 3
     message, _ = result.stderr.splitlines()
-    assert "xmllint curl ssh" in message
+    assert "dpkg-deb dh curl" in message
     assert "python3" not in message

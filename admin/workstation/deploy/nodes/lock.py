@@ -86,4 +86,13 @@ class Lock:
 def _has_ended(owner: str) -> bool:
     """Return whether *owner* was a process on this machine that no longer exists."""
     match = re.fullmatch(r"process ([0-9]{1,10}) on (.*)", owner)
-    return match is not None and match[2] == socket.gethostname() and not os.path.exists(f"/proc/{match[1]}")
+    if match is None or match[2] != socket.gethostname():
+        return False
+    # /proc is missing on some systems, and can hide the processes of other users.
+    try:
+        os.kill(int(match[1]), 0)
+    except (ProcessLookupError, OverflowError):
+        return True
+    except PermissionError:
+        return False
+    return False

@@ -79,7 +79,6 @@ def test_old_faults_and_deliberate_stops_are_accepted(before: str, added: str) -
 def test_lost_instances_and_a_skipped_simulation_are_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     assert check(CLONES, "location l ac -inf: n1") == ["after a cold start, a has 2 instead of 3 instances"]
     monkeypatch.setenv("PATH", "/nonexistent")
-    monkeypatch.setattr("quorate.cib.scheduler.verify.SBIN", "/nonexistent")
     assert [warning.partition(":")[0] for warning in check(CLONES, "location l ac -inf: n1")] == [
         "the configuration was not checked with crm_verify",
         "the cold start was not checked",

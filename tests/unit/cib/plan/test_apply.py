@@ -13,10 +13,11 @@ import pytest
 from lxml import etree
 
 from quorate.cib.canonical.normalize import normalize
+from quorate.cib.formats.schemas import SCHEMAS
 from quorate.cib.plan.apply import apply, roll_back
 from quorate.cib.plan.errors import RolledBack, StalePlan
 from quorate.cib.plan.history_workarounds import resources_with_probe_records
-from quorate.cib.plan.merge import digest, merge_configuration, newer_schema, version
+from quorate.cib.plan.merge import digest, merge_configuration, merged_schema, version
 from quorate.cib.plan.plan import Plan, load, make_plan, save
 from quorate.cib.plan.predict import Instance, predict
 from quorate.cib.plan.push import patch
@@ -86,16 +87,20 @@ def test_merge_overrides_cluster_name_but_not_dc_version() -> None:
 
 
 @pytest.mark.parametrize(
-    ("one", "other", "newer"),
+    ("own", "new", "merged"),
     [
-        ("pacemaker-3.7", "pacemaker-3.10", "pacemaker-3.10"),
+        ("pacemaker-3.7", "pacemaker-3.10", "pacemaker-3.9"),
+        ("pacemaker-3.9", "pacemaker-4.0", "pacemaker-3.9"),
+        ("pacemaker-4.0", "pacemaker-3.7", "pacemaker-4.0"),
+        ("pacemaker-3.10", "pacemaker-3.9", "pacemaker-3.10"),
+        ("pacemaker-3.7", "pacemaker-next", "pacemaker-3.7"),
         ("pacemaker-3.9", "pacemaker-3.7", "pacemaker-3.9"),
         ("pacemaker-next", "pacemaker-3.7", "pacemaker-next"),
         ("", "pacemaker-3.7", "pacemaker-3.7"),
     ],
 )
-def test_newer_schema(one: str, other: str, newer: str) -> None:
-    assert newer_schema(one, other) == newer
+def test_merged_schema(own: str, new: str, merged: str) -> None:
+    assert merged_schema(own, new) == merged
 
 
 def test_digest_ignores_status_and_whitespace(current: etree._Element) -> None:
@@ -434,6 +439,20 @@ def test_apply_upgrades_the_schema(move: Plan, cluster: FakeCluster, tmp_path: P
     assert cluster.root.get("validate-with") == "pacemaker-3.9"
 
 
+def test_a_backup_from_pacemaker_3_does_not_bring_its_schema(settled_cib: str, cluster: FakeCluster) -> None:
+    backup = changed(PARAMETER, ("pacemaker-3.7", "pacemaker-4.0"), cib=settled_cib)
+    assert roll_back(backup, cluster, timeout=fake_timeout()).differences == ()
+    assert cluster.root.get("validate-with") == "pacemaker-3.9"
+
+
+@pytest.mark.parametrize(("own", "other"), [("pacemaker-3.9", "pacemaker-4.0"), ("pacemaker-4.0", "pacemaker-3.9")])
+def test_a_plan_from_the_other_release_keeps_the_schema(settled_cib: str, own: str, other: str) -> None:
+    live = parse(changed(("pacemaker-3.7", own), cib=settled_cib))
+    plan = make_plan(live, parse(changed(PARAMETER, ("pacemaker-3.7", other))))
+    assert plan.schema == own
+    assert actions(plan) == ["restart d on n1"]
+
+
 def failing(settled_cib: str, directory: Path) -> FakeCluster:
     return FakeCluster(settled_cib, directory, [op_will_fail("e", "start", node) for node in ("n1", "n2", "n3")])
 
@@ -544,6 +563,7 @@ def test_patch_requires_the_epoch_but_not_num_updates(current: etree._Element) -
     ]
 
 
+@pytest.mark.skipif((SCHEMAS / "pacemaker-4.0.rng").exists(), reason="Pacemaker 3 cannot write that format")
 def test_v1_patch_format_is_rejected(current: etree._Element) -> None:
     old = parse(etree.tostring(current, encoding="unicode"))
     old.attrib.pop("crm_feature_set")

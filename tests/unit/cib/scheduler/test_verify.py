@@ -17,7 +17,15 @@ VALID = render_cib(build(parse_topology(LAB)))
 
 
 def test_valid_cib_passes() -> None:
-    verify(VALID)
+    assert verify(VALID) == ()
+
+
+def test_cib_of_a_newer_pacemaker_is_checked_with_the_installed_schema() -> None:
+    newer = VALID.replace("pacemaker-3.7", "pacemaker-9.0")
+    (warning,) = verify(newer)
+    assert "does not have pacemaker-9.0" in warning
+    with pytest.raises(Failed, match="not valid under"):
+        verify(newer.replace('kind="Optional"', 'kind="Perhaps"'))
 
 
 @pytest.mark.parametrize(
@@ -67,7 +75,6 @@ def test_fencing_without_a_device_is_rejected() -> None:
 
 def test_no_crm_verify(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr("quorate.cib.scheduler.verify.SBIN", str(tmp_path))
     with pytest.raises(Unavailable, match="apt-get install pacemaker-cli-utils") as caught:
         verify(VALID)
     assert caught.value.exit_code == 3

@@ -14,9 +14,9 @@ from tests.support.schemas import conversion, converted, refusal_reasons, rule_i
         2,
         [
             (") /*!50100 TABLESPACE `ts` */ ENGINE=NDB", "TABLESPACE"),
+            (", KEY (b) USING HASH)", "USING HASH"),
             (") storage  disk", "STORAGE DISK"),
             ("/*!80000 COLUMN_FORMAT FIXED */)", "COLUMN_FORMAT"),
-            (", KEY (b) USING HASH)", "USING HASH"),
             ("/*!80023 INVISIBLE */)", "INVISIBLE"),
             (", CHECK (b > 0) /*!80016 NOT ENFORCED */)", "NOT ENFORCED"),
             (", FOREIGN KEY (b) REFERENCES t (a) ON DELETE SET DEFAULT)", "ON DELETE SET DEFAULT"),
