@@ -16,12 +16,12 @@ readonly ENGINE_PACKAGES=(docker.io iptables iproute2)
 # The tests run the nodes' code with /usr/bin/python3, which does not see the Python environment.
 readonly NODE_LIBRARIES=(python3-cryptography python3-keystoneauth1 python3-pika python3-prometheus-client python3-pymysql)
 readonly PACKAGES=(pacemaker-cli-utils crmsh python3-venv openssh-client mariadb-server-core mariadb-client-core
-    "${NODE_LIBRARIES[@]}")
+    iproute2 "${NODE_LIBRARIES[@]}")
 # A minimal Debian 13 has no e2fsprogs, which formats the data disks, and Ubuntu does not have Debian's keyring.
-readonly LAB_PACKAGES=("${PACKAGES[@]}" debootstrap debian-archive-keyring ca-certificates debhelper curl e2fsprogs iproute2)
+readonly LAB_PACKAGES=("${PACKAGES[@]}" debootstrap debian-archive-keyring ca-certificates debhelper curl e2fsprogs)
 # The programs in those packages, for a host without apt.
-readonly PROGRAMS=(crm_simulate crm python3 ssh mariadb mariadb-install-db)
-readonly LAB_PROGRAMS=("${PROGRAMS[@]}" debootstrap dpkg-deb dh curl mkfs.ext4 ip)
+readonly PROGRAMS=(crm_simulate crm python3 ssh ip mariadb mariadb-install-db)
+readonly LAB_PROGRAMS=("${PROGRAMS[@]}" debootstrap dpkg-deb dh curl mkfs.ext4)
 readonly UNWANTED_SERVICES=(haproxy memcached pcsd pcsd-ruby pacemaker corosync prometheus ssh)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)

@@ -22,7 +22,8 @@ jobs:
     # The offline tests run Pacemaker's and crmsh's own tools, so they need Debian's versions.
     container:
       image: debian:${{ matrix.release }}
-      options: --init --cap-add SYS_PTRACE
+      # The tests that are marked "root" create mount and network namespaces.
+      options: --init --privileged
     timeout-minutes: 30
     steps:
       - run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git make procps python3
