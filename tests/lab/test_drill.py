@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -35,7 +35,10 @@ from quorate.lab.drill import undo
 from quorate.lab.history import HEALING
 from quorate.lab.report.conclusion import likely_cause
 from quorate.lab.report.model import read_report
+from quorate.lib.rc import SUCCESS
+from tests.support.lab.agent_actions import maintenance_mode, pid_of, run_action
 from tests.support.lab.environment import NAME, SUBNET
+from tests.support.lab.openstack import KEYSTONE_SITE
 from tests.support.lab.release import RELEASE
 from tests.support.lab.ssh import OPERATOR, WITHOUT_DOCKER, ssh_workstation
 
@@ -106,6 +109,25 @@ def objects(lab: Lab) -> list[str]:
 
 def nodes_where(lab: Lab, script: str) -> list[str]:
     return [node for node in lab.running() if not lab.exec(node, ["sh", "-c", script], check=False).rc]
+
+
+@contextmanager
+def keystone_in_apache(lab: Lab) -> Iterator[None]:
+    """Serve Keystone from Horizon's Apache during the block, as Ubuntu does."""
+
+    def move(script: str, *unit_options: str) -> None:
+        with maintenance_mode(lab):
+            for node in lab.nodes:
+                for name in ("keystone", "dashboard"):
+                    assert run_action(lab, name, "stop", node=node).rc == SUCCESS
+                lab.exec(node, ["sh", "-ec", script.replace("Listen ", f"Listen {lab.address(node)}:")])
+            lab.exec("n1", ["crm_resource", "--resource", "keystone", *unit_options])
+
+    move(KEYSTONE_SITE, "--set-parameter", "unit", "--parameter-value", "apache2")
+    try:
+        yield
+    finally:
+        move("systemctl stop apache2; rm /etc/apache2/sites-enabled/keystone.conf", "--delete-parameter", "unit")
 
 
 class TestFloatingAddress:
@@ -281,6 +303,20 @@ class TestFloatingAddress:
         assert objects(lab) != before
         workstation.chaos("clean")
         assert objects(lab) == before
+
+    def test_an_api_inside_apache_is_tested_without_its_neighbour(self, workstation: Workstation) -> None:
+        lab = workstation.lab
+
+        def keystones() -> dict[str, str]:
+            return {node: lab.exec(node, ["pgrep", "--uid", "keystone", "apache2"]).out for node in lab.nodes}
+
+        with keystone_in_apache(lab):
+            apaches = [pid_of(lab, "dashboard", node) for node in lab.nodes]
+            before = keystones()
+            workstation.chaos("run", "hang-keystone", "--confirm=quorate", "--report=apache")
+            (entry,) = read_report(workstation.directory / "apache").entries
+            assert tuple(node for node, pids in keystones().items() if pids != before[node]) == entry.nodes
+            assert [pid_of(lab, "dashboard", node) for node in lab.nodes] == apaches
 
     def test_an_unhealthy_cluster_is_refused(self, workstation: Workstation) -> None:
         managed = ["crm_resource", "--resource", "keystone-clone", "--meta"]
