@@ -146,6 +146,11 @@ NEEDS_NO_RESTART = (
     "/etc/keystone/*-keys/*",
     "/etc/quorate/*readiness*",
     "/etc/quorate/dns-alias.key",
+    # apt, needrestart, logrotate and the purge read these for every run.
+    "/etc/apt/*",
+    "/etc/needrestart/*",
+    "/etc/logrotate.d/*",
+    "/etc/default/quorate-nova-purge",
     # This is for the DNS server.
     NAMED_CONF,
 )
