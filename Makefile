@@ -20,11 +20,13 @@ SCENARIOS ?= all
 REPORT ?=
 # How often `make chaos-compare` runs them.
 ROUNDS ?= 1
+# With VIP=1, both of its labs have virtual IPs, a public network and a link monitor.
+VIP ?=
 REPORT := $(or $(REPORT),chaos-$(shell date +%Y%m%d-%H%M%S))
 # The parts that `make test-all` or `make soak` runs (by default all of them), and the directory for their JUnit XML.
 PARTS ?=
 RESULTS ?= build/junit
-HEARTBEAT_TOPOLOGY := lab/topologies/heartbeat.yaml
+HEARTBEAT_TOPOLOGY := lab/topologies/heartbeat$(if $(VIP),-vip).yaml
 ROUND = $(QUORATE) chaos run $(SCENARIOS) --seed $$round
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) --profile $(PROFILE) $(if $(SUBNET),--subnet $(SUBNET))
 # The tests of one file run in one process, because they share expensive fixtures.
@@ -127,11 +129,12 @@ chaos: engine $(VENV)/.runtime ## Run fault scenarios under client load and writ
 	$(QUORATE) chaos run $(SCENARIOS) --name $(LAB) --release $(RELEASE) $(if $(SUBNET),--subnet $(SUBNET)) --report $(REPORT)
 
 .PHONY: chaos-compare
-chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbeat agents, then remove both labs (SCENARIOS, ROUNDS, REPORT)
+chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbeat agents, then remove both labs (SCENARIOS, ROUNDS, VIP, REPORT)
 # The labs run one at a time, so that they do not compete for CPU.
 # Exit code 1 is ignored, because invalid verdicts belong in the comparison.
 	$(QUORATE) lab down --name $(LAB)-heartbeat
-	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB) --report $(REPORT)/quorate/$$round; [ $$? -le 1 ] || exit; done
+	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB) $(if $(VIP),--topology lab/topologies/vip.yaml) \
+	  --report $(REPORT)/quorate/$$round; [ $$? -le 1 ] || exit; done
 	$(QUORATE) lab down --name $(LAB)
 	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB)-heartbeat --topology $(HEARTBEAT_TOPOLOGY) \
 	  --report $(REPORT)/heartbeat/$$round; [ $$? -le 1 ] || exit; done

@@ -1,22 +1,26 @@
-"""The scenario group ``comparison``: six faults that suit any set of agents, judged by what the clients see.
+"""The scenario group ``comparison``: faults that suit any set of agents, judged by what the clients see.
 
 The SQL clients use HAProxy and the queue is mirrored, as for the services on Debian 12. Every fault hits the
-node whose database server HAProxy prefers. With other agents, the RPC clients have oslo.messaging's defaults.
+node whose database server HAProxy prefers, or the one with the clients' address. With other agents, the RPC clients
+have oslo.messaging's defaults.
 """
 
 from __future__ import annotations
 
 from quorate.lab import faults
 from quorate.lab.chaos.scenario import MIRRORED, Scenario, failover
+from quorate.lab.chaos.sick import SLOW_LIMIT
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.disk import HungDisk
 from quorate.lab.faults.power import PowerAction, PowerFault
 from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import NodesAt
+from quorate.lab.faults.sick import BrokenCable, Cable, HungNode, Part, Severity, Slow
 from quorate.lab.faults.unready import READ_LOCK
 
 _WRITER_NODE = NodesAt(Role.WRITER)
+_SLOW_NODE = Slow(role=Role.WRITER, part=Part.NODE, severity=Severity.MODERATE)
 _EVERYTHING = ("sql-set", MIRRORED, "nova-api")
 """Without ``sql-proxy``, whose clients stand for services on the nodes, and would lose their power too."""
 
@@ -42,5 +46,8 @@ COMPARISON = (
     failover(_scenario("hung-disk", HungDisk("galera", _WRITER_NODE), hold=45)),
     failover(_scenario("broker-crash", Signal(SignalName.KILL, "rabbitmq", _WRITER_NODE), (MIRRORED,))),
     failover(_scenario("power-off", PowerFault(PowerAction.POWER_OFF, _WRITER_NODE), (MIRRORED,), hold=60)),
+    failover(_scenario("hung-node", HungNode(role=Role.HOLDER), hold=60)),
+    failover(_scenario("slow-node", _SLOW_NODE, hold=60), limit=SLOW_LIMIT),
+    failover(_scenario("public-cable", BrokenCable(role=Role.HOLDER, cable=Cable.PUBLIC), hold=45)),
     _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, hold=5),
 )

@@ -390,7 +390,7 @@ GROUPS: Mapping[str, Group] = {
         "a sick controller with a blocked log, with a dead fence device, and for ten minutes", SICK_EXTRA
     ),
     "harmless": Group("load, stalls and routine work, for which nothing may be stopped or evicted", HARMLESS),
-    "comparison": Group("six faults for any set of agents, judged by what the clients see", COMPARISON),
+    "comparison": Group("faults for any set of agents, judged by what the clients see", COMPARISON),
     "cloud": Group("boot servers while controllers fail; needs --profile cloud", CLOUD),
     "services": Group(
         "kill, terminate and hang each service of the profiles cloud and full, and each declared one",

@@ -22,7 +22,9 @@ from quorate.lab.services import BASE_SERVICES, PROFILES, SERVICES
 from tests.support.lab import sentinels
 from tests.support.lab.cib import remove_clones
 
+HEARTBEAT_VIP = paths.LAB / "topologies" / "heartbeat-vip.yaml"
 TOPOLOGIES = (
+    HEARTBEAT_VIP,
     paths.POLLING_TOPOLOGY,
     paths.HEARTBEAT_TOPOLOGY,
     paths.DEFAULT_TOPOLOGY,
@@ -105,6 +107,14 @@ def test_cib_with_only_the_stateful_services_is_valid(path: Path) -> None:
 def test_only_heartbeat_galera_is_promotable() -> None:
     assert clones_of(cib(paths.HEARTBEAT_TOPOLOGY))["galera-clone"] == 3
     assert not any(clones_of(cib(paths.POLLING_TOPOLOGY)).values())
+
+
+def test_both_heartbeat_topologies_give_their_agents_the_same_settings() -> None:
+    def clones(xml: str) -> set[str]:
+        found = etree.fromstring(xml.encode()).iter("clone")
+        return {etree.canonicalize(etree.tostring(clone, encoding="unicode"), strip_text=True) for clone in found}
+
+    assert clones(cib(paths.HEARTBEAT_TOPOLOGY).replace("0.0.0.0:", "$(uname -n):")) < clones(cib(HEARTBEAT_VIP))
 
 
 def test_polling_topology_is_the_default_without_the_sentinel() -> None:
