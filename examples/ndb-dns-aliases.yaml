@@ -1,5 +1,5 @@
-# The design that Quorate is modelled on: MySQL Cluster (NDB), RabbitMQ with mirrored queues, and every API active on
-# all controllers behind a round-robin DNS alias, for 1300 hypervisors.
+# The reference cluster with the design that Quorate is modelled on: Debian 12, MySQL Cluster (NDB), RabbitMQ with
+# mirrored queues, and every API active on all controllers behind a round-robin DNS alias, for 1300 hypervisors.
 #
 #   quorate cib prove examples/ndb-dns-aliases.yaml
 #   quorate config render examples/ndb-dns-aliases.yaml -o site

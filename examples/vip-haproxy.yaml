@@ -1,5 +1,5 @@
-# Three controllers behind floating addresses. HAProxy runs on every node and balances over all of them, so a failover
-# only has to move an address.
+# The reference cluster for a new cloud: Debian 13, Galera, RabbitMQ with quorum queues, and virtual IPs on two networks.
+# HAProxy runs on every node and balances over all of them, so a failover only has to move an address.
 #
 #   quorate cib prove examples/vip-haproxy.yaml
 #   quorate config render examples/vip-haproxy.yaml -o site
@@ -31,13 +31,19 @@ levels:
 services:
   galera: {}
   rabbitmq:
-    # Lets the depth-10 monitor send a test message. `quorate config render` writes this file.
-    parameters: {credentials_file: /etc/quorate/rabbitmq.login}
+    parameters:
+      mirror: none
+      default_queue_type: quorum
+      # Lets the depth-10 monitor send a test message. `quorate config render` writes this file.
+      credentials_file: /etc/quorate/rabbitmq.login
   keystone: {}
   nova-api: {}
   dashboard: {}
   # Reports a failure at once, instead of at the next monitor. It finds the services above by itself.
   sentinel: {}
+
+resources:
+  memcached: {agent: "ocf:quorate:memcached", clone: {}}
 
 frontend:
   kind: virtual-ip
@@ -51,7 +57,7 @@ frontend:
   # Offer the standard ports. The services then listen only on their node's own address.
   ports: {keystone: 5000, nova-api: 8774, dashboard: 443}
 
-# Only for `quorate config render`.
+# Settings for the nodes' files.
 config:
   galera: {innodb_buffer_pool_size: 4G}
 

@@ -1,10 +1,11 @@
 # The parts of `make test-all` and `make soak`. The Makefile includes this file.
 # The target part-NAME runs one part, and writes $(RESULTS)/NAME.xml. tests/lab/parts.yaml lists its lab tests.
 
-TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents ndb deploy migration servers
+TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents ndb deploy migration servers \
+  reference-default reference-original reference-recommended
 SOAK_PARTS := agents incidents matrices security tools harness random compute ndb-matrices heartbeat khepri \
-  address sick declared changes drill cloud first-server current-openstack ndb-servers debian13 debian13-cloud host corpus \
-  backup ndb-backup
+  address sick declared changes drill cloud first-server current-openstack debian13-cloud host corpus \
+  backup ndb-backup random-single upgrade
 
 # A part that fails does not keep the others from running. Each has its own make, so that lab-down runs again.
 define run_parts
@@ -41,12 +42,15 @@ lab-test-packages:
 	@lab/setup.sh packages libfaketime strace
 
 # All other parts create their own labs. A second running lab would compete for the CPUs and cause timeouts.
-part-deploy part-debian13 part-debian13-cloud: override RELEASE = 13
+part-deploy part-debian13-cloud: override RELEASE = 13
 
 $(addprefix part-,ndb deploy migration compute ndb-matrices heartbeat khepri drill): engine lab-down
 	$(ON_LAB) --part $(PART)
 
-part-address part-sick: engine lab-down
+$(addprefix part-,reference-default reference-original reference-recommended upgrade): engine lab-down
+	$(ON_LAB) --part $(PART) --capture no
+
+part-address part-sick part-random-single: engine lab-down
 	$(UP) --topology lab/topologies/vip.yaml
 	$(ON_LAB) --part $(PART) --capture no
 	$(DOWN)
@@ -83,18 +87,9 @@ part-cloud: engine lab-down
 	$(DOWN)
 
 # These repeat other parts on the other database or release.
-part-ndb-servers: engine lab-down
-	QUORATE_DB=ndb QUORATE_PROFILE=cloud $(ON_LAB) --part servers --part cloud -k test_servers_boot_during_a_fault
-	$(DOWN)
-
 part-ndb-backup: engine lab-down
 	$(UP) --topology lab/topologies/ndb.yaml
 	$(ON_LAB) --part backup --part galera-data -k 'test_backup.py and not constant_memory' --capture no
-	$(DOWN)
-
-part-debian13: engine lab-down
-	$(UP)
-	$(ON_LAB) --part core --part outcomes
 	$(DOWN)
 
 part-debian13-cloud: engine lab-down

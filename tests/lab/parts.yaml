@@ -105,7 +105,6 @@ deploy:
   - test_deploy.py::TestCloud::test_every_panel_of_horizon_loads
   - test_deploy.py::TestCloud::test_a_second_run_changes_nothing_and_runs_cannot_overlap
   - test_deploy.py::TestCloud::test_slips_and_a_hostile_account_do_no_harm
-  - test_deploy.py::TestCloud::test_a_galera_setting_restarts_only_galera
   - test_deploy.py::TestCloud::test_a_dead_node_is_replaced
 
 migration:
@@ -113,6 +112,15 @@ migration:
 
 servers:
   - cloud/test_clients.py::test_servers_boot_during_a_fault[servers-pull-plug]
+
+reference-default:
+  - test_reference_clusters.py::test_from_deployment_to_restore[default]
+
+reference-original:
+  - test_reference_clusters.py::test_from_deployment_to_restore[original]
+
+reference-recommended:
+  - test_reference_clusters.py::test_from_deployment_to_restore[recommended]
 
 # ---- make soak ----
 
@@ -246,6 +254,12 @@ current-openstack:
 
 random:
   - test_random_faults.py
+
+random-single:
+  - test_random_faults.py::test_clients_fail_over_for_an_hour_of_faults_on_one_controller_at_a_time
+
+upgrade:
+  - test_previous_release.py
 
 host:
   - test_host.py

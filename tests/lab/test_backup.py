@@ -5,90 +5,48 @@ Each test can run alone. The last one replaces the lab's machines.
 
 from __future__ import annotations
 
-import os
 import shutil
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-import requests
 
 from quorate.admin.workstation.deploy.backup import transfer
 from quorate.admin.workstation.deploy.backup.engine import Space
 from quorate.admin.workstation.deploy.services.accounts import sql
 from quorate.admin.workstation.deploy.services.keystone import User
-from quorate.admin.workstation.deploy.session import Session
 from quorate.admin.workstation.nodeconfig.output import read_secrets
 from quorate.agents.ndb.config import DATA_DIR
 from quorate.lab.cluster import health, secrets
-from quorate.lab.cluster.secrets import SITE
 from quorate.lab.docker import bringup, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
 from tests.support.deploy.archives import DAMAGES
+from tests.support.lab.backups import (
+    ARCHIVE,
+    CONSENT,
+    KEPT,
+    Operator,
+    add_user,
+    login_statuses,
+    operating,
+    remove_kept_data,
+)
 from tests.support.lab.environment import NAME
-from tests.support.lab.ssh import WITHOUT_DOCKER, ssh_workstation
 from tests.support.lab.tables import DATABASE, database, prepare_database
 
 pytestmark = pytest.mark.timeout(2400)
 
-ARCHIVE = "backup.tar"
-CONSENT = ("--yes", "--allow-outage")
 TABLE = f"{DATABASE}.rows_written"
 AFTER_BACKUP = "written-after-the-backup"
-KEPT = "find /var/lib -maxdepth 3 -name '*before-restore-*' -prune"
-# Unlike ru_maxrss, this does not inherit the size of pytest.
-RECORD_MEMORY = "import atexit, os; atexit.register(os.system, 'cat /proc/$PPID/status >status')"
-
-
-@dataclass(frozen=True)
-class Operator:
-    """Runs the commands for *lab* in *directory*, which has the ssh configuration."""
-
-    lab: Lab
-    directory: Path
-
-    def start(self, command: str, *arguments: str) -> subprocess.Popen[str]:
-        argv = [sys.executable, "-c", f"{RECORD_MEMORY}; {WITHOUT_DOCKER}", command, str(state.topology_file(NAME))]
-        argv += [*arguments, "--site", str(self.lab.folder / SITE), "--ssh", "ssh -F ssh", "--timeout", "900"]
-        return subprocess.Popen(argv, cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-
-    def run(self, command: str, *arguments: str, code: int = 0) -> str:
-        with self.start(command, *arguments) as process:
-            assert process.stdout
-            output = ""
-            for line in process.stdout:
-                print(line, end="", flush=True)
-                output += line
-        assert process.returncode == code, output
-        return output
-
-    def refusal(self, archive: str, code: int = 2) -> str:
-        output = self.run("restore", archive, *CONSENT, code=code)
-        (message,) = (line for line in output.splitlines() if line.startswith("quorate: "))
-        return message
-
-    def peak_mib(self) -> int:
-        """Return the most memory that the last command has used."""
-        return int((self.directory / "status").read_text().partition("VmHWM:")[2].split()[0]) >> 10
 
 
 @pytest.fixture(scope="module")
 def shared_lab() -> Lab:
     return open_lab(NAME, engine.connect())
-
-
-@contextmanager
-def operating(lab: Lab, directory: Path) -> Iterator[Operator]:
-    directory.mkdir()
-    with ssh_workstation(lab, directory):
-        yield Operator(lab, directory)
 
 
 @pytest.fixture
@@ -147,28 +105,6 @@ def indexes_and_foreign_keys(lab: Lab) -> list[list[str]]:
         SELECT table_name, constraint_name, referenced_table_name FROM information_schema.referential_constraints
     """
     return [sorted(sql(lab, node, query).splitlines()) for node in lab.nodes]
-
-
-def add_user(lab: Lab) -> User:
-    user = User(f"user-{os.urandom(4).hex()}", os.urandom(12).hex(), "demo", ["member"])
-    session = Session(lab, lab.folder / SITE)
-    session.use_secrets(session.directory.secrets())
-    session.keystone.add_users([user])
-    return user
-
-
-def login_statuses(lab: Lab, user: User) -> set[int]:
-    login = {"name": user.name, "password": user.password, "domain": {"id": "default"}}
-    body = {"auth": {"identity": {"methods": ["password"], "password": {"user": login}}}}
-    with requests.Session() as http:
-        http.trust_env = False
-        urls = (f"http://{lab.address(node)}:5000/v3/auth/tokens" for node in lab.nodes)
-        return {http.post(url, json=body, timeout=60).status_code for url in urls}
-
-
-def remove_kept_data(lab: Lab) -> None:
-    for node in lab.nodes:
-        lab.exec(node, ["sh", "-c", f"{KEPT} -exec rm -r {{}} +"])
 
 
 def test_under_load(lab: Lab, operator: Operator) -> None:

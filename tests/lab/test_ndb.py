@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 import statistics
+import tarfile
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -47,6 +48,7 @@ from tests.bench import commit_latency
 from tests.support import schemas
 from tests.support.lab import certificates, commits, downtime, migrations
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
+from tests.support.lab.backups import ARCHIVE, CONSENT, operating, remove_kept_data
 from tests.support.lab.damage import advised_rebuild, assert_rejoins
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
@@ -443,41 +445,32 @@ def query(lab: Lab, node: str, statement: str, *, check: bool = True) -> str:
     return lab.exec(node, ["mariadb", "--batch", "--skip-column-names", "--execute", statement], check=check).out
 
 
-@pytest.mark.timeout(1800)
-def test_backup_taken_with_a_data_node_down_restores_all_rows(cluster: Lab) -> None:
-    """Follow docs/guides/ndb.md. Each running data node backs up its share of the rows."""
+@pytest.mark.timeout(3600)
+def test_backup_taken_with_a_data_node_down_restores_all_rows(cluster: Lab, tmp_path: Path) -> None:
+    """The running data nodes also back up the share of the one that is down."""
     lab = cluster
     (first, *_, absent) = cluster.nodes
-    connect_option = f"--ndb-connectstring={lab.address(first)}:1186"
     query(lab, first, "CREATE DATABASE saved; CREATE TABLE saved.t (id INT PRIMARY KEY, words TEXT) ENGINE=NDB")
     query(lab, first, f"INSERT INTO saved.t VALUES {', '.join(f'({number}, repeat(7, 900))' for number in range(50))}")
-    lab.exec(absent, ["pkill", "-KILL", "ndbmtd"])
-    output = lab.exec(
-        first, [f"{PROGRAMS}/ndb_mgm", connect_option, "-e", "START BACKUP WAIT COMPLETED"], timeout=120
-    ).out
-    number = output.partition(": Backup ")[2].split()[0]
-    query(lab, first, "DROP DATABASE saved; CREATE DATABASE saved")
-    restored = []
-    for step in ("--restore-meta", "--restore-data"):
-        for node_id, host in enumerate(lab.nodes, config.FIRST_DATA_ID):
-            directory = f"/var/lib/mysql-cluster/data/BACKUP/BACKUP-{number}"
-            if (step == "--restore-meta" and host != first) or lab.exec(
-                host, ["test", "-e", directory], check=False
-            ).rc:
-                continue
-            part = [
-                f"--nodeid={node_id}",
-                f"--backupid={number}",
-                f"--backup-path={directory}",
-                "--include-databases=saved",
-            ]
-            lab.exec(host, [f"{PROGRAMS}/ndb_restore", connect_option, *part, step], timeout=600)
-            restored.append((step, host))
-    assert restored == [("--restore-meta", first), *(("--restore-data", node) for node in lab.nodes if node != absent)]
+    with operating(lab, tmp_path / "workstation") as operator:
+        # Pacemaker would restart a killed data node, and a backup is refused while one starts.
+        lab.exec(first, ["crm_resource", "--ban", "--resource", "ndb-data-clone", "--node", absent])
+        try:
+            lab.settle(180)
+            operator.run("backup", ARCHIVE)
+        finally:
+            lab.exec(first, ["crm_resource", "--clear", "--resource", "ndb-data-clone"], timeout=60)
+        with tarfile.open(operator.directory / ARCHIVE) as archive:
+            parts = [name for name in archive.getnames() if Path(name).match("ndb-*.tar.gz")]
+        assert len(parts) == len(lab.nodes) - 1
+        health.wait_serving(lab, 600)
+        query(lab, first, "DROP DATABASE saved")
+        operator.run("restore", ARCHIVE, *CONSENT)
     health.wait_serving(lab, 600)
     for node in lab.nodes:
         assert query(lab, node, "SELECT COUNT(*), SUM(LENGTH(words)) FROM saved.t").split() == ["50", "45000"]
     query(lab, first, "DROP DATABASE saved")
+    remove_kept_data(lab)
 
 
 def wait_for_peers(lab: Lab, node: str) -> None:

@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import json
-import random
 import time
-from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -19,53 +15,16 @@ from quorate.admin.workstation.deploy.changes.restart import plan_restart
 from quorate.admin.workstation.deploy.executor import execute
 from quorate.admin.workstation.deploy.session import Intent, Session
 from quorate.admin.workstation.deploy.verification import status_after_restart
-from quorate.lab.chaos import runner
-from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.cluster.secrets import SITE
-from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker import archive
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.base import Injected
 from quorate.lab.images.layers import PACKAGE_FILE
-from quorate.lab.logs import events
-from quorate.lab.workloads.base import LoadProfile
 from tests.support.lab import sentinels
-from tests.support.lab.outcomes import assert_valid
+from tests.support.lab.procedures import under_load
 from tests.support.releases import NEXT_VERSION, next_release
 
 WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
 SERVICES = ("mariadb", "rabbitmq-server", "keystone", "nova-api", "apache2", "haproxy", "pacemaker", "corosync")
-
-
-@dataclass(frozen=True)
-class Procedure:
-    """An operator's procedure, in the role of a fault."""
-
-    perform: Callable[[], None]
-    name: str = "upgrade-guide"
-    description: str = "follow the upgrade guide"
-    needs_machines = False
-
-    def unavailable_reason(self, lab: ClusterUnderTest) -> str:
-        return ""
-
-    @contextmanager
-    def inject(self, lab: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        # The checkers judge the requests that follow the injection, so the procedure must come after it.
-        yield Injected(lab.nodes, self.description)
-        self.perform()
-
-
-def under_load(lab: Lab, directory: Path, perform: Callable[[], None], uninterrupted: tuple[str, ...] = ()) -> None:
-    """Call *perform* under client load. No write may be lost, no resource may fail, and no node may be fenced."""
-    began = time.time()
-    procedure = Procedure(perform)
-    profiles = dict.fromkeys(WORKLOADS, LoadProfile(rate=4.0))
-    scenario = Scenario(procedure.name, "", procedure, WORKLOADS, profiles=profiles, uninterrupted=uninterrupted)
-    outcome = runner.run(scenario, lab, directory / "run")
-    assert not outcome.error, outcome.error
-    assert not [event for event in events.cluster_events(lab, began) if event.kind in (events.FAILED, events.FENCED)]
-    assert_valid(outcome)
 
 
 @pytest.fixture(autouse=True)
@@ -107,7 +66,7 @@ def test_a_package_upgrade_restarts_no_service(lab: Lab, tmp_path: Path) -> None
         assert main_pids(lab, "quorate-sentinel") != sentinel
 
     try:
-        under_load(lab, tmp_path, upgrade, uninterrupted=WORKLOADS)
+        under_load(lab, tmp_path, upgrade, WORKLOADS, uninterrupted=WORKLOADS)
         for node in lab.nodes:
             assert NEXT_VERSION in lab.exec(node, ["crm_resource", "--show-metadata", "ocf:quorate:galera"]).out
     finally:
@@ -137,7 +96,7 @@ def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, tmp_path: Path) -> None
                 time.sleep(1)
             guide.result()
 
-    under_load(lab, tmp_path, reboot)
+    under_load(lab, tmp_path, reboot, WORKLOADS)
     assert tuple(shutdowns) == lab.nodes[::-1]
     for node in shutdowns:
         times = {unit: stop_times(lab, node, unit, began) for unit in SERVICES}

@@ -37,6 +37,12 @@ else
         'provider: corosync_votequorum' '}' 'nodelist {' 'node {' 'name: node1' 'nodeid: 1' 'ring0_addr: 127.0.0.1' \
         '}' '}' >/etc/corosync/corosync.conf
 fi
+# Give the further interfaces the names that the topology uses, as udev would.
+for entry in $QUORATE_LAB_INTERFACES; do
+    current=$(ip -brief address show to "${entry%=*}" | cut -d @ -f 1)
+    ip link set dev "$current" down
+    ip link set dev "$current" name "${entry#*=}" up
+done
 # Debian's installer writes this line, and Docker writes the file again at each start.
 [ -e /etc/corosync/authkey ] || echo "127.0.1.1 $(hostname)" >>/etc/hosts
 exec /usr/lib/quorate-lab/start-systemd
@@ -102,6 +108,9 @@ class Machines:
         for old in containers.of_lab(lab.client, lab.name):
             if old.name == lab.layout.container(node):
                 old.remove(force=True, v=True)
+        options = {"extra_hosts": lab.layout.hosts, **systemd.container_options(), **options}
+        interfaces = (f"{further.addresses[node]}={further.interface}" for further in lab.layout.further_networks)
+        options["environment"][containers.INTERFACES_VARIABLE] = " ".join(interfaces)
         container = lab.client.containers.create(
             image or self.image,
             ["/root/boot"],
@@ -109,13 +118,14 @@ class Machines:
             hostname=node,
             network=network,
             networking_config={network: lab.client.api.create_endpoint_config(ipv4_address=lab.address(node))},
-            extra_hosts=lab.layout.hosts,
             labels={engine.LAB_LABEL: lab.name, engine.ROLE_LABEL: "node", engine.NODE_LABEL: node},
             # A container exits where a machine would reset. Fencing kills it, which this policy respects.
             restart_policy={"Name": "unless-stopped"},
-            **systemd.container_options(),
             **options,
         )
+        for further in lab.layout.further_networks:
+            switch = lab.client.networks.get(lab.layout.network_name(further))
+            switch.connect(container, ipv4_address=further.addresses[node])
         key = self.directory / "key"
         files = [
             File("/root/boot", _BOOT, mode=0o755),
