@@ -10,5 +10,6 @@ from collections.abc import Mapping
 
 KNOWN_FAILURES: Mapping[str, str] = {
     "pause": "On two slow cores, Horizon's logins miss their deadline while the fenced node starts its services.",
+    "servers-hung-node": "On two slow cores, most requests are late while the fenced node starts its services.",
 }
 """What the clients see, by the scenario's name."""
