@@ -106,6 +106,8 @@ def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
     topology = dataclasses.replace(read_topology(path), frontend=TOPOLOGY.frontend, resources=TOPOLOGY.resources)
     assert {"haproxy", "memcached"} <= {each.name for each in read_topology(path).resources}
     different = {file.path for file in set(node_files(topology)) ^ set(FILES.values())}
+    # These name the managed units, such as the sentinel's. No service reads them.
+    different -= {"/etc/apt/apt.conf.d/60quorate", "/etc/needrestart/conf.d/60-quorate.conf"}
     # Only they reach the brokers through HAProxy, which checks the APIs more often without a sentinel.
     direct = {NOVA, "/etc/rabbitmq/conf.d/60-quorate.conf"}
     assert different == {"/etc/haproxy/haproxy.cfg"} | (direct if path == paths.HEARTBEAT_TOPOLOGY else set())
