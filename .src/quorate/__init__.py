@@ -1,3 +1,3 @@
 """Quorate: resource agents, CIB generator and lab for OpenStack-style control planes."""
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
