@@ -80,8 +80,8 @@ class Service:
             with socket.create_connection((address, client_port(self.port, ca_file)), timeout) as plain:
                 if self.hello is None:
                     return ""
-                # A database server sends its greeting before TLS begins.
-                wrap = ca_file and self.hello and not self.agent.lacks_tls
+                # The database servers and NDB's management node answer before TLS begins.
+                wrap = ca_file and self.hello in (_HTTP, _AMQP) and not self.agent.lacks_tls
                 with tls_context(ca_file).wrap_socket(plain, server_hostname=address) if wrap else plain as sock:
                     sock.sendall(self.hello)
                     return "" if sock.recv(1) else "closes the connection"
@@ -118,6 +118,7 @@ def tls_context(ca_file: str) -> ssl.SSLContext:
 
 _MIB = 1024 * 1024
 _HTTP = b"GET / HTTP/1.0\r\n\r\n"
+_AMQP = b"AMQP\0\0\t\1"
 # Debian's units run uWSGI under the name of their Python version.
 _UWSGI = ("uwsgi", "uwsgi_python3", "uwsgi_python311", "uwsgi_python313", "uwsgi-core")
 _COMMAND_LENGTH = 15
@@ -165,7 +166,7 @@ def _declared(entry: model.Service) -> Service:
 
 
 _BACK_ENDS = (
-    replace(_built_in("rabbitmq"), hello=b"AMQP\0\0\t\1", data="/var/lib/rabbitmq", disk=1536 * _MIB),
+    replace(_built_in("rabbitmq"), hello=_AMQP, data="/var/lib/rabbitmq", disk=1536 * _MIB),
     replace(_built_in("galera"), hello=b"", data="/var/lib/mysql", disk=3072 * _MIB),
     # A lab has either Galera or these three.
     replace(_built_in("ndb-mgmd"), hello=b"get status\ntypes: NDB\n\n"),

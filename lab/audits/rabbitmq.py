@@ -7,8 +7,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
+from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.server.cluster_status import is_probe_queue
 from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
+from quorate.lab.audits.pacemaker import CIB, configuration, first_cib
 from quorate.lib.scripts import read_script
 
 STATUS = Query("rabbitmq status", ("rabbitmqctl", "cluster_status", "--formatter", "json"), timeout=20)
@@ -53,22 +55,36 @@ def cluster_problems(status: dict[str, Any], nodes: Sequence[str]) -> list[str]:
 
 
 def queues(evidence: Evidence) -> Assessment:
-    """Check that every quorum queue and mirrored queue has an online or synchronised replica on every node."""
+    """Check that every quorum queue is online on every node, and that every mirrored queue has all its mirrors."""
     problems: list[str] = []
     count = 0
+    mirror_count = _mirror_count(first_cib(evidence))
     for response in evidence.responses_to(QUEUES):
         data = _parse_json(response)
         if isinstance(data, list):
             data = [queue for queue in data if not is_probe_queue(queue["name"])]
-            problems += [message for queue in data for message in queue_problems(queue, evidence.nodes)]
+            problems += [message for queue in data for message in queue_problems(queue, evidence.nodes, mirror_count)]
             count = len(data)
         else:
             problems.append(f"rabbitmqctl on {response.node}: {response.error_summary}")
     return Assessment(f"{count} queues, no missing replicas", tuple(problems), evidence.errors_for(QUEUES))
 
 
-def queue_problems(queue: dict[str, Any], nodes: Sequence[str]) -> list[str]:
-    """Describe the problems of *queue*, a row of ``list_queues``, in which inapplicable fields are empty strings."""
+def _mirror_count(cib: str) -> int | None:
+    """Return the agent's parameter ``mirror_count`` if the text *cib* sets ``mirror=exactly``."""
+    if not cib:
+        return None
+    values = {parameter.name: parameter.default or "" for parameter in RabbitMQ.parameters}
+    for pair in configuration(cib).iterfind("resources//primitive[@type='rabbitmq']/instance_attributes/nvpair"):
+        values[pair.get("name", "")] = pair.get("value", "")
+    return int(values["mirror_count"]) if values["mirror"] == "exactly" else None
+
+
+def queue_problems(queue: dict[str, Any], nodes: Sequence[str], mirror_count: int | None = None) -> list[str]:
+    """Describe the problems of *queue*, a row of ``list_queues``, in which inapplicable fields are empty strings.
+
+    mirror_count: The replicas of a mirrored queue, including its leader. By default, every node has one.
+    """
     name = f"queue {queue['name']!r}"
     problems = []
     if str(queue.get("state")) in _DOWN:
@@ -80,8 +96,9 @@ def queue_problems(queue: dict[str, Any], nodes: Sequence[str]) -> list[str]:
     elif isinstance(queue.get("slave_pids"), list):
         mirrors = len(queue["slave_pids"])
         synchronised = len(queue.get("synchronised_slave_pids") or ())
-        if synchronised < len(nodes) - 1:
-            problems.append(f"{name} has {synchronised} synchronised mirrors of {mirrors}, not {len(nodes) - 1}")
+        expected = min(len(nodes), mirror_count or len(nodes)) - 1
+        if synchronised < expected:
+            problems.append(f"{name} has {synchronised} synchronised mirrors of {mirrors}, not {expected}")
     return problems
 
 
@@ -115,6 +132,6 @@ def _list(names: set[str]) -> str:
 
 AUDITS = (
     Audit("rabbitmq cluster", cluster, (STATUS,), "rabbitmq"),
-    Audit("rabbitmq queues", queues, (QUEUES,), "rabbitmq"),
+    Audit("rabbitmq queues", queues, (QUEUES, CIB), "rabbitmq"),
     Audit("rabbitmq users", users, (USERS,), "rabbitmq"),
 )

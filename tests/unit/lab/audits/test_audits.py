@@ -457,6 +457,28 @@ def test_queue_query_omits_mirror_columns_if_unsupported(tmp_path: Path, mirrors
     assert ("synchronised_slave_pids" in result.stdout) is mirrors
 
 
+@pytest.mark.parametrize(
+    ("parameters", "synchronised", "verdict"),
+    [
+        ({"mirror": "exactly"}, 1, "valid"),
+        ({"mirror": "exactly"}, 0, "invalid"),
+        ({"mirror": "exactly", "mirror_count": "3"}, 1, "invalid"),
+        ({"mirror": "exactly", "mirror_count": "5"}, 2, "valid"),
+        ({"mirror_count": "2"}, 1, "invalid"),
+    ],
+)
+def test_a_queue_needs_the_configured_mirrors(parameters: dict[str, str], synchronised: int, verdict: str) -> None:
+    pairs = "".join(f'<nvpair name="{name}" value="{value}"/>' for name, value in parameters.items())
+    primitive = f'<primitive type="rabbitmq"><instance_attributes>{pairs}</instance_attributes></primitive>'
+    cib = f"<configuration><resources><clone>{primitive}</clone></resources></configuration>"
+    queue = {**QUEUES[0], "synchronised_slave_pids": QUEUES[0]["slave_pids"][:synchronised]}
+    responses = {
+        rabbitmq.QUEUES.name: (Response("n1", out=json.dumps([queue])),),
+        pacemaker.CIB.name: (Response("n1", out=cib),),
+    }
+    assert rabbitmq.queues(Evidence(NODES, SERVICES, POWER, responses)).value == verdict
+
+
 def test_fully_replicated_queues_are_valid() -> None:
     assert [message for queue in QUEUES for message in rabbitmq.queue_problems(queue, NODES)] == []
     assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Response("n1", out=json.dumps(QUEUES)))).value == "valid"
