@@ -78,7 +78,7 @@ frontend:
     neutron-api: 9696
     cinder-api: 8776
     heat-api: 8004
-    dashboard: 80
+    dashboard: 443
   # Each name holds the addresses of the controllers that are serving (docs/guides/dns.md).
   dns:
     server: 192.0.2.53
