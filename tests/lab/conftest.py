@@ -68,8 +68,7 @@ def lab(shared_lab: Lab) -> Lab:
 
     The services are also checked directly, because Pacemaker may not notice a failure until the next monitor.
     """
-    shared_lab.wait_healthy(180)
-    health.wait_serving(shared_lab)
+    sentinels.await_recovery(shared_lab, 360)
     return shared_lab
 
 

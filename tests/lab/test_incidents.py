@@ -30,7 +30,7 @@ from quorate.lab.faults.process import Processes, SignalName
 from quorate.lab.faults.selection import NodesAt
 from quorate.lab.healing import healed_by
 from quorate.lab.services import service
-from tests.support.lab import queues
+from tests.support.lab import queues, sentinels
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import wait_until
 
@@ -163,7 +163,8 @@ def test_isolated_broker_confirms_nothing_on_a_new_channel(lab: Lab) -> None:
         return True
 
     queues.fill(lab, "n1", "isolated", 1)
-    with ThreadPoolExecutor(1) as pool, incident(lab, incidents.SLOW_PAUSE):
+    # The sentinels would kill the broker before its peers time out, so this would pass without its minority guard.
+    with sentinels.polling(lab), ThreadPoolExecutor(1) as pool, incident(lab, incidents.SLOW_PAUSE):
         # The first client waits until the peers time out. The others connect after that.
         assert not any(pool.submit(is_confirmed).result(timeout=40) for _ in range(5))
     queues.channel(lab, "n2").queue_delete("isolated")

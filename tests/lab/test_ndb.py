@@ -46,7 +46,7 @@ from quorate.lab.workloads.sql import ROLLED_BACK, make_database
 from quorate.lib.errors import Failed
 from tests.bench import commit_latency
 from tests.support import schemas
-from tests.support.lab import certificates, commits, downtime, migrations
+from tests.support.lab import certificates, commits, downtime, migrations, sentinels
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
 from tests.support.lab.backups import ARCHIVE, CONSENT, operating, remove_kept_data
 from tests.support.lab.damage import advised_rebuild, assert_rejoins
@@ -79,7 +79,7 @@ def ndb_lab() -> Iterator[Lab]:
 @pytest.fixture
 def cluster(ndb_lab: Lab) -> Lab:
     """The NDB lab, after it has recovered from the previous test."""
-    health.wait_serving(ndb_lab, 400)
+    sentinels.await_recovery(ndb_lab, 400)
     return ndb_lab
 
 

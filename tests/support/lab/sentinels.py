@@ -18,6 +18,7 @@ from quorate.cib.topology.build import build
 from quorate.lab import layout, paths
 from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.docker.restore import forget_evictions, forget_stops, wait_for_closed_decisions
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import terminable
 from quorate.lab.services import SERVICES
@@ -175,6 +176,17 @@ def await_status(cluster: ClusterUnderTest, node: str, timeout: float = _WATCH_T
             if time.monotonic() > deadline:
                 raise
             time.sleep(_POLL_INTERVAL)
+
+
+def await_recovery(cluster: ClusterUnderTest, timeout: float) -> None:
+    """Wait until *cluster* serves, and make the sentinels forget the previous test. Raises Failed.
+
+    They would otherwise take the next test's fault for a relapse, and keep that member or node out.
+    """
+    forget_stops(cluster)
+    health.wait_serving(cluster, timeout)
+    wait_for_closed_decisions(cluster)
+    forget_evictions(cluster)
 
 
 def kill(cluster: ClusterUnderTest, node: str) -> int:
