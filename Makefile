@@ -79,7 +79,7 @@ offline-tests: $(VENV)/.installed
 test-lab: part-core ## On the lab: load the CIB, run ocf-tester, kill each service, fence a node, cause a total outage
 
 .PHONY: test-all
-test-all: ## Run both, and test NDB, a deployment, migration and everything that has lost data; removes the lab (PARTS)
+test-all: ## Run both, and test the reference clusters, NDB, migration and what has lost data; removes the lab (PARTS)
 	$(call run_parts,$(TEST_ALL_PARTS))
 
 .PHONY: soak

@@ -1,7 +1,7 @@
 # The parts of `make test-all` and `make soak`. The Makefile includes this file.
 # The target part-NAME runs one part, and writes $(RESULTS)/NAME.xml. tests/lab/parts.yaml lists its lab tests.
 
-TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents ndb deploy migration servers \
+TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents ndb migration servers \
   reference-default reference-original reference-recommended
 SOAK_PARTS := agents incidents matrices security tools harness random compute ndb-matrices heartbeat khepri \
   address sick declared changes drill cloud first-server current-openstack debian13-cloud host corpus \
@@ -42,9 +42,9 @@ lab-test-packages:
 	@lab/setup.sh packages libfaketime strace
 
 # All other parts create their own labs. A second running lab would compete for the CPUs and cause timeouts.
-part-deploy part-debian13-cloud: override RELEASE = 13
+part-debian13-cloud: override RELEASE = 13
 
-$(addprefix part-,ndb deploy migration compute ndb-matrices heartbeat khepri drill): engine lab-down
+$(addprefix part-,ndb migration compute ndb-matrices heartbeat khepri changes drill): engine lab-down
 	$(ON_LAB) --part $(PART)
 
 $(addprefix part-,reference-default reference-original reference-recommended upgrade): engine lab-down
@@ -67,9 +67,6 @@ part-declared: engine
 
 part-current-openstack: engine lab-down
 	$(ON_LAB) --part current-openstack
-
-part-changes: engine lab-down
-	$(ON_LAB) --part deploy --part changes
 
 part-first-server: engine lab-down
 	$(ON_LAB) --part first-server --capture no --exitfirst

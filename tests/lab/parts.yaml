@@ -99,14 +99,6 @@ ndb:
   - test_ndb_safety.py::test_second_cluster_is_stopped_and_keeps_its_data
   - test_ndb_safety.py::test_stop_of_a_restarting_node_does_not_harm_its_only_donor
 
-deploy:
-  - test_deploy.py::TestCloud::test_a_machine_with_data_is_refused_and_a_dry_run_changes_nothing
-  - test_deploy.py::TestCloud::test_it_completes_after_being_killed_five_times
-  - test_deploy.py::TestCloud::test_every_panel_of_horizon_loads
-  - test_deploy.py::TestCloud::test_a_second_run_changes_nothing_and_runs_cannot_overlap
-  - test_deploy.py::TestCloud::test_slips_and_a_hostile_account_do_no_harm
-  - test_deploy.py::TestCloud::test_a_dead_node_is_replaced
-
 migration:
   - test_migration.py
 
@@ -232,10 +224,8 @@ sick:
 khepri:
   - test_khepri.py
 
-# These run together with the part `deploy`, whose cluster they change.
 changes:
   - test_deploy.py
-  - test_deploy.py::TestCloud::test_the_cloud_serves_after_a_move_of_its_front_end_is_killed
 
 drill:
   - test_drill.py

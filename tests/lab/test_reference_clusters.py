@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -15,6 +17,7 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER
 from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.workloads.base import LoadProfile
+from tests.support.browser import check_horizon
 from tests.support.lab.backups import ARCHIVE, CONSENT, add_user, login_statuses
 from tests.support.lab.deployments import assert_clean
 from tests.support.lab.outcomes import assert_valid
@@ -24,6 +27,15 @@ from tests.support.reference_clusters import REFERENCES, Reference, reference_ma
 
 # Seconds for a node to boot and start all services. An NDB data node then still copies its rows.
 RECOVERY = 600.0
+
+
+def assert_a_machine_with_data_is_refused(machines: Machines) -> None:
+    lab = machines.lab
+    node = lab.nodes[1]
+    database = "/var/lib/mysql/shop"
+    lab.exec(node, ["install", "-D", "/dev/null", f"{database}/db.opt"])
+    assert f"{node} has data of its own in {database}" in machines.run("deploy", "--yes", rc=2)
+    lab.exec(node, ["rm", "-r", database])
 
 
 def inject(machines: Machines, name: str, queue: str) -> runner.Outcome:
@@ -47,10 +59,13 @@ def change_a_setting(machines: Machines, queue: str) -> None:
     def deploy() -> None:
         machines.deploy(yaml.safe_dump(topology, sort_keys=False))
 
+    shutil.copytree(machines.site, machines.directory / "stale")
     under_load(lab, machines.directory / "change", deploy, (*CLIENTS, queue))
     for node in lab.nodes:
         setting = lab.exec(node, ["rabbitmqctl", "eval", "application:get_env(rabbit, channel_max)."], timeout=120)
         assert setting.out.strip() == "{ok,1234}"
+    # An earlier copy of the site could overwrite newer keys.
+    assert "is out of date" in machines.run("deploy", "--site", "stale", "--yes", rc=2)
 
 
 def back_up_and_restore(machines: Machines) -> None:
@@ -65,11 +80,19 @@ def back_up_and_restore(machines: Machines) -> None:
     assert login_statuses(lab, later_user) == {401}
 
 
+def assert_every_panel_of_horizon_loads(machines: Machines, address: str) -> None:
+    lab = machines.lab
+    panels = partial(check_horizon, lab.client, lab.layout.network, f"http://{address}/horizon/")
+    assert "admin/flavors" in panels(user="admin", password=lab.secrets.admin_password)
+    assert "project/key_pairs" in panels(user=DEMO_USER, password=lab.secrets.demo_password)
+
+
 @pytest.mark.timeout(5400)
 @pytest.mark.parametrize("reference", REFERENCES, ids=lambda reference: reference.name)
 def test_from_deployment_to_restore(reference: Reference, tmp_path: Path) -> None:
     queue = f"queue-{reference.queues}"
     with reference_machines(reference, tmp_path) as machines:
+        assert_a_machine_with_data_is_refused(machines)
         machines.run("deploy", "--yes")
         add_user(machines.lab, User(DEMO_USER, machines.lab.secrets.demo_password, DEMO_PROJECT, ["member"]))
         pulled_plug = inject(machines, "pull-plug-on-holder", queue)
@@ -77,6 +100,9 @@ def test_from_deployment_to_restore(reference: Reference, tmp_path: Path) -> Non
         change_a_setting(machines, queue)
         back_up_and_restore(machines)
         assert_clean(machines)
+        # The part `changes` does this on Debian 12.
+        if reference.name == "recommended":
+            assert_every_panel_of_horizon_loads(machines, dict(machines.lab.topology.frontend.addresses)["internal"])
     # These come last, so that a slow failover does not hide the results of the later steps.
     assert_valid(pulled_plug)
     assert_valid(hung_node)

@@ -83,7 +83,8 @@ class _ReferenceMachines(Machines):
         return self.lab.folder / SITE
 
     def start(self, command: str, *arguments: str) -> subprocess.Popen[str]:
-        return super().start(command, *arguments, "--site", str(self.site))
+        site = () if "--site" in arguments else ("--site", str(self.site))
+        return super().start(command, *arguments, *site)
 
 
 def _start_name_server(machines: Machines) -> None:
