@@ -20,7 +20,7 @@ from quorate.admin.workstation.deploy.backup.journal import Journal
 from quorate.admin.workstation.deploy.changes import rotate_passwords
 from quorate.admin.workstation.deploy.changes.back_up import database_of, engine_of
 from quorate.admin.workstation.deploy.cib import objects
-from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
+from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState, has_started
 from quorate.admin.workstation.deploy.compare import preflight
 from quorate.admin.workstation.deploy.services.keystone import ADMIN_PASSWORD
 from quorate.admin.workstation.deploy.session import Session
@@ -28,7 +28,7 @@ from quorate.admin.workstation.deploy.site import identification
 from quorate.admin.workstation.deploy.steps import Plan, Step, nothing_to_undo
 from quorate.admin.workstation.deploy.target.files import NodeFiles
 from quorate.admin.workstation.nodeconfig.render import Rendered
-from quorate.admin.workstation.nodeconfig.site import Deployed
+from quorate.admin.workstation.nodeconfig.site import Deployed, Site
 from quorate.lib.errors import Failed, Problem
 
 CLIENTS_BAN = "quorate-restore-clients"
@@ -89,11 +89,35 @@ def _identify(session: Session, archive: Archive) -> tuple[LiveState, Rendered]:
     preflight.require_managed(live.status, session.cluster.nodes)
     if session.secrets.generated or not objects.primitive_of(live.cib, database):
         raise Problem("this topology has not been deployed, so nothing was changed: run `quorate deploy` first")
-    needed = {objects.primitive_of(live.cib, name) for name in (database, "keystone")}
+    needed = {objects.primitive_of(live.cib, name) for name in (database, "ndb-data", "keystone")}
     for instance in live.status.instances:
         if instance.disabled and instance.resource in needed:
             raise Problem(f"{instance.resource} is disabled, so nothing was changed. Remove its target-role=Stopped")
+    _require_dependencies(session.site, live)
     return live, rendered
+
+
+def _require_dependencies(site: Site, live: LiveState) -> None:
+    """Raise Problem unless the services run that the restore needs, but neither stops nor starts.
+
+    Their readiness does not count, because it can suffer from the broken database or from the stopped clients.
+    """
+    for name in ("ndb-mgmd", "rabbitmq", "haproxy"):
+        resource = objects.primitive_of(live.cib, name)
+        if not resource:
+            continue
+        instances = [instance for instance in live.status.instances if instance.resource == resource]
+        running = {instance.node for instance in instances if has_started(instance)}
+        if name == "haproxy":
+            # Each service reaches the database through the proxy on its own node.
+            missing = [node for node in site.proxy_hosts if node not in running]
+        else:
+            missing = [] if running else ["any node"]
+        if missing:
+            raise Problem(
+                f"{resource} is not running on {', '.join(missing)}, so nothing was changed. The restore needs it, "
+                "and does not repair it. See `quorate status`, and run this command again when it has started"
+            )
 
 
 def _preparation(session: Session, archive: Archive, engine: RestorePlan, journal: Journal) -> list[Step]:

@@ -269,7 +269,7 @@ class Pacemaker:
             waiting = [
                 instance
                 for instance in instances
-                if not _has_started(instance)
+                if not has_started(instance)
                 and (node in ("", instance.node) or (not instance.node and instance.resource not in here))
             ]
             for failure in failed_starts(status, attempts):
@@ -408,7 +408,7 @@ def _is_active(instance: Instance) -> bool:
     return bool(instance.node) and not is_stopped
 
 
-def _has_started(instance: Instance) -> bool:
+def has_started(instance: Instance) -> bool:
     """A first monitor can stay pending for minutes. ocf:heartbeat:galera starts its server only when it is promoted."""
     if instance.agent.endswith(":galera") and instance.role == "Unpromoted":
         return False
@@ -439,7 +439,7 @@ def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
         if (2 if fail_count.count == INFINITY else fail_count.count)
         >= (min(attempts, fail_count.threshold) or fail_count.threshold // 2)
     }
-    places -= {(instance.resource, instance.node) for instance in status.instances if _has_started(instance)}
+    places -= {(instance.resource, instance.node) for instance in status.instances if has_started(instance)}
     return [
         failure
         for failure in status.failures

@@ -157,6 +157,35 @@ def test_resumed_restore_repeats_no_finished_step(workstation: Workstation, serv
     assert "Copy the backup" in workstation.run("restore backup.tar --dry-run")
 
 
+def fail(workstation: Workstation, service: str, *nodes: str) -> None:
+    for node in nodes:
+        workstation.machines[node].failed.add(service)
+    workstation.machines.schedule()
+
+
+@pytest.mark.parametrize("is_resumed", [False, True])
+def test_restore_needs_one_broker(workstation: Workstation, servers: Servers, is_resumed: bool) -> None:
+    if is_resumed:
+        servers.failing = "install_backup"
+        workstation.run(RESTORE, code=1)
+    fail(workstation, "rabbitmq", "n1", "n2")
+    workstation.run("restore backup.tar --dry-run")
+    fail(workstation, "rabbitmq", "n3")
+    assert "rabbitmq is not running on any node" in workstation.refusal("restore backup.tar")
+
+
+def test_restore_needs_every_proxy(workstation: Workstation, servers: Servers) -> None:
+    fail(workstation, "haproxy", "n2")
+    assert "haproxy is not running on n2" in workstation.refusal("restore backup.tar")
+
+
+def test_restore_needs_neither_the_database_nor_its_clients(workstation: Workstation, servers: Servers) -> None:
+    for service in ("galera", "keystone"):
+        fail(workstation, service, "n1", "n2", "n3")
+    workstation.run(RESTORE)
+    assert workstation.machines.serving("keystone") == ["n1", "n2", "n3"]
+
+
 def test_restore_does_not_trust_its_copy_once_the_services_have_run(workstation: Workstation, servers: Servers) -> None:
     servers.failing = "install_backup"
     assert "stays stopped" in workstation.run(RESTORE, code=1)
