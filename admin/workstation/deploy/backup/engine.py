@@ -39,11 +39,23 @@ class Dump:
 
 @dataclass(frozen=True)
 class Space:
-    """A need for *size* free bytes at *path* on *node*. The path need not exist yet."""
+    """A need for *size* free bytes at *path* on *node*. The path need not exist yet.
+
+    A negative size is space that is freed before the later needs arise.
+    """
 
     node: str
     path: str
     size: int
+
+
+@dataclass(frozen=True)
+class Staging:
+    """The directory *path* on *node*, in which an engine unpacks a backup. *discard* removes it, or raises Failed."""
+
+    node: str
+    path: str
+    discard: Callable[[], None]
 
 
 @dataclass(frozen=True)
@@ -74,6 +86,7 @@ class RestorePlan:
     Attributes:
         uploads: The names of the parts that each node needs in INCOMING.
         space: What the steps need besides the uploads. Needs on the same file system are added up.
+        staging: A new restore first discards what an earlier one has left there.
         prepare: The steps that run while the cluster serves. They unpack and test the backup.
         replace: The steps that run while the database's clients are stopped. They keep the present data, and end with
             a database that serves the backup's. The caller then sets the accounts' passwords.
@@ -82,6 +95,7 @@ class RestorePlan:
 
     uploads: Mapping[str, Sequence[str]]
     space: Sequence[Space]
+    staging: Staging
     prepare: Sequence[Step]
     replace: Sequence[Step]
     kept: str

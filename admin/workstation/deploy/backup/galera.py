@@ -22,6 +22,7 @@ from quorate.admin.workstation.deploy.backup.engine import (
     RestoreJob,
     RestorePlan,
     Space,
+    Staging,
 )
 from quorate.admin.workstation.deploy.nodes import machines
 from quorate.admin.workstation.deploy.services.accounts import sql
@@ -109,8 +110,11 @@ class Galera:
             action = ["install_backup", str(uuid.uuid4())] if node == first else ["await_sst"]
             self._run(node, "replacing the data", *action, *paths)
 
-        def start() -> None:
+        def discard() -> None:
             self._run(first, "removing the unpacked backup", "discard")
+
+        def start() -> None:
+            discard()
             job.start_database()
             self._session.pacemaker.wait("the state transfers", self._unsynced)
 
@@ -118,6 +122,7 @@ class Galera:
         return RestorePlan(
             uploads={first: [STREAM]},
             space=[need for node in self._nodes for need in self._space(node, job.parts[STREAM], kept)],
+            staging=Staging(first, f"{self._datadir}.restore", discard),
             prepare=[Step(f"Unpack and prepare the backup on {first}", unpack, undo=nothing_to_undo)],
             replace=[
                 Step("Stop Galera on all nodes", job.stop_database),

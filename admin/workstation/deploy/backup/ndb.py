@@ -24,6 +24,7 @@ from quorate.admin.workstation.deploy.backup.engine import (
     RestoreJob,
     RestorePlan,
     Space,
+    Staging,
 )
 from quorate.admin.workstation.deploy.cib import objects
 from quorate.admin.workstation.deploy.ndb.setup import NdbSetup
@@ -162,6 +163,7 @@ class Ndb:
         return RestorePlan(
             uploads={restore.node: sorted(job.parts)},
             space=[*space, Space(restore.node, data.datadir, sum(job.parts.values()))],
+            staging=Staging(restore.node, f"{data.datadir}/quorate-restore", restore.discard),
             prepare=[Step(f"Unpack and test the backup on {restore.node}", restore.unpack, undo=nothing_to_undo)],
             replace=[
                 Step("Stop the SQL nodes", job.stop_database),
@@ -220,6 +222,9 @@ class _Restore:
     def finish(self) -> None:
         self._job.start_database()
         self._session.pacemaker.wait("the SQL nodes to find the tables", self._missing_tables)
+        self.discard()
+
+    def discard(self) -> None:
         self._run(self.node, "removing the unpacked backup", "end")
 
     def _missing_tables(self) -> list[str]:

@@ -49,6 +49,11 @@ def size_of(cluster: Cluster, node: str, path: str) -> int:
     return max(0, shell.decode(node, _run(cluster, node, "size", path), int))
 
 
+def reclaimable(cluster: Cluster, node: str, path: str) -> int:
+    """Return the bytes that removing *path* would free. It need not exist. Files with a second hard link free none."""
+    return max(0, shell.decode(node, _run(cluster, node, "reclaimable", path), int))
+
+
 def download(cluster: Cluster, node: str, path: str, size: int) -> Iterator[bytes]:
     """Yield the *size* bytes of the file *path* in chunks, and then compare them with the node's checksum."""
     digest = hashlib.sha256()

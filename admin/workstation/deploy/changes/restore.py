@@ -15,7 +15,7 @@ from functools import partial
 
 from quorate.admin.workstation.deploy.backup import secrets, transfer
 from quorate.admin.workstation.deploy.backup.archive import DATABASE, Archive
-from quorate.admin.workstation.deploy.backup.engine import INCOMING, RestoreJob, RestorePlan, Space
+from quorate.admin.workstation.deploy.backup.engine import INCOMING, OUTGOING, RestoreJob, RestorePlan, Space
 from quorate.admin.workstation.deploy.backup.journal import Journal
 from quorate.admin.workstation.deploy.changes import rotate_passwords
 from quorate.admin.workstation.deploy.changes.back_up import database_of, engine_of
@@ -125,10 +125,18 @@ def _preparation(session: Session, archive: Archive, engine: RestorePlan, journa
     cluster = session.cluster
     uploads = [(node, name) for node, names in engine.uploads.items() for name in names]
     needs = [Space(node, INCOMING, archive.size(DATABASE + name)) for node, name in uploads]
-    transfer.require_space(cluster, [*needs, *engine.space])
+    # What killed runs have left counts as free, because upload() removes it before it writes anything.
+    staged = transfer.reclaimable(cluster, engine.staging.node, engine.staging.path)
+    freed = [Space(engine.staging.node, engine.staging.path, -staged)]
+    for node in cluster.nodes:
+        freed += [Space(node, path, -transfer.reclaimable(cluster, node, path)) for path in (INCOMING, OUTGOING)]
+    transfer.require_space(cluster, [*freed, *needs, *engine.space])
 
     def upload() -> None:
         journal.forget_steps()
+        if staged:
+            engine.staging.discard()
+        transfer.remove(cluster, cluster.nodes, OUTGOING)
         transfer.make_empty(cluster, cluster.nodes, INCOMING)
         for node, name in uploads:
             member = DATABASE + name

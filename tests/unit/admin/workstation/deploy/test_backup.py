@@ -18,7 +18,7 @@ import pytest
 
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy.backup import archive, transfer
-from quorate.admin.workstation.deploy.backup.engine import Space
+from quorate.admin.workstation.deploy.backup.engine import INCOMING, OUTGOING, Space
 from quorate.lib.cluster.remote import LocalRemote
 from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
@@ -27,10 +27,11 @@ from tests.support.deploy.workstation import Workstation, with_parameter
 
 RESTORE = "restore backup.tar --yes --allow-outage"
 STREAM = b"rows" * 10_000
+STAGED = "/var/lib/mysql.restore"
 
 
 class Servers:
-    """Answers the commands that handle Galera's data. The next command with the word *failing* fails on n1."""
+    """Answers the commands that handle Galera's data. The next command with the words *failing* fails on n1."""
 
     def __init__(self, workstation: Workstation) -> None:
         self.machines = workstation.machines
@@ -38,6 +39,7 @@ class Servers:
         self.cib_file = workstation.directory / "cib.xml"
         self.failing = ""
         self.free_blocks = 10**6
+        self.leftovers: dict[tuple[str, str], int] = {}
         self.active = "n1"
         self.source = ""
         self.saved_accounts: dict[str, str] = {}
@@ -45,13 +47,19 @@ class Servers:
 
     def answer(self, node: str, words: Sequence[str]) -> Result | None:
         state = self.machines.state
-        if self.failing and self.failing in words and node == "n1":
+        if self.failing and set(self.failing.split()) <= set(words) and node == "n1":
             self.failing = ""
             return Result(1, "", "Input/output error")
         output = ""
         if words[0] == "transfer":
-            disk = {"device": 1, "block_size": 4096, "blocks": 10**6, "free_blocks": self.free_blocks}
+            if words[1] in ("make-empty", "remove"):
+                self.leftovers.pop((node, words[2]), None)
+            if words[1] == "append":
+                assert not self.leftovers
+            used = sum(size for (owner, _), size in self.leftovers.items() if owner == node)
+            disk = {"device": 1, "block_size": 4096, "blocks": 10**6, "free_blocks": self.free_blocks - used // 4096}
             output = {
+                "reclaimable": str(self.leftovers.get((node, words[2]), 0)),
                 "size": str(len(STREAM)),
                 "read": base64.b64encode(STREAM).decode(),
                 "digest": hashlib.sha256(STREAM).hexdigest(),
@@ -77,6 +85,8 @@ class Servers:
         if action in ("keep", "install_backup", "await_sst"):
             for machine in self.machines.state.machines.values():
                 assert not {"galera", "keystone"} & machine.processes.keys()
+        if action == "discard":
+            self.leftovers.pop((node, STAGED), None)
         if action == "install_backup":
             self.machines.state.accounts = dict(self.saved_accounts)
         if node == "n1" and action != "examine":
@@ -145,7 +155,7 @@ def test_nothing_stops_without_consent_space_and_a_prepared_backup(workstation: 
     assert not workstation.machines.events
 
 
-@pytest.mark.parametrize("failing", ["keep", "install_backup", "discard", "remove"])
+@pytest.mark.parametrize("failing", ["keep", "install_backup", "discard", f"remove {INCOMING}"])
 def test_resumed_restore_repeats_no_finished_step(workstation: Workstation, servers: Servers, failing: str) -> None:
     servers.failing = failing
     workstation.run(RESTORE, code=1)
@@ -155,6 +165,37 @@ def test_resumed_restore_repeats_no_finished_step(workstation: Workstation, serv
     assert workstation.machines.serving("keystone") == ["n1", "n2", "n3"]
     assert not workstation.machines["n1"].markers
     assert "Copy the backup" in workstation.run("restore backup.tar --dry-run")
+
+
+@pytest.mark.parametrize("path", [INCOMING, OUTGOING, STAGED])
+def test_restore_counts_leftovers_as_free(workstation: Workstation, servers: Servers, path: str) -> None:
+    servers.leftovers["n1", path] = 1 << 20
+    servers.free_blocks = 10**5 + 15
+    assert "MiB are needed" in workstation.refusal("restore backup.tar", code=1)
+    servers.free_blocks = 10**5 + 20
+    workstation.run("restore backup.tar --dry-run")
+    assert servers.leftovers
+    workstation.run(RESTORE)
+    assert not servers.leftovers
+
+
+def test_backup_removes_its_leftovers_before_it_checks_the_space(workstation: Workstation, servers: Servers) -> None:
+    servers.leftovers["n3", OUTGOING] = 1 << 20
+    servers.free_blocks = 10**5 + 10
+    workstation.run("backup second.tar")
+
+
+def test_links_to_the_data_are_not_reclaimable(tmp_path: Path) -> None:
+    cluster = cast(Cluster, SimpleNamespace(remote=LocalRemote()))
+    (node,) = cluster.remote.nodes
+    staged = tmp_path / "staged"
+    assert transfer.reclaimable(cluster, node, str(staged)) == 0
+    staged.mkdir()
+    for file in (staged / "own", tmp_path / "installed", tmp_path / "other"):
+        file.write_bytes(STREAM)
+    (staged / "hard").hardlink_to(tmp_path / "installed")
+    (staged / "symbolic").symlink_to(tmp_path / "other")
+    assert transfer.reclaimable(cluster, node, str(staged)) == 512 * (staged / "own").stat().st_blocks
 
 
 def fail(workstation: Workstation, service: str, *nodes: str) -> None:
