@@ -6,19 +6,30 @@ The previous release comes from Git's history, so a shallow clone cannot run thi
 from __future__ import annotations
 
 import json
+import re
+import signal
+import subprocess
 import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from quorate.admin.workstation.deploy.services.accounts import change_accounts, sql
+from quorate.agents.sentinel.decide.majority import SETTLE_TIME
+from quorate.agents.sentinel.decide.reports import Step
 from quorate.lab import profiles
 from quorate.lab.cluster.decisions import decisions, stopped_resources
+from quorate.lab.cluster.iptables import CHAIN, REMOVE
 from quorate.lab.docker.lab import Lab
+from quorate.lab.faults.firewall import install_script
 from quorate.lab.logs import events
 from tests.support import releases
 from tests.support.clients import ApiClient, Client, QueueClient, SqlClient, under_load
 from tests.support.lab.deployments import SHARED_HOST, SMALL, THREE, assert_clean
+from tests.support.lab.recovery import wait_until
 from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_machines
 
 # This is not read from a guide, because it must remain a topology of the previous release.
@@ -41,6 +52,10 @@ config:
   openstack: {{keystone: {{identity: {{password_hash_rounds: 4}}}}}}
 """
 KEEP_THE_QUEUES = "config: {queues: transient}"
+SENTINEL_RESTARTED = re.compile(r"done +Restart .*\bsentinel\b.* on (\w+)")
+SENTINEL_PORT = 5404
+VOTING_TIME = 5.0
+"""Seconds for which the fault outlasts the moment at which the eviction is due. Votes are sent every second."""
 
 
 def create_clients(machines: Machines) -> tuple[Client, ...]:
@@ -55,8 +70,60 @@ def create_clients(machines: Machines) -> tuple[Client, ...]:
     )
 
 
+def sentinel_status(lab: Lab, node: str) -> dict[str, Any]:
+    return dict(json.loads(lab.exec(node, ["quorate-sentinel", "status", "--json"]).out))
+
+
 def has_new_sentinel(lab: Lab, node: str) -> bool:
-    return "majority" in json.loads(lab.exec(node, ["quorate-sentinel", "status", "--json"]).out)
+    return "majority" in sentinel_status(lab, node)
+
+
+def findings(lab: Lab, nodes: Sequence[str]) -> list[dict[str, Any]]:
+    return [finding for node in nodes for finding in sentinel_status(lab, node)["majority"]["findings"]]
+
+
+@contextmanager
+def cut_off(lab: Lab, node: str, peers: Sequence[str]) -> Iterator[None]:
+    """Keep *peers* from hearing the sentinel of *node*, and from opening connections to it.
+
+    To their sentinels, that is a pulled service cable. But Corosync and the replication keep their connections, so
+    only a decision of the sentinels could make a member fail.
+    """
+    rules = {peer: [f"-A {CHAIN} -s {lab.address(node)} -p udp --dport {SENTINEL_PORT} -j DROP"] for peer in peers}
+    rules[node] = [f"-A {CHAIN} -s {lab.address(peer)} -p tcp --syn -j DROP" for peer in peers]
+    try:
+        for name, own in rules.items():
+            lab.exec(name, ["sh", "-c", install_script(own)])
+        yield
+    finally:
+        for name in lab.running():
+            lab.exec(name, ["sh", "-c", REMOVE])
+
+
+def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None:
+    """Make the node with the old sentinel sick, until the two *upgraded* ones find its eviction due.
+
+    No other fault gets that far. An old sentinel reports no members and no probes, so the new ones can neither examine
+    its members nor find a majority of witnesses against each other.
+    """
+    (old,) = (node for node in THREE if not has_new_sentinel(lab, node))
+    expected = [(old, f"the sentinel on {old} has an older version")] * len(upgraded)
+
+    def is_eviction_withheld() -> bool:
+        due = [(each["node"], each["obstacle"]) for each in findings(lab, upgraded) if each["step"] == Step.EVICT]
+        print(f"Evictions that are due, and their obstacles: {due}", flush=True)
+        return due == expected
+
+    # A sentinel that has only just started would not vote anyway.
+    time.sleep(SETTLE_TIME)
+    with cut_off(lab, old, upgraded):
+        wait_until(f"both sentinels withhold the eviction of {old}", is_eviction_withheld, 30)
+        time.sleep(VOTING_TIME)
+    wait_until(f"{old} is back in service", lambda: not findings(lab, upgraded), 60)
+    for node in upgraded:
+        assert decisions(lab, node) == []
+    for node in THREE:
+        assert stopped_resources(lab, node) == set()
 
 
 @pytest.mark.timeout(3600)
@@ -72,11 +139,27 @@ def test_the_upgrade_loses_nothing_and_stops_no_member_as_sick(tmp_path: Path, m
         assert not any(has_new_sentinel(lab, node) for node in THREE)
         boots = {node: lab.power.state(node).boot for node in THREE}
         began = time.time()
+        upgraded: list[str] = []
+
+        def inject_while_versions_differ(deploy: subprocess.Popen[str], line: str) -> None:
+            restarted = SENTINEL_RESTARTED.search(line)
+            if not restarted:
+                return
+            upgraded.append(restarted[1])
+            if len(upgraded) == 2:
+                # It now sleeps before it checks that step, so no wait for a node runs out. Its lock may expire
+                # meanwhile, but the next renewal takes that again.
+                deploy.send_signal(signal.SIGSTOP)
+                try:
+                    assert_old_node_is_only_withdrawn(lab, upgraded)
+                finally:
+                    deploy.send_signal(signal.SIGCONT)
 
         machines.describe(profiles.merged(TOPOLOGY, [KEEP_THE_QUEUES]))
         with under_load(*create_clients(machines)):
             for command in commands:
-                machines.run(*command, "--yes")
+                machines.run(*command, "--yes", on_line=inject_while_versions_differ)
+                assert sorted(upgraded) == list(THREE), "the output did not show when to inject the fault"
                 # A later restart could remove the record of a stop.
                 for node in THREE:
                     assert has_new_sentinel(lab, node)

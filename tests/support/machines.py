@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,6 +22,8 @@ NAME = "quorate-deploy"
 NETWORK = "172.30.93."
 FENCING = "fencing: [{name: power, agent: fence_quorate_lab, parameters: {secret_file: /root/fencing.secret}}]\n"
 _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
+LineHandler = Callable[[subprocess.Popen[str], str], None]
+"""Receives a running command, and the line that it has just printed."""
 
 # The images were built without starting services, and without the one-node corosync.conf of Debian's package. A reboot
 # takes as long as the peers need to notice it, as on a real machine.
@@ -79,12 +81,17 @@ class Machines:
             argv, cwd=self.directory, env=environment, text=True, stdout=pipe, stderr=subprocess.STDOUT
         )
 
-    def run(self, command: str, *arguments: str, rc: int = 0) -> str:
+    def run(self, command: str, *arguments: str, rc: int = 0, on_line: LineHandler | None = None) -> str:
         """Like :meth:`start`, but wait for the exit code *rc*, and return the output. No secret may appear in it."""
+        output = ""
         print(f"$ quorate {command} topology.yaml {' '.join(arguments)}", flush=True)
         with self.start(command, *arguments) as process:
             assert process.stdout
-            output = "".join(line for line in process.stdout if print(line, end="", flush=True) is None)
+            for line in process.stdout:
+                print(line, end="", flush=True)
+                output += line
+                if on_line:
+                    on_line(process, line)
         assert process.returncode == rc, output
         assert not [file.name for file in self.site.glob("secrets/*password") if file.read_text().strip() in output]
         return output
