@@ -133,13 +133,13 @@ def test_problems_degrade_the_monitor_and_fail_nothing(bind: Bind, nodes: list[N
     secret = parse_key(sandbox.sh(f"cat {KEY}").encode()).secret
     sandbox.sh(f"""cd /root; umask 077
         tsig-keygen quorate-dns-alias >wrong; tsig-keygen other >unknown
-        tr -d '"' <{KEY} >malformed; install -m 640 {KEY} public""")
+        tr -d '"' <{KEY} >malformed; install -m 660 {KEY} writable""")
     outputs = []
     for cause, options in {
         "BADSIG": {"key_file": "/root/wrong"},
         "BADKEY": {"key_file": "/root/unknown"},
         "tsig-keygen": {"key_file": "/root/malformed"},
-        "0640": {"key_file": "/root/public"},
+        "mode is 0660": {"key_file": "/root/writable"},
         "no such file": {"key_file": "/root/missing"},
         "REFUSED from": {"name": f"forbidden.{ZONE}"},
         "REFUSED for": {"name": "api.other.test", "zone": "other.test"},
