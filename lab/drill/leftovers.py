@@ -17,10 +17,14 @@ from quorate.lab.drill import undo
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.healing import healed_by
 from quorate.lab.workloads.nova_api import NovaApi
+from quorate.lab.workloads.rpc import PROCESS_NAME
 from quorate.lib.errors import Failed, with_notes
 
 _UNDO_FAULTS = f"""set -e; set -- {undo.DIRECTORY}/*; ({undo.FIRE}); rm -rf {undo.DIRECTORY}
 {iptables.REMOVE}"""
+# The RPC servers of a killed run would declare their queues again. At this signal, they delete them and exit.
+_END_RPC_SERVERS = f"""pkill -USR1 -x {PROCESS_NAME} || exit 0
+timeout 30 sh -c 'while pgrep -x {PROCESS_NAME}; do sleep 0.5; done' >/dev/null || pkill -KILL -x {PROCESS_NAME}"""
 
 
 def require_healthy(cluster: RealCluster, timeout: float) -> None:
@@ -82,6 +86,7 @@ class DrillRestorer:
         """Undo all faults, and delete every object whose name has the drill's prefix. Raises Failed at the end."""
         cluster = self._cluster
         steps = [partial(cluster.exec, node, ["sh", "-c", _UNDO_FAULTS], timeout=180) for node in cluster.nodes]
+        steps += [partial(cluster.exec, node, ["sh", "-c", _END_RPC_SERVERS], timeout=60) for node in cluster.nodes]
         try:
             with (
                 self._progress.step(f"removing timers, and objects named {cluster.prefix}*"),

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 RPC = "rpc"
 STOCK_RPC = "rpc-stock"
+PROCESS_NAME = "quorate-rpc"
+"""The name of the program on each host, as ps shows it."""
 _PROGRAM = read_script(__name__, "rpc_host.py")
 _REPLY = {"done": [frozenset({"cast", "fanout", "call"})], "error": str, "received": {"cast": [int], "fanout": [int]}}
 _MAX_REPLY = 8 << 20
@@ -78,7 +80,14 @@ class Rpc:
                 call_each(lambda name: self._stop(started[name]), list(started))
 
     def _start(self, host: RpcHost, topic: str, started: list[Endpoint]) -> None:
-        job = {"name": host.name, "address": host.address, "config": host.config, "topic": topic, "token": self._token}
+        job = {
+            "name": host.name,
+            "address": host.address,
+            "config": host.config,
+            "topic": topic,
+            "token": self._token,
+            "process_name": PROCESS_NAME,
+        }
         result = host.run(["python3", "-Ic", _PROGRAM], stdin=json.dumps(job).encode(), timeout=_START_TIMEOUT)
         if result.rc or not result.out.strip().isdecimal():
             raise Failed(f"{host.name}: cannot run oslo.messaging: {printable(result.last_line())}")

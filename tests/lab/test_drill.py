@@ -31,10 +31,12 @@ from quorate.lab.cluster import cloud
 from quorate.lab.cluster.iptables import CHAIN
 from quorate.lab.docker import bringup, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
+from quorate.lab.docker.restore import forget_stops
 from quorate.lab.drill import undo
 from quorate.lab.history import HEALING
 from quorate.lab.report.conclusion import likely_cause
 from quorate.lab.report.model import read_report
+from quorate.lab.workloads.rpc import PROCESS_NAME
 from quorate.lib.rc import SUCCESS
 from tests.support.lab.agent_actions import maintenance_mode, pid_of, run_action
 from tests.support.lab.environment import NAME, SUBNET
@@ -44,10 +46,12 @@ from tests.support.lab.ssh import OPERATOR, WITHOUT_DOCKER, ssh_workstation
 
 pytestmark = pytest.mark.timeout(3600)
 
-# The agent's readiness check has a new queue after each restart.
+# The agent's readiness check has a new queue after each restart. An RPC client that dies with its node cannot delete
+# its reply queue, which then has no consumer and expires.
 _OBJECTS = """
 mariadb -NBe 'SHOW DATABASES; SELECT user, host FROM mysql.user ORDER BY 1, 2; SELECT name FROM nova_api.key_pairs'
-rabbitmqctl -q list_users | sort; rabbitmqctl -q list_queues name | grep -v ^quorate-probe- | sort
+rabbitmqctl -q list_users | sort
+rabbitmqctl -q list_queues name consumers | awk '!/^quorate-probe-/ && !(/^reply_/ && $2 == 0) {print $1}' | sort
 """
 _HOSTS = ("--host=n1", "--host=n2", "--host=n3")
 _TOPOLOGY = paths.LAB / "topologies" / "vip.yaml"
@@ -254,13 +258,14 @@ class TestFloatingAddress:
         names = ("memory-alarm-on-other", "locked-table-on-other")
         alarms = "rabbitmqctl eval '{vm_memory_monitor:get_vm_memory_high_watermark(), rabbit_alarm:get_alarms()}.'"
         before = [lab.exec(node, ["sh", "-c", alarms]).out for node in lab.nodes]
-        # Both can stop the clients of all nodes, so the drill does not pass.
-        workstation.chaos("run", *names, "--allow-outage", "--confirm=quorate", "--report=sick", rc=1)
+        # Both hold up the clients of all nodes, until the majority stops that member.
+        workstation.chaos("run", *names, "--allow-outage", "--confirm=quorate", "--report=sick")
         entries = read_report(workstation.directory / "sick").entries
         assert [entry.name for entry in entries if entry.injected and not entry.error] == list(names)
         assert [entry.lost for entry in entries] == [0, 0]
         assert [lab.exec(node, ["sh", "-c", alarms]).out for node in lab.nodes] == before
         assert nodes_where(lab, "ls /run/chaos.lock || ls /run/quorate-drill/*") == []
+        forget_stops(lab)
 
     def test_a_fence_device_that_cannot_switch_is_named(self, workstation: Workstation) -> None:
         lab = workstation.lab
@@ -301,7 +306,9 @@ class TestFloatingAddress:
         lab.wait_for(lambda: nodes_where(lab, is_injected), undo.LEASE)
         lab.wait_healthy(240)
         assert objects(lab) != before
+        assert nodes_where(lab, f"pgrep -x {PROCESS_NAME}")
         workstation.chaos("clean")
+        assert nodes_where(lab, f"pgrep -x {PROCESS_NAME}") == []
         assert objects(lab) == before
 
     def test_an_api_inside_apache_is_tested_without_its_neighbour(self, workstation: Workstation) -> None:

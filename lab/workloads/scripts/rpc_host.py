@@ -2,7 +2,7 @@
 
 Standard input is the job, as JSON. The program prints the port on which it takes requests, and becomes a daemon. For
 each connection, it sends a line break, reads one request and sends one reply, both as a line of JSON. It ends after
-the request ``stop``, or when it has had no request for IDLE_TIMEOUT seconds.
+the request ``stop`` or SIGUSR1, or when it has had no request for IDLE_TIMEOUT seconds.
 """
 # mypy: disable-error-code="import-not-found"
 
@@ -13,6 +13,7 @@ import hmac
 import json
 import logging
 import os
+import signal
 import socket
 import sys
 import time
@@ -147,6 +148,10 @@ def main() -> None:
     # As nova-compute and Neutron's agents do.
     eventlet.monkey_patch()
     host = Host(job, eventlet)
+    signal.signal(signal.SIGUSR1, lambda *_: eventlet.spawn(host.stop))
+    # `quorate chaos clean` finds the program by this name.
+    with contextlib.suppress(OSError), open("/proc/self/comm", "w") as name:
+        name.write(job["process_name"])
     listener = eventlet.greenio.GreenSocket(listener)
     while True:
         eventlet.spawn(host.serve, listener.accept()[0])
