@@ -268,8 +268,9 @@ def backup(destination: str, **common: Any) -> None:
     archive = Path(destination)
     if destination in ("", "-"):
         raise Problem("ARCHIVE must name a file or a directory. A backup cannot go to standard output")
-    if destination.endswith("/") and not archive.is_dir():
-        raise Problem(f"{destination} is not a directory, so no backup was made. Create or mount it")
+    directory = archive if destination.endswith("/") else archive.parent
+    if not directory.is_dir():
+        raise Problem(f"{directory} is not a directory, so no backup was made. Create or mount it")
     with _Options(**common).session(Intent(only_reads=True)) as session:
         if archive.is_dir():
             archive /= f"{session.cluster.name}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.tar"

@@ -41,6 +41,13 @@ def require_commits(items: Mapping[str, Entry], config: Config) -> None:
             raise items["config"].place.problem(message)
 
 
+def unused_key_warnings(items: Mapping[str, Entry], config: Config) -> Iterator[str]:
+    """Warn if the topology with the sections *items* has the key, but not MySQL Cluster."""
+    has_ndb = any(name in items["services"].items or name in config.other_services for name in SERVICES)
+    if "config" in items and KEY in items["config"].items and not has_ndb:
+        yield f"{items['config'].items[KEY].place}: has no effect without MySQL Cluster; remove it"
+
+
 def with_gcp_interval(service: Service, commits: NdbCommits) -> Service:
     """Give ndb-mgmd the interval for *commits*, unless it has one. Without any, it would keep its previous one."""
     if service.name != "ndb-mgmd" or "gcp_interval" in dict(service.parameters):

@@ -112,6 +112,7 @@ def _read_root(root: Entry) -> Topology:
             *_warnings(items, members, fencing, cluster.get("options")),
             *_majority_warnings(items["services"], nodes, services),
             *ndb.interval_warnings(items["services"], services, config.ndb_commits),
+            *ndb.unused_key_warnings(items, config),
             *resource_warnings,
         ),
     )

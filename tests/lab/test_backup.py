@@ -6,6 +6,7 @@ Each test can run alone. The last one replaces the lab's machines.
 from __future__ import annotations
 
 import shutil
+import signal
 import subprocess
 import threading
 import time
@@ -17,6 +18,7 @@ import pytest
 
 from quorate.admin.workstation.deploy.backup import transfer
 from quorate.admin.workstation.deploy.backup.engine import Space
+from quorate.admin.workstation.deploy.nodes import machines
 from quorate.admin.workstation.deploy.services.accounts import sql
 from quorate.admin.workstation.deploy.services.keystone import User
 from quorate.admin.workstation.nodeconfig.output import read_secrets
@@ -118,6 +120,30 @@ def test_under_load(lab: Lab, operator: Operator) -> None:
         assert "quorate-outgoing" not in lab.exec(node, ["ls", "/var/backups"]).out
         if lab.on_ndb:
             assert not lab.exec(node, ["find", f"{DATA_DIR}/BACKUP", "-type", "f", "-newermt", f"@{began}"]).out
+
+
+def test_an_interrupt_cancels_the_copy_on_the_node(lab: Lab, operator: Operator) -> None:
+    if lab.on_ndb:
+        pytest.skip("NDB's data nodes finish a backup by themselves")
+
+    def signal_copies(name: str) -> list[str]:
+        """Return the nodes that had a copy to signal."""
+        return [node for node in lab.nodes if not lab.exec(node, ["pkill", name, "-x", "mariabackup"], check=False).rc]
+
+    with operator.start("backup", ARCHIVE) as process:
+        # The small database would be copied before the interrupt has arrived.
+        while not (copying := signal_copies("-STOP")):
+            assert process.poll() is None, process.communicate()[0]
+        try:
+            process.send_signal(signal.SIGINT)
+            assert process.wait(60) == 130
+        finally:
+            signal_copies("-CONT")
+    (node,) = copying
+    lab.exec(node, ["flock", "/run/quorate-deploy.step", "true"], timeout=60)
+    assert "split: " in lab.exec(node, ["tail", "-n", "3", machines.LOG]).out
+    assert "OFF" in sql(lab, node, "SHOW VARIABLES LIKE 'wsrep_desync'")
+    assert not list(operator.directory.glob(f"*{ARCHIVE}*"))
 
 
 def test_refusals(lab: Lab, operator: Operator) -> None:

@@ -185,7 +185,7 @@ class Session:
     def _survey(self, node: str, questions: Questions) -> Facts:
         def is_busy() -> list[str]:
             if survey(self.cluster.remote, node, Questions()).is_busy:
-                return [f"apt or a schema migration is running on {node}; see {machines.LOG} there"]
+                return [f"apt, a migration, a backup or a restore is running on {node}; see {machines.LOG} there"]
             return []
 
         facts = survey(self.cluster.remote, node, questions)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+import stat
 import tarfile
 import tempfile
 import time
@@ -97,8 +98,7 @@ def create(path: Path) -> Iterator[Writer]:
 
     Raises Failed if it cannot be written. SIGKILL leaves a hidden file whose name ends with ``.partial``.
     """
-    if os.path.lexists(path):
-        raise Problem(f"{path} exists, and a backup replaces no file. Choose another name")
+    _require_unused(path)
     try:
         with ExitStack() as cleanup:
             descriptor, temporary = tempfile.mkstemp(prefix=f".{path.name}.", suffix=".partial", dir=path.parent)
@@ -106,12 +106,29 @@ def create(path: Path) -> Iterator[Writer]:
             writer = Writer(cleanup.enter_context(os.fdopen(descriptor, "wb")))
             yield writer
             writer.finish()
-            Path(temporary).rename(path)
+            _publish(Path(temporary), path)
             directory = os.open(path.parent, os.O_RDONLY)
             cleanup.callback(os.close, directory)
             os.fsync(directory)
     except OSError as error:
         raise Failed(f"cannot write {path} ({error.strerror})") from None
+
+
+def _require_unused(path: Path) -> None:
+    if os.path.lexists(path):
+        raise Problem(f"{path} exists, and a backup replaces no file. Choose another name")
+
+
+def _publish(temporary: Path, path: Path) -> None:
+    """Give the finished archive its name. Unlike a rename, a link fails if another file has taken that meanwhile."""
+    try:
+        os.link(temporary, path)
+    except OSError:
+        # Some file systems, such as exFAT, have no links.
+        _require_unused(path)
+        temporary.rename(path)
+    else:
+        temporary.unlink()
 
 
 class Archive:
@@ -172,8 +189,11 @@ class Archive:
 def _list_members(path: Path) -> dict[str, tarfile.TarInfo]:
     """Return the members by name. Raises ValueError for any that a backup would not have, and OSError."""
     truncated = "it is truncated, or is not an uncompressed tar file"
-    if not path.is_file() or path.stat().st_size % tarfile.RECORDSIZE:
-        raise ValueError(truncated if path.exists() else "there is no such file")
+    status = path.stat()
+    if not stat.S_ISREG(status.st_mode):
+        raise ValueError("it is not a regular file. A restore reads it twice, so save the output of a pipe first")
+    if status.st_size % tarfile.RECORDSIZE:
+        raise ValueError(truncated)
     members: dict[str, tarfile.TarInfo] = {}
     try:
         with tarfile.open(path, "r:") as tar:
@@ -181,6 +201,9 @@ def _list_members(path: Path) -> dict[str, tarfile.TarInfo]:
                 name = member.name
                 if name.startswith("/") or ".." in name.split("/"):
                     raise ValueError(f"the path {name[:100]!r} leads outside the archive")
+                # tar adds these if an operator packs the files again.
+                if member.isdir():
+                    continue
                 if not member.isfile() or member.issparse() or member.size < 0:
                     raise ValueError(f"{name[:100]!r} is not a regular file")
                 is_known = name in (MANIFEST, CHECKSUMS) or re.fullmatch(f"({SECRETS}|{DATABASE}).+", name)

@@ -79,7 +79,8 @@ class Galera:
         transfer.require_space(self._cluster, [Space(node, OUTGOING, size)])
         mode = "desync" if len(clients) > 1 else "stay-synced"
         command = shell.command("galera_backup", self._datadir, self._user, self._socket, f"{OUTGOING}/{STREAM}", mode)
-        machines.run_to_completion(self._cluster, node, command, "mariabackup")
+        advice = "No backup was made. Raise the --timeout"
+        machines.run_to_completion(self._cluster, node, command, "mariabackup", timeout_advice=advice)
         return Dump([Part(STREAM, node, size)], details={})
 
     def _synced_members(self) -> dict[str, int]:

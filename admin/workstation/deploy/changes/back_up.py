@@ -54,7 +54,7 @@ def back_up(session: Session, path: Path) -> None:
             with session.progress.step(f"writing {path}"):
                 _write(session, writer, dump, began)
         finally:
-            # The next backup removes what an unreachable node keeps.
+            # This also cancels a copy that is still running. The next backup removes what an unreachable node keeps.
             with suppress(Failed):
                 transfer.remove(cluster, session.running, OUTGOING)
     try:

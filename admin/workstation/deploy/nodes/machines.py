@@ -20,19 +20,22 @@ _Correctable = Literal["/etc/apache2/sites-enabled/default-ssl.conf", "/etc/keys
 
 
 def run_to_completion(
-    cluster: Cluster, node: str, argv: Sequence[str], title: str, env: Mapping[str, str] | None = None
+    cluster: Cluster,
+    node: str,
+    argv: Sequence[str],
+    title: str,
+    env: Mapping[str, str] | None = None,
+    *,
+    timeout_advice: str = f"It continues, and writes to {LOG} there. Run this command again to wait for it",
 ) -> str:
     """Run *argv* so that it finishes even if this program is killed, and return the end of its output.
 
-    An error names the command by its *title*.
+    An error names the command by its *title*, and that of a timeout ends with *timeout_advice*.
     """
     try:
         result = cluster.exec(node, shell.command("to_completion", *argv), timeout=LONG_TIMEOUT, env=env, check=False)
     except TimedOut:
-        raise Failed(
-            f"{node}: {title} has not finished within the --timeout. It continues, and writes to {LOG} there. "
-            "Run this command again to wait for it"
-        ) from None
+        raise Failed(f"{node}: {title} has not finished within the --timeout. {timeout_advice}") from None
     if result.rc:
         tail = "".join(f"\n  {line}" for line in result.out.strip().splitlines()[-8:])
         raise Failed(f"{node}: {title} failed. The end of {LOG} there is:{tail}")

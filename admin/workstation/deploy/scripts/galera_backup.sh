@@ -1,6 +1,7 @@
 #!/bin/sh
 # Usage: galera_backup DATADIR USER SOCKET FILE desync|stay-synced
 # Writes the stream of mariabackup to FILE. As for an SST, it runs and logs in as the server's account.
+# Removing FILE cancels the copy.
 set -eu
 umask 077
 datadir=$1 user=$2 socket=$3 file=$4
@@ -22,11 +23,15 @@ if [ "$5" = desync ]; then
     sql 'SET GLOBAL wsrep_desync = ON'
 fi
 
+# FILE is opened again for each piece, so the pipe breaks once it is gone.
 # dsync keeps dirty pages from piling up, which would hold up the fsync of the broker on this node.
+# shellcheck disable=SC2016
+append='dd of="$STREAM" conv=nocreat,notrunc oflag=append,dsync bs=8M iflag=fullblock status=none'
+: >"$file"
 {
     as_server mariabackup --backup --stream=mbstream --galera-info --user="$user" --socket="$socket" \
         --datadir="$datadir" --databases-exclude=lost+found --target-dir=/tmp 2>"$file.log" &&
         touch "$file.complete"
-} | dd of="$file" bs=8M iflag=fullblock oflag=dsync status=none
+} | STREAM=$file SHELL=/bin/sh split --bytes=8M --filter="$append"
 tail -n 20 "$file.log"
 test -e "$file.complete"

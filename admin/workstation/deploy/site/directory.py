@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import stat
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -103,6 +104,8 @@ class SiteDirectory:
     def secrets(self) -> dict[str, bytes]:
         """Return the files in ``secrets`` by their relative names."""
         with self._access():
+            for directory in (self.path, self.secrets_path):
+                _require_trusted(directory)
             return output.read_secrets(self.secrets_path)
 
     def save_secrets(self, values: Mapping[str, bytes]) -> None:
@@ -154,3 +157,14 @@ class SiteDirectory:
         lines = path.read_text(encoding="utf-8", errors="surrogateescape").splitlines() if path.exists() else []
         if missing := [pattern for pattern in _IGNORED if pattern not in lines]:
             write_atomically(path, "\n".join([*lines, "# Quorate keeps the cluster's secrets here.", *missing, ""]))
+
+
+def _require_trusted(directory: Path) -> None:
+    """Raise Problem if a stranger could choose the secrets in *directory*, or plant links there. Raises OSError."""
+    if not directory.exists():
+        return
+    status = directory.stat()
+    if str(status.st_uid) not in ("0", str(os.geteuid()), os.environ.get("SUDO_UID")):
+        raise Problem(f"{directory} belongs to another account, so its secrets are not used. Run this as its owner")
+    if status.st_mode & stat.S_IWOTH:
+        raise Problem(f"every account can change {directory}, so its secrets are not used. Check it, and run chmod o-w")

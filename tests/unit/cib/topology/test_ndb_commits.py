@@ -46,6 +46,11 @@ def test_an_unsuitable_interval_gets_a_warning(commits: str, parameters: str, co
     assert cost in warning
 
 
+def test_the_key_gets_a_warning_beside_galera() -> None:
+    (warning,) = parse_topology(LAB + "config: {ndb-commits: durable}").warnings
+    assert "ndb-commits: has no effect" in warning
+
+
 @pytest.mark.parametrize("commits", ["replicated", "durable"])
 def test_an_import_keeps_the_choice(commits: str) -> None:
     cib = parse(render_cib(build(read(f"config: {{ndb-commits: {commits}}}"))))

@@ -7,6 +7,7 @@ import hashlib
 import json
 import os
 import re
+import shutil
 import subprocess
 import tracemalloc
 from collections.abc import Sequence
@@ -20,7 +21,7 @@ from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy.backup import archive, transfer
 from quorate.admin.workstation.deploy.backup.engine import INCOMING, OUTGOING, Space
 from quorate.lib.cluster.remote import LocalRemote
-from quorate.lib.errors import Failed
+from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
 from tests.support.deploy.archives import DAMAGES
 from tests.support.deploy.workstation import Workstation, with_parameter
@@ -107,7 +108,37 @@ def test_archive_is_private_and_needs_only_standard_tools(workstation: Workstati
     assert "replaces no file" in workstation.run("backup backup.tar", code=2)
 
 
-@pytest.mark.parametrize(("name", "cause"), [("-", "standard output"), ("unmounted/", "not a directory")])
+def test_a_file_that_appears_during_the_backup_is_not_replaced(tmp_path: Path) -> None:
+    path = tmp_path / "backup.tar"
+    with pytest.raises(Problem, match="replaces no file"), archive.create(path):
+        path.write_text("from another cluster")
+    assert path.read_text() == "from another cluster"
+    assert list(tmp_path.iterdir()) == [path]
+
+
+def test_archive_can_be_packed_again_but_not_piped(workstation: Workstation, servers: Servers) -> None:
+    script = "tar -xf backup.tar; tar -cf again.tar manifest.json secrets database SHA256SUMS; mkfifo pipe"
+    subprocess.run(["sh", "-ec", script], cwd=workstation.directory, check=True)
+    workstation.run("restore again.tar --dry-run")
+    assert "save the output of a pipe first" in workstation.refusal("restore pipe")
+
+
+@pytest.mark.parametrize("name", ["site", "site/secrets"])
+def test_backup_refuses_secrets_that_anyone_can_replace(workstation: Workstation, name: str) -> None:
+    (workstation.directory / name).chmod(0o777)
+    assert f"every account can change {name}," in workstation.run("backup backup.tar", code=2)
+
+
+@pytest.mark.root
+def test_backup_refuses_the_site_of_another_account(workstation: Workstation) -> None:
+    shutil.chown(workstation.directory / "site", "nobody")
+    assert "belongs to another account" in workstation.run("backup backup.tar", code=2)
+
+
+@pytest.mark.parametrize(
+    ("name", "cause"),
+    [("-", "standard output"), ("unmounted/", "not a directory"), ("unmounted/backup.tar", "not a directory")],
+)
 def test_backup_takes_no_pipe_or_missing_directory_for_a_file(workstation: Workstation, name: str, cause: str) -> None:
     assert cause in workstation.run(f"backup {name}", code=2)
 
