@@ -6,7 +6,6 @@ Each test can run alone. The last one replaces the lab's machines.
 from __future__ import annotations
 
 import shutil
-import signal
 import subprocess
 import threading
 import time
@@ -135,7 +134,7 @@ def test_an_interrupt_cancels_the_copy_on_the_node(lab: Lab, operator: Operator)
         while not (copying := signal_copies("-STOP")):
             assert process.poll() is None, process.communicate()[0]
         try:
-            process.send_signal(signal.SIGINT)
+            process.terminate()
             assert process.wait(60) == 130
         finally:
             signal_copies("-CONT")
