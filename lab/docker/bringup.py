@@ -225,7 +225,7 @@ def _create_machines(
     state.write(lab.name, record)
     with progress.step("creating data disks"):
         if reason := disks.make(lab.client, lab.layout, image):
-            progress.detail(f"continuing without data disks: {reason}")
+            progress.note(f"warning: the lab has no data disks, so their faults and a power loss cannot run: {reason}")
     with progress.step("creating the network and nodes"):
         try:
             created = _create_containers(lab, record.release, image, layer, topology_text)
