@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+import tempfile
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -26,6 +28,13 @@ mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /var/backups
 exec sh -s -- --any-host "$@"
 """
+
+
+@pytest.fixture
+def tmp_path() -> Iterator[Path]:
+    """Like pytest's own, but in memory. In a container, /tmp is on an overlay, which cannot be an upper directory."""
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
+        yield Path(directory)
 
 
 def install(root: Path, primary: int, *options: str) -> subprocess.CompletedProcess[bytes]:
