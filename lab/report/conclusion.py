@@ -19,8 +19,9 @@ _SERVICES = {"queue": "rabbitmq", "rpc": "rabbitmq", "sql": "galera"}
 _VIOLATIONS = {
     "rabbitmq": "The queue had no synchronised replica, or a broker confirmed messages while it was cut off. Check "
     "the queue type, the ha-mode policy and cluster_partition_handling.",
-    "galera": "A database server accepted writes outside the cluster, or the cluster started again from a server "
-    "that did not have the newest data. Check how the resource agent chooses the bootstrap node.",
+    "galera": "With Galera, a server accepted writes outside the cluster, or the cluster started again from a server "
+    "that did not have the newest data. Check how the resource agent chooses the bootstrap node. With NDB, a failure "
+    "of most data nodes loses the commits since the last global checkpoint, unless ndb-commits is durable.",
     "keystone": "The nodes have different Fernet keys, clocks or caches.",
     "nova-api": "The API servers read from database servers that have different data.",
 }

@@ -15,6 +15,8 @@ from quorate.lib.rc import WARNINGS
 COMMAND = ("crm_mon", "-1", "--inactive", "--output-as=xml")
 PROMOTED = "Promoted"
 ACTIVE_ROLES = ("Started", PROMOTED, "Unpromoted")
+_CHANGING_ROLES = ("Starting", "Stopping", "Promoting", "Demoting", "Migrating")
+"""crm_mon shows these operations as the role. Its attribute ``pending`` has only the others, such as a monitor."""
 INFINITY = 1000000
 _RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
 
@@ -109,7 +111,7 @@ class ClusterStatus:
     @property
     def has_pending_actions(self) -> bool:
         """Whether any resource has a pending operation, including a probe or a first monitor."""
-        return any(instance.pending for instance in self.instances)
+        return any(instance.pending or instance.role in _CHANGING_ROLES for instance in self.instances)
 
 
 def parse(text: str) -> ClusterStatus:

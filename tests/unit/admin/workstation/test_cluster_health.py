@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import subprocess
+from pathlib import Path
+
 import pytest
 
 from quorate.admin.workstation.cluster_health import clones_of, health_problems
-from quorate.lib.cluster.crm_mon import parse
+from quorate.lib.cluster.crm_mon import COMMAND, parse
 from quorate.lib.errors import Failed
 
 NODE = '<node name="{}" online="{}" standby="false" maintenance="false" pending="false" unclean="{}"/>'
@@ -115,7 +118,35 @@ def test_promoted_max_is_read_from_the_cib(meta: dict[str, str], promoted: int) 
 
 def test_pending_actions_are_detected() -> None:
     assert not parse(crm_mon_xml()).has_pending_actions
-    assert parse(crm_mon_xml(pending="Stopping")).has_pending_actions
+    assert parse(crm_mon_xml(pending="Monitoring")).has_pending_actions
+
+
+CIB_WITH_PENDING_OPERATION = """
+<cib validate-with="pacemaker-3.0" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1" dc-uuid="1">
+  <configuration>
+    <crm_config/>
+    <nodes><node id="1" uname="n1"/></nodes>
+    <resources><primitive id="db" class="ocf" provider="pacemaker" type="Dummy"/></resources>
+    <constraints/>
+  </configuration>
+  <status>
+    <node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member" expected="member">
+      <lrm id="1"><lrm_resources><lrm_resource id="db" class="ocf" provider="pacemaker" type="Dummy">
+        <lrm_rsc_op id="db_last_0" operation="{}" interval="0" call-id="-1" rc-code="193" op-status="-1"
+          transition-key="1:1:0:x" transition-magic="-1:193;1:1:0:x"/>
+      </lrm_resource></lrm_resources></lrm>
+    </node_state>
+  </status>
+</cib>
+"""
+
+
+@pytest.mark.parametrize("operation", ["start", "stop"])
+def test_the_real_crm_mon_shows_a_start_or_a_stop_as_pending(tmp_path: Path, operation: str) -> None:
+    cib = tmp_path / "cib.xml"
+    cib.write_text(CIB_WITH_PENDING_OPERATION.format(operation))
+    output = subprocess.check_output(COMMAND, env={"PATH": "/usr/sbin", "CIB_file": str(cib)}, text=True)
+    assert parse(output).has_pending_actions
 
 
 def test_missing_node_and_clone_are_reported() -> None:
