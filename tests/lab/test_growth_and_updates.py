@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import re
 import uuid
+from collections.abc import Iterator
 from dataclasses import replace
 
 import pytest
 
+from quorate.admin.node import updates
 from quorate.admin.workstation.deploy.nodes import machines
 from quorate.admin.workstation.nodeconfig import logs, nova_purge
 from quorate.admin.workstation.nodeconfig.installer import install_script
@@ -17,11 +19,13 @@ from quorate.agents.capacity import PURGE_UNIT, Kind
 from quorate.lab.cluster.database import CLIENT
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
+from quorate.lab.images import apt
 from tests.support.lab.environment import NAME
 from tests.support.lab.shortages import announced
 
 NODE = "n1"
 QUEUE = "notifications.test"
+APT = "NEEDRESTART_SUSPEND=1 DEBIAN_FRONTEND=noninteractive apt-get --yes"
 # The list_queues of RabbitMQ 3.10 cannot show this.
 EFFECTIVE_POLICY = f"""
 {{ok, Queue}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{QUEUE}">>)),
@@ -77,30 +81,60 @@ def test_logrotate_knows_every_log_of_the_services(running: Lab) -> None:
         assert "considering log /var/log/mysql/ndb-sql.log" in sh(running, f"logrotate --debug {logs.NDB_RULE} 2>&1")
 
 
-def test_the_doctor_accepts_the_deployed_settings_for_updates(running: Lab) -> None:
-    # The lab has neither program. In its own mount namespace, the doctor finds both, with their default settings.
-    script = """
-        mount -t tmpfs tmpfs /usr/local/bin
-        ln -s /bin/true /usr/local/bin/unattended-upgrade
-        ln -s /bin/true /usr/local/bin/needrestart
-        cp -r /etc/apt/apt.conf.d /etc/needrestart/conf.d /usr/local/bin
-        mount -t tmpfs tmpfs /etc/apt/apt.conf.d
-        mount -t tmpfs tmpfs /etc/needrestart
-        echo 'APT::Periodic::Unattended-Upgrade "1";' >/etc/apt/apt.conf.d/20auto-upgrades
-        touch /etc/needrestart/needrestart.conf
-        if [ "$0" = deployed ]; then
-            cp /usr/local/bin/apt.conf.d/60quorate /etc/apt/apt.conf.d
-            cp /usr/local/bin/conf.d/60-quorate.conf /etc/needrestart/needrestart.conf
-        fi
-        quorate-doctor --check updates --json || true
-    """
+@pytest.fixture(scope="module")
+def updaters(running: Lab) -> Iterator[None]:
+    """Install unattended-upgrades and needrestart on NODE, and remove them afterwards."""
+    # The lab's name server knows only its own zone.
+    repositories = "".join(f"{line}\n" for line in apt.hosts_lines(apt.machine_sources()))
+    hosts = sh(running, "cat /etc/hosts") + "\n"
+    running.exec(NODE, ["tee", "/etc/hosts"], stdin=hosts + repositories)
+    try:
+        sh(running, f"apt-get update; {APT} install unattended-upgrades needrestart")
+        yield
+    finally:
+        sh(running, f"{APT} purge --autoremove unattended-upgrades needrestart")
+        running.exec(NODE, ["tee", "/etc/hosts"], stdin=hosts)
 
-    def subjects(settings: str) -> set[str]:
-        output = running.exec(NODE, ["unshare", "--mount", "sh", "-ec", script, settings]).out
+
+def service_pids(lab: Lab) -> str:
+    return sh(lab, "pgrep --parent 1 --exact 'corosync|pacemakerd|haproxy|memcached|beam.smp|mariadbd|mysqld|ndbmtd'")
+
+
+@pytest.mark.usefixtures("updaters")
+def test_the_doctor_accepts_only_the_deployed_settings_for_updates(running: Lab) -> None:
+    def subjects(preparation: str) -> set[str]:
+        script = f"{preparation}; quorate-doctor --check updates --json || true"
+        output = running.exec(NODE, ["unshare", "--mount", "sh", "-ec", script]).out
         return {finding["subject"] for finding in json.loads(output)["findings"]}
 
-    assert subjects("stock") == {"unattended-upgrades", "needrestart"}
-    assert subjects("deployed") == set()
+    hide = f"mount --bind /dev/null {updates.APT_FILE}; mount --bind /dev/null {updates.NEEDRESTART_FILE}"
+    assert subjects(hide) == {"unattended-upgrades", "needrestart"}
+    assert subjects("true") == set()
+
+
+@pytest.mark.usefixtures("updaters")
+def test_an_unattended_upgrade_skips_the_services(running: Lab) -> None:
+    """A version with ``~old`` at its end looks outdated to apt. The upgrade of logrotate shows that this works."""
+    protected = {"corosync", "haproxy", "keystone", "memcached", "pacemaker", "rabbitmq-server"}
+    packages = "|".join([*protected, "logrotate"])
+    sh(running, f"sed -Ei '/^Package: ({packages})$/,/^$/ s/^Version: .*/&~old/' /var/lib/dpkg/status")
+    try:
+        sh(running, "unattended-upgrade")
+        outdated = sh(running, "dpkg-query --show | awk '/~old$/ { print $1 }'")
+    finally:
+        sh(running, "sed -Ei 's/^(Version: .*)~old$/\\1/' /var/lib/dpkg/status")
+    assert set(outdated.split()) == protected
+
+
+@pytest.mark.usefixtures("updaters")
+def test_needrestart_leaves_the_services_running_after_an_upgrade_of_their_library(running: Lab) -> None:
+    before = service_pids(running)
+    sh(running, f"{APT} install --reinstall '?installed ?name(^libssl3)'")
+    output = sh(running, "needrestart -l -r a 2>&1")
+    deferred = output.partition("Service restarts being deferred")[2]
+    for unit in ("corosync", "haproxy", "keystone", "rabbitmq-server"):
+        assert f"restart {unit}.service" in deferred, output
+    assert service_pids(running) == before
 
 
 def install_purge(lab: Lab, days: int) -> None:
