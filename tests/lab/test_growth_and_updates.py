@@ -117,13 +117,16 @@ def test_an_unattended_upgrade_skips_the_services(running: Lab) -> None:
     """A version with ``~old`` at its end looks outdated to apt. The upgrade of logrotate shows that this works."""
     protected = {"corosync", "haproxy", "keystone", "memcached", "pacemaker", "rabbitmq-server"}
     packages = "|".join([*protected, "logrotate"])
+    before = service_pids(running)
     sh(running, f"sed -Ei '/^Package: ({packages})$/,/^$/ s/^Version: .*/&~old/' /var/lib/dpkg/status")
     try:
-        sh(running, "unattended-upgrade")
+        # This also installs the image's real updates, such as of libc6. One step for each would take many minutes.
+        running.exec(NODE, ["unattended-upgrade", "--no-minimal-upgrade-steps"], timeout=600)
         outdated = sh(running, "dpkg-query --show | awk '/~old$/ { print $1 }'")
     finally:
         sh(running, "sed -Ei 's/^(Version: .*)~old$/\\1/' /var/lib/dpkg/status")
     assert set(outdated.split()) == protected
+    assert service_pids(running) == before
 
 
 @pytest.mark.usefixtures("updaters")
