@@ -8,10 +8,17 @@ do $configuration;
 die $@ if $@;
 exit if $nrconf{restart} eq 'l';
 
-for my $unit (@units) {
-    next if grep { $unit =~ $_ } @{$nrconf{blacklist_rc}};
+sub is_restartable {
+    my ($name) = @_;
+    return 0 if grep { $name =~ $_ } @{$nrconf{blacklist_rc}};
     # needrestart 3.6 takes any one of the overrides that match.
-    my @choices = map { $nrconf{override_rc}{$_} } grep { $unit =~ $_ } keys %{$nrconf{override_rc}};
+    my @choices = map { $nrconf{override_rc}{$_} } grep { $name =~ $_ } keys %{$nrconf{override_rc}};
     @choices = (!$nrconf{defno}) unless @choices;
-    print "$unit\n" if grep { $_ } @choices;
+    return scalar grep { $_ } @choices;
+}
+
+for my $unit (@units) {
+    # If a process has left its unit's cgroup, needrestart uses the name of the init script instead.
+    my $init_script = $unit =~ s/\.service$//r;
+    print "$unit\n" if is_restartable($unit) || is_restartable($init_script);
 }

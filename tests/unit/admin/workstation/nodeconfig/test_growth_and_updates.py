@@ -85,6 +85,8 @@ def test_the_doctor_warns_until_the_rendered_files_are_installed(tmp_path: Path)
     blacklist = copies(APT_FILE)[0]
     overrides = copies(NEEDRESTART_FILE)[0]
     assert findings(blacklist, overrides) == {}
+    only_unit_names = r"$nrconf{override_rc}{qr(\.service$)} = 0;"
+    assert "corosync.service" in findings(blacklist, only_unit_names)["needrestart"]
     reboot = "Unattended-Upgrade::Automatic-Reboot"
     later = findings(f'{blacklist}{reboot} "yes";', overrides + "$nrconf{override_rc}{qr(^hap)} = 1;")
     assert later.keys() == {reboot, "needrestart"}
