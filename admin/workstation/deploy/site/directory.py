@@ -160,7 +160,7 @@ class SiteDirectory:
 
 
 def _require_trusted(directory: Path) -> None:
-    """Raise Problem if a stranger could choose the secrets in *directory*, or plant links there. Raises OSError."""
+    """Raise Problem if another account could replace the secrets in *directory*. Raises OSError."""
     if not directory.exists():
         return
     status = directory.stat()
