@@ -197,8 +197,10 @@ def _list_members(path: Path) -> dict[str, tarfile.TarInfo]:
     members: dict[str, tarfile.TarInfo] = {}
     try:
         with tarfile.open(path, "r:") as tar:
-            for member in tar:
+            for index, member in enumerate(tar):
                 name = member.name
+                if index == _MAX_MEMBERS:
+                    raise ValueError(f"it has more than {_MAX_MEMBERS} members")
                 if name.startswith("/") or ".." in name.split("/"):
                     raise ValueError(f"the path {name[:100]!r} leads outside the archive")
                 # tar adds these if an operator packs the files again.
@@ -207,7 +209,7 @@ def _list_members(path: Path) -> dict[str, tarfile.TarInfo]:
                 if not member.isfile() or member.issparse() or member.size < 0:
                     raise ValueError(f"{name[:100]!r} is not a regular file")
                 is_known = name in (MANIFEST, CHECKSUMS) or re.fullmatch(f"({SECRETS}|{DATABASE}).+", name)
-                if not is_known or name in members or len(members) == _MAX_MEMBERS:
+                if not is_known or name in members:
                     raise ValueError(f"it has the unexpected member {name[:100]!r}")
                 members[name] = member
     except (tarfile.TarError, MemoryError, OverflowError):

@@ -9,6 +9,7 @@ import os
 import re
 import shutil
 import subprocess
+import tarfile
 import tracemalloc
 from collections.abc import Sequence
 from pathlib import Path
@@ -114,6 +115,16 @@ def test_a_file_that_appears_during_the_backup_is_not_replaced(tmp_path: Path) -
         path.write_text("from another cluster")
     assert path.read_text() == "from another cluster"
     assert list(tmp_path.iterdir()) == [path]
+
+
+def test_directories_count_towards_the_limit_on_members(tmp_path: Path) -> None:
+    directory = tarfile.TarInfo("secrets")
+    directory.type = tarfile.DIRTYPE
+    with tarfile.open(tmp_path / "backup.tar", "w") as tar:
+        for _ in range(10_001):
+            tar.addfile(directory)
+    with pytest.raises(Problem, match="more than 10000 members"):
+        archive.Archive(tmp_path / "backup.tar")
 
 
 def test_archive_can_be_packed_again_but_not_piped(workstation: Workstation, servers: Servers) -> None:
