@@ -21,7 +21,7 @@ from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
 from tests.support.lab.environment import NAME
-from tests.support.lab.outcomes import assert_valid
+from tests.support.lab.outcomes import assert_valid, print_verdicts
 from tests.support.lab.release import RELEASE
 
 
@@ -65,8 +65,7 @@ def test_clients_fail_over_for_an_hour_of_faults_on_one_controller_at_a_time(see
         LabRestorer(lab).restore(audited=True)
         scenario = next(faults)
         outcome = runner.run(scenario, lab, tmp_path / f"{len(outcomes):02}-{scenario.name}", seed=rng.randrange(2**31))
-        print(f"{outcome.value}: quorate chaos run {scenario.name} --seed {outcome.seed}")
-        print(*(f"  {verdict.checker}: {verdict.message}" for verdict in outcome.verdicts), sep="\n", flush=True)
+        print_verdicts(outcome)
         assert not outcome.error, outcome.error
         assert not outcome.interrupted
         outcomes.append(outcome)

@@ -15,12 +15,15 @@ from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import CLIENTS
 from quorate.lab.cluster import health
 from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER
+from quorate.lab.docker import engine
 from quorate.lab.docker.restore import LabRestorer
+from quorate.lab.images import layers
 from quorate.lab.workloads.base import LoadProfile
+from quorate.lab.workloads.sql_set import ProxiedSqlSet
 from tests.support.browser import check_horizon
 from tests.support.lab.backups import ARCHIVE, CONSENT, add_user, login_statuses
 from tests.support.lab.deployments import assert_clean
-from tests.support.lab.outcomes import assert_valid
+from tests.support.lab.outcomes import assert_valid, print_verdicts
 from tests.support.lab.procedures import under_load
 from tests.support.machines import Machines
 from tests.support.reference_clusters import REFERENCES, Reference, reference_machines
@@ -44,14 +47,14 @@ def inject(machines: Machines, name: str, queue: str) -> runner.Outcome:
     profiles = {**scenario.profiles, queue: LoadProfile(rate=4.0)}
     scenario = replace(scenario, workloads=(*scenario.workloads, queue), profiles=profiles, recovery=RECOVERY)
     outcome = runner.run(scenario, machines.lab, machines.directory / name, seed=1)
-    print(name, *(f"{verdict.checker}: {verdict.message}" for verdict in outcome.verdicts), sep="\n  ", flush=True)
+    print_verdicts(outcome)
     assert not outcome.error, outcome.error
     LabRestorer(machines.lab).restore(audited=True)
     return outcome
 
 
 def change_a_setting(machines: Machines, queue: str) -> None:
-    """This one restarts the brokers in turn, so the queues must hand their messages on."""
+    """This one restarts the brokers in turn, so the queues must hand their messages on. Keystone and SQL continue."""
     lab = machines.lab
     topology = yaml.safe_load((machines.directory / "topology.yaml").read_text())
     topology["config"]["rabbitmq"]["channel_max"] = 1234
@@ -60,7 +63,7 @@ def change_a_setting(machines: Machines, queue: str) -> None:
         machines.deploy(yaml.safe_dump(topology, sort_keys=False))
 
     shutil.copytree(machines.site, machines.directory / "stale")
-    under_load(lab, machines.directory / "change", deploy, (*CLIENTS, queue))
+    under_load(lab, machines.directory / "change", deploy, (*CLIENTS, queue), ("ping-keystone", ProxiedSqlSet.name))
     for node in lab.nodes:
         setting = lab.exec(node, ["rabbitmqctl", "eval", "application:get_env(rabbit, channel_max)."], timeout=120)
         assert setting.out.strip() == "{ok,1234}"
@@ -91,6 +94,11 @@ def assert_every_panel_of_horizon_loads(machines: Machines, address: str) -> Non
 @pytest.mark.parametrize("reference", REFERENCES, ids=lambda reference: reference.name)
 def test_from_deployment_to_restore(reference: Reference, tmp_path: Path) -> None:
     queue = f"queue-{reference.queues}"
+    # The part `changes` does this on Debian 12.
+    opens_horizon = reference.name == "recommended"
+    if opens_horizon:
+        # Building the browser's image beside the cluster would starve it.
+        layers.ensure_clients(engine.connect())
     with reference_machines(reference, tmp_path) as machines:
         assert_a_machine_with_data_is_refused(machines)
         machines.run("deploy", "--yes")
@@ -100,8 +108,7 @@ def test_from_deployment_to_restore(reference: Reference, tmp_path: Path) -> Non
         change_a_setting(machines, queue)
         back_up_and_restore(machines)
         assert_clean(machines)
-        # The part `changes` does this on Debian 12.
-        if reference.name == "recommended":
+        if opens_horizon:
             assert_every_panel_of_horizon_loads(machines, dict(machines.lab.topology.frontend.addresses)["internal"])
     # These come last, so that a slow failover does not hide the results of the later steps.
     assert_valid(pulled_plug)

@@ -15,7 +15,7 @@ import yaml
 
 from quorate.admin.workstation.nodeconfig.output import render_to
 from quorate.admin.workstation.progress import Progress
-from quorate.lab import paths
+from quorate.lab import paths, profiles
 from quorate.lab.cluster.config import server_files
 from quorate.lab.cluster.secrets import SITE
 from quorate.lab.docker import archive, bringup, containers, engine
@@ -46,7 +46,7 @@ class Reference:
         text = (paths.PROJECT / "examples" / self.example).read_text()
         for documented, actual in _NETWORKS.items():
             text = text.replace(documented, actual)
-        topology: dict[str, Any] = yaml.safe_load(text) | yaml.safe_load(FENCING + SHARED_HOST)
+        topology: dict[str, Any] = yaml.safe_load(profiles.merged(text, [SHARED_HOST])) | yaml.safe_load(FENCING)
         topology.pop("levels", None)
         topology["services"] = {name: entry for name, entry in topology["services"].items() if name in _SERVICES}
 

@@ -9,6 +9,11 @@ from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import VALID
 
 
+def print_verdicts(outcome: Outcome) -> None:
+    lines = (f"{verdict.checker}: {verdict.message}" for verdict in outcome.verdicts)
+    print(f"{outcome.scenario.name} with the seed {outcome.seed}: {outcome.value}", *lines, sep="\n  ", flush=True)
+
+
 def assert_valid(outcome: Outcome) -> None:
     """Assert that every verdict is valid. A known failure ends the test as xfailed, so call this last.
 

@@ -16,7 +16,7 @@ from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.logs import events
 from quorate.lab.workloads.base import LoadProfile
-from tests.support.lab.outcomes import assert_valid
+from tests.support.lab.outcomes import assert_valid, print_verdicts
 
 
 @dataclass(frozen=True)
@@ -51,6 +51,7 @@ def under_load(
     profiles = dict.fromkeys(workloads, LoadProfile(rate=4.0))
     scenario = Scenario(procedure.name, "", procedure, workloads, profiles=profiles, uninterrupted=uninterrupted)
     outcome = runner.run(scenario, lab, directory / "run")
+    print_verdicts(outcome)
     assert not outcome.error, outcome.error
     assert not [event for event in events.cluster_events(lab, began) if event.kind in (events.FAILED, events.FENCED)]
     assert_valid(outcome)
