@@ -7,6 +7,8 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -39,16 +41,26 @@ case "$*" in *start\\ quorate-amqp-proxy.service) haproxy -D -f /etc/quorate/amq
 """
 
 
+@pytest.fixture
+def overlay_directories(tmp_path: Path) -> Iterator[None]:
+    """Keep ./etc and ./work in memory. In a container, /tmp is on an overlay, which cannot be an upper directory."""
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as memory:
+        for name in ("etc", "work"):
+            Path(memory, name).mkdir()
+            (tmp_path / name).symlink_to(Path(memory, name))
+        yield
+
+
 @pytest.mark.slow
 @pytest.mark.root
+@pytest.mark.usefixtures("overlay_directories")
 @pytest.mark.skipif(not all((ANSIBLE, shutil.which("haproxy"))), reason="needs ansible-core and haproxy")
 def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> None:
     site = tmp_path / "site"
     calls = tmp_path / "calls"
     output = []
     render_to(parse_topology(TOPOLOGY), site)
-    for name in ("etc", "work", "sbin"):
-        (tmp_path / name).mkdir()
+    (tmp_path / "sbin").mkdir()
     (tmp_path / "etc/group").write_text("root:x:0:\nnova:x:64060:\nneutron:x:64061:\n")
     (tmp_path / "sbin/systemctl").write_text(SYSTEMCTL.format(calls=calls))
     (tmp_path / "sbin/systemctl").chmod(0o755)
