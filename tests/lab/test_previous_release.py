@@ -156,9 +156,14 @@ def test_the_upgrade_loses_nothing_and_stops_no_member_as_sick(tmp_path: Path, m
                     deploy.send_signal(signal.SIGCONT)
 
         machines.describe(profiles.merged(TOPOLOGY, [KEEP_THE_QUEUES]))
-        with under_load(*create_clients(machines)):
+        api, *others = create_clients(machines)
+        with under_load(api, *others):
             for command in commands:
+                earlier_errors = len(api.errors)
                 machines.run(*command, "--yes", on_line=inject_while_versions_differ)
+                if command == ["restart", "haproxy"]:
+                    # A connection may break when the address moves, but no API may be used without its database.
+                    assert not [error for error in api.errors[earlier_errors:] if "Server Error" in error]
                 assert sorted(upgraded) == list(THREE), "the output did not show when to inject the fault"
                 # A later restart could remove the record of a stop.
                 for node in THREE:

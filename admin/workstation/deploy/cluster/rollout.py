@@ -105,14 +105,17 @@ class Rollout:
             while_stopped()
             return
         self._require_peers(node, resources, may_repair=may_repair)
-        try:
-            # The services of a node reach the database only through its HAProxy.
-            with self._drained(node, self._site.services if "haproxy" in services else services):
+        # The services of a node reach the database only through its HAProxy, so they get no request until that is back.
+        proxy = objects.primitive_of(live, "haproxy") if "haproxy" in services else ""
+        with self._drained(node, self._site.services if proxy else services):
+            try:
                 self._pacemaker.hold(resources, node)
-            while_stopped()
-            self._pacemaker.forget_failures(resources, node)
-        finally:
-            self._pacemaker.release()
+                while_stopped()
+                self._pacemaker.forget_failures(resources, node)
+            finally:
+                self._pacemaker.release()
+            if proxy:
+                self._pacemaker.wait_started([proxy], node, attempts=2)
         # A bad setting fails every time, but a join can lose a race.
         self._pacemaker.wait_started(resources, node, attempts=2)
         self._pacemaker.wait_node_ready(node, resources)

@@ -27,16 +27,16 @@ def test_a_node_is_not_rebooted_if_exactly_half_of_the_votes_would_remain(workst
     assert machines["n3"].pacemaker
 
 
-def test_the_apis_of_a_node_are_drained_before_its_haproxy_stops(workstation: Workstation) -> None:
-    """They reach the database through it, so their requests in progress would fail."""
+def test_the_apis_of_a_node_are_drained_while_its_haproxy_is_stopped(workstation: Workstation) -> None:
+    """They reach the database through it, so their requests would fail."""
     machines = workstation.machines
-    serving_without_proxy = []
+    serving_without_proxy = set()
 
     def observe() -> None:
         if "haproxy" not in machines["n3"].processes:
-            serving_without_proxy.append(machines.serving("keystone"))
+            serving_without_proxy.add(tuple(machines.serving("keystone")))
 
     machines.after_command = observe
     workstation.run("restart haproxy --node n3 --yes")
-    assert serving_without_proxy[0] == ["n1", "n2"]
+    assert serving_without_proxy == {("n1", "n2")}
     assert machines.serving("keystone") == ["n1", "n2", "n3"]
