@@ -35,6 +35,10 @@ else
     rm /usr/sbin/policy-rc.d
     systemctl enable ssh
     systemctl disable memcached
+    # Debian starts 32 workers on each machine. On the shared host, they would need minutes only to load their code.
+    for ini in /etc/keystone/*-uwsgi.ini /etc/nova/*-uwsgi.ini; do
+        [ ! -e "$ini" ] || sed -i 's/^processes = .*/processes = 1/' "$ini"
+    done
     [ ! -d /etc/corosync ] || printf '%s\n' 'totem {' 'version: 2' 'cluster_name: debian' '}' 'quorum {' \
         'provider: corosync_votequorum' '}' 'nodelist {' 'node {' 'name: node1' 'nodeid: 1' 'ring0_addr: 127.0.0.1' \
         '}' '}' >/etc/corosync/corosync.conf
