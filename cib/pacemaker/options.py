@@ -185,6 +185,9 @@ CLUSTER_DEFAULTS: Mapping[str, str] = {
     "start-failure-is-fatal": "false",
     "stonith-action": "reboot",
     "stonith-timeout": "60s",
+    # A new DC takes each recorded operation of its node for a foreign event, and requests the whole CIB for each. The
+    # replies overflow its connection, and nothing is recovered for seconds. With any delay, it makes only one request.
+    "transition-delay": "100ms",
 }
 
 RESOURCE_DEFAULTS: Mapping[str, str] = {

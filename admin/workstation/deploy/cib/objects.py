@@ -18,6 +18,8 @@ HANDOVER = "quorate-deploy-handover"
 _REFERENCES = ("rsc", "with-rsc", "first", "then")
 _OBJECTS = "configuration/*[self::resources or self::constraints]/*"
 _LEVELS = "configuration/fencing-topology/*"
+_DEFAULTS_FOR_EVERY_CLUSTER = frozenset({"pe-error-series-max", "transition-delay"})
+"""Unlike the other defaults, these change none of Pacemaker's decisions, so a cluster that is in use gets them too."""
 
 
 def primitives(cib: etree._Element) -> dict[str, str]:
@@ -179,9 +181,8 @@ def target(
             _remove(element)
     for section in pruned.xpath("configuration/*[self::tags or self::fencing-topology][not(*)]"):
         _remove(section)
-    # Unlike the other defaults, this one changes no behaviour, so a cluster that is in use gets it too.
-    if not live.xpath("configuration/crm_config//nvpair[@name = 'pe-error-series-max']"):
-        implied = set(implied) - {"pe-error-series-max"}
+    missing = _DEFAULTS_FOR_EVERY_CLUSTER.difference(live.xpath("configuration/crm_config//nvpair/@name"))
+    implied = set(implied) - missing
     return update(pruned, without(wanted, postponed), implied).cib
 
 

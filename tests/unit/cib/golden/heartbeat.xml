@@ -13,6 +13,7 @@
         <nvpair id="cib-bootstrap-options-stonith-action" name="stonith-action" value="reboot"/>
         <nvpair id="cib-bootstrap-options-stonith-enabled" name="stonith-enabled" value="true"/>
         <nvpair id="cib-bootstrap-options-stonith-timeout" name="stonith-timeout" value="60s"/>
+        <nvpair id="cib-bootstrap-options-transition-delay" name="transition-delay" value="100ms"/>
       </cluster_property_set>
     </crm_config>
     <nodes>

@@ -124,9 +124,12 @@ def test_only_a_device_whose_agent_gets_other_settings_is_changed(name: str, val
     assert objects.changed_devices(with_device(ip="a"), with_device(**{"ip": "a", name: value})) == expected
 
 
-@pytest.mark.parametrize(("attribute", "value", "expected"), [("name", "other", "5000"), ("value", "7", "7")])
-def test_a_cluster_in_use_gets_a_limit_for_scheduler_inputs(attribute: str, value: str, expected: str) -> None:
-    path = "//nvpair[@name = 'pe-error-series-max']"
+@pytest.mark.parametrize(("name", "default"), [("pe-error-series-max", "5000"), ("transition-delay", "100ms")])
+def test_a_cluster_in_use_gets_a_harmless_default_unless_it_has_a_value(name: str, default: str) -> None:
+    path = f"//nvpair[@name = '{name}']"
     live = generated()
-    live.xpath(path)[0].set(attribute, value)
-    assert objects.target(live, generated(), live, IMPLIED).xpath(f"{path}/@value") == [expected]
+    (pair,) = live.xpath(path)
+    pair.set("value", "7")
+    assert objects.target(live, generated(), live, IMPLIED).xpath(f"{path}/@value") == ["7"]
+    pair.getparent().remove(pair)
+    assert objects.target(live, generated(), live, IMPLIED).xpath(f"{path}/@value") == [default]
