@@ -131,13 +131,13 @@ chaos: engine $(VENV)/.runtime ## Run fault scenarios under client load and writ
 .PHONY: chaos-compare
 chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbeat agents, then remove both labs (SCENARIOS, ROUNDS, VIP, REPORT)
 # The labs run one at a time, so that they do not compete for CPU.
-# Exit code 1 is ignored, because invalid verdicts belong in the comparison.
+# Invalid verdicts belong in the comparison, so exit code 1 ends it only if the lab did not get as far as a report.
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB) $(if $(VIP),--topology lab/topologies/vip.yaml) \
-	  --report $(REPORT)/quorate/$$round; [ $$? -le 1 ] || exit; done
+	  --report $(REPORT)/quorate/$$round; [ $$? -le 1 ] && [ -e $(REPORT)/quorate/$$round/report.json ] || exit; done
 	$(QUORATE) lab down --name $(LAB)
 	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB)-heartbeat --topology $(HEARTBEAT_TOPOLOGY) \
-	  --report $(REPORT)/heartbeat/$$round; [ $$? -le 1 ] || exit; done
+	  --report $(REPORT)/heartbeat/$$round; [ $$? -le 1 ] && [ -e $(REPORT)/heartbeat/$$round/report.json ] || exit; done
 	$(QUORATE) lab down --name $(LAB)-heartbeat
 	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/heartbeat --html $(REPORT)/index.html
 

@@ -37,7 +37,7 @@ _COMPARISON_HEADINGS = (
     ("A", "B"),
     ("failover time\nA", "\nB", "\nB/A"),
     ("all recovered\nA", "\nB", "\nB/A"),
-    ("bad requests\nA", "\nB"),
+    ("bad per 1,000\nA", "\nB"),
     ("lost\nA", "\nB"),
 )
 _TEXT_HEADINGS = ("verdict", "workload", "A", "B")

@@ -1,8 +1,8 @@
 """The scenario group ``comparison``: faults that suit any set of agents, judged by what the clients see.
 
-The SQL clients use HAProxy and the queue is mirrored, as for the services on Debian 12. Every fault hits the
-node whose database server HAProxy prefers, or the one with the clients' address. With other agents, the RPC clients
-have oslo.messaging's defaults.
+The SQL clients use HAProxy and the queue is mirrored, as for the services on Debian 12. Every fault of one node
+hits the same target with any agents: the node that has the active database server, the virtual IPs and the queue's
+leader. With other agents, the RPC clients have oslo.messaging's defaults.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ def _scenario(
         hold=hold,
         recovery=300.0,
         audit=audit,
+        gathers_roles=True,
     )
 
 
@@ -49,5 +50,6 @@ COMPARISON = (
     failover(_scenario("hung-node", HungNode(role=Role.HOLDER), hold=60)),
     failover(_scenario("slow-node", _SLOW_NODE, hold=60), limit=SLOW_LIMIT),
     failover(_scenario("public-cable", BrokenCable(role=Role.HOLDER, cable=Cable.PUBLIC), hold=45)),
-    _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, hold=5),
+    # Only an audited scenario restores a lost AMQP user, without which the lost messages could not be counted.
+    _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, hold=5, audit=True),
 )

@@ -36,6 +36,7 @@ from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.cluster.users import ensure_amqp_user
 from quorate.lab.faults.base import Injected, NotInjected, Prepared
+from quorate.lab.faults.roles import gather_on_first_node
 from quorate.lab.history import OK, History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import events, run_logs
@@ -461,6 +462,8 @@ def _run(
     folder.mkdir(parents=True, exist_ok=True)
     with progress.step("waiting for the cluster to be healthy"):
         health.wait_serving(cluster)
+        if scenario.gathers_roles:
+            gather_on_first_node(cluster)
         if isinstance(scenario.fault, Prepared):
             scenario.fault.prepare(cluster)
     cib = cluster.cib()

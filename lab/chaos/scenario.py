@@ -58,6 +58,7 @@ class Scenario:
         quiet_status_interval: Seconds between those samples while no request fails, if longer than usual.
         checkers: Further checkers, beside those that the other attributes and the workloads imply.
         restraint: What the cluster must not stop or evict. It is checked with the audits.
+        gathers_roles: Whether the first node is made the writer and the holder beforehand. It leads the queues anyway.
     """
 
     name: str
@@ -83,6 +84,7 @@ class Scenario:
     max_recovery: float | None = None
     fails_over: bool = False
     restraint: Restraint | None = None
+    gathers_roles: bool = False
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         """Return why *cluster* cannot run this scenario, or an empty string."""

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import time
+from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
+from quorate.admin.workstation.deploy import shell
 from quorate.lab.healing import healed_by
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed
+from quorate.lib.probes.haproxy import MAJORITY
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _MOVE_TIMEOUT = 60.0
+_AGREEMENT_TIME = 3.0
+"""Seconds for the other proxies to follow the first one to a new writer."""
 
 
 class Role(StrEnum):
@@ -61,12 +66,49 @@ def vacate_one_node(cluster: ClusterUnderTest) -> None:
     if not candidates:
         return
     node = min(candidates, key=lambda candidate: candidate == taken[Role.HOLDER])
+    for resource, address in _virtual_ips(cluster):
+        if node in _holders(cluster, address):
+            _move(cluster, resource, address, destination=writer)
+
+
+def gather_on_first_node(cluster: ClusterUnderTest) -> None:
+    """Make the first node the writer and the holder of all virtual IPs. Raises Failed.
+
+    This interrupts the clients for a moment, so it leaves a real cluster alone.
+    """
+    if not cluster.disposable:
+        return
+    first = cluster.nodes[0]
+    if (writer := cluster.writer()) != first:
+        _drain_writer(cluster, writer)
+    for resource, address in _virtual_ips(cluster):
+        if _holders(cluster, address) != [first]:
+            _move(cluster, resource, address, destination=first)
+
+
+def _drain_writer(cluster: ClusterUnderTest, writer: str) -> None:
+    """The proxies then choose their first server, and stay with it."""
+    is_ndb = any(service.name == "ndb-sql" for service in cluster.topology.services)
+    server = f"ndb-sql/{writer}" if is_ndb else f"galera{MAJORITY}/{writer}"
+
+    def on_all_proxies(*arguments: str) -> None:
+        call_each(lambda node: shell.run(cluster.remote, node, "haproxy", *arguments), cluster.nodes)
+
+    def problems() -> tuple[str, ...]:
+        return () if cluster.writer() == cluster.nodes[0] else (f"{cluster.nodes[0]} has not become the writer",)
+
+    with healed_by(lambda: on_all_proxies("undrain")):
+        on_all_proxies("drain", server)
+        cluster.wait_for(problems, _MOVE_TIMEOUT)
+        time.sleep(_AGREEMENT_TIME)
+
+
+def _virtual_ips(cluster: ClusterUnderTest) -> Iterator[tuple[str, str]]:
+    """Yield the resource's id and the address. A round-robin address would only return to its own node."""
     for resource in cluster.topology.resources:
         address = dict(resource.primitives[0].parameters).get("ip", "")
-        # A round-robin address would only return to its own node.
-        is_virtual_ip = address in dict(cluster.topology.frontend.addresses).values() and not resource.fails_back
-        if is_virtual_ip and node in _holders(cluster, address):
-            _move(cluster, resource.name, address, destination=writer)
+        if address in dict(cluster.topology.frontend.addresses).values() and not resource.fails_back:
+            yield resource.name, address
 
 
 def _move(cluster: ClusterUnderTest, resource: str, address: str, *, destination: str) -> None:

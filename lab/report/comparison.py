@@ -95,8 +95,8 @@ class Pair:
 
     @property
     def bad_requests(self) -> Metric:
-        """The requests of all workloads that failed or missed their deadline."""
-        return self.metric("bad requests")
+        """How many of 1,000 requests failed or missed their deadline. A busier lab gets fewer requests."""
+        return self.metric("bad requests per 1,000")
 
 
 @dataclass(frozen=True)
@@ -189,7 +189,9 @@ def _measurements(entry: Entry) -> Iterator[tuple[str, str, float | None]]:
     """Yield the name, the unit and the value of each metric."""
     yield "failover time", SECONDS, entry.failover_time
     yield "return time", SECONDS, entry.return_time
-    yield "bad requests", COUNT, _total([stats.bad for stats in entry.judged])
+    bad = sum(stats.bad for stats in entry.judged)
+    judged = sum(stats.judged for stats in entry.judged)
+    yield "bad requests per 1,000", COUNT, math.ceil(1000 * bad / judged) if judged else None
     yield "lost", COUNT, entry.lost
     yield "duplicated", COUNT, entry.duplicated
     yield "detected", SECONDS, entry.detected_s

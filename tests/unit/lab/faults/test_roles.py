@@ -107,6 +107,33 @@ def test_the_internal_address_leaves_the_other_node_too() -> None:
     assert holder == ["n2"]
 
 
+def test_the_writer_and_the_address_are_gathered_on_the_first_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(roles, "_AGREEMENT_TIME", 0)
+    remote = remote_with(holder="n3", writer="n2", dc="n1")
+    drained: set[str] = set()
+    writer = ["n2"]
+
+    def proxy(call: Call) -> str:
+        if list(call.argv[-2:]) == ["drain", "galera-majority/n2"]:
+            drained.add(call.node)
+        elif call.argv[-1] == "undrain":
+            drained.remove(call.node)
+        if len(drained) == 3:
+            writer[0] = "n1"
+        return f"galera-writer,{writer[0]},1\n"
+
+    def move(call: Call) -> str:
+        give_address(remote, call.argv[-1])
+        return ""
+
+    remote.on(SHOW_INTERNAL_ADDRESS, lambda call: ADDRESS if call.node == "n1" else "")
+    cluster = vip_cluster(remote.on("sh -c", proxy).on(MOVE, move))
+    roles.gather_on_first_node(cluster)
+    assert cluster.writer() == "n1"
+    assert not drained
+    assert changes(remote) == [f"{MOVE} --node n1", CLEAR]
+
+
 def test_a_failed_move_leaves_no_constraint() -> None:
     remote = remote_with(holder="n3", writer="n2", dc="n1").on(MOVE, Result(1, "", "Timer expired"))
     with pytest.raises(Failed, match="Timer expired"):
