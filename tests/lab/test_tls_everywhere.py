@@ -133,7 +133,7 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
     for port, own in ((25672, "/etc/rabbitmq/quorate-tls/erlang"), (4567, "/etc/mysql/quorate-tls/galera")):
         assert [handshake(node, port, each) for each in ("", shared, identity(own))] == [False, False, True]
 
-    assert "RabbitMQ is running with TLS" in install(node, before, secrets).output
+    assert "Galera replicates with TLS" in install(node, before, secrets).output
 
     node.sh("printf '#!/bin/sh\\nexit 102\\n' > /usr/sbin/cibadmin")
     findings = json.loads(node.run("quorate-doctor", "--json", "--check", "certificates").output)["findings"]
@@ -142,6 +142,10 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
     subjects = ["socket.ssl_cert", *(f"/etc/{path}" for path in expiring)]
     assert {(each["severity"], each["subject"]) for each in findings} == {("warning", each) for each in subjects}
     act(node, topology, "rabbitmq", "monitor", depth=20)
+
+    # The script reports only its first refusal, and checks Galera before RabbitMQ.
+    act(node, topology, "galera", "stop")
+    assert "RabbitMQ is running with TLS" in install(node, before, secrets).output
 
 
 def test_ndb_admits_only_nodes_with_a_certificate(ndb_image: str) -> None:
