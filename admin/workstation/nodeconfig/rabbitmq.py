@@ -168,6 +168,10 @@ def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
         flags += " -proto_dist inet6_tcp"
     for name in ("SERVER_ADDITIONAL_ERL_ARGS", "CTL_ERL_ARGS"):
         variables[name] = f"{flags} {variables.get(name, '')}".strip()
+    if site.tls_everywhere:
+        # The CLI tools of RabbitMQ 3 would search every plugin's directory for each module of Erlang's TLS. That
+        # doubles their CPU time, and on a busy node exceeds the broker's 7 s for the handshake. The shell expands this.
+        variables["CTL_ERL_ARGS"] = f"-pa /usr/lib/erlang/lib/*/ebin {variables['CTL_ERL_ARGS']}"
     return variables
 
 
