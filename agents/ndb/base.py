@@ -8,7 +8,7 @@ from __future__ import annotations
 from quorate.agents.common.clustered import Clustered, peers_parameter
 from quorate.agents.common.parameters import port_parameter
 from quorate.agents.ndb import config
-from quorate.agents.ndb.client import ManagementClient
+from quorate.agents.ndb.client import ManagementClient, Sessions
 from quorate.lib.ocf.declare import Parameter, UnitOverride
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.process import Process
@@ -44,6 +44,8 @@ class NdbNode(Clustered):
     lock_files: tuple[str, ...] = ()
     # The parameter that names the management nodes' port.
     management_parameter = "management_port"
+
+    _sessions: Sessions | None = None
 
     def address(self) -> str:
         """Return this node's address. Raises OcfError(ERR_ARGS) if ``peers`` does not list it."""
@@ -91,4 +93,9 @@ class NdbNode(Clustered):
         own = self.address()
         port = self.params.number(self.management_parameter)
         addresses = [(address, port) for address in sorted(self.peers().values(), key=lambda address: address != own)]
-        return ManagementClient(self.host, addresses, self.certificate())
+        return ManagementClient(self.host, addresses, self.certificate(), self.sessions())
+
+    def sessions(self) -> Sessions:
+        """Return the sessions with the management nodes, which the sentinel keeps from one check to the next."""
+        self._sessions = self._sessions or Sessions(self.host)
+        return self._sessions

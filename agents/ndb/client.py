@@ -29,6 +29,8 @@ MAX_REPLY_BYTES = 1 << 20
 TLS_REQUIRED_REPLY = "Authorization failed"
 # Seconds to wait for one management node's status reply before trying the next.
 STATUS_TIMEOUT = 1.0
+# Seconds for which a TLS session is used again. A new one shows that the server still accepts the certificate.
+SESSION_LIFETIME = 30.0
 
 
 class ManagementUnavailable(HealthCheckError):
@@ -48,13 +50,54 @@ class NodeStatus:
         return f"{self.status}, start phase {self.phase}" if self.status == STARTING else self.status
 
 
+class Sessions:
+    """Keeps one TLS session with each management node, for requests that are safe to send twice. Thread-safe.
+
+    The sentinel asks several times a second, and a handshake costs both sides about 10 ms of CPU time.
+    """
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._idle: dict[tuple[str, int], _Session] = {}
+
+    def request(
+        self, address: tuple[str, int], command: tuple[str, ...], deadline: Deadline, certificate: str
+    ) -> list[str]:
+        """See :func:`request`."""
+        session = self._idle.pop(address, None)
+        if session and session.expires.passed():
+            session.close()
+        elif session:
+            try:
+                return self._send_and_keep(address, session, command, deadline)
+            except HealthCheckError as error:
+                # Otherwise the server may just have restarted, which only a new connection can show.
+                if error.timed_out:
+                    raise
+        return self._send_and_keep(address, _Session(self._host, address, deadline, certificate), command, deadline)
+
+    def _send_and_keep(
+        self, address: tuple[str, int], session: _Session, command: tuple[str, ...], deadline: Deadline
+    ) -> list[str]:
+        is_kept = False
+        try:
+            lines = session.send(command, deadline)
+            # Another thread may have left its session there meanwhile.
+            is_kept = session.uses_tls() and self._idle.setdefault(address, session) is session
+            return lines
+        finally:
+            if not is_kept:
+                session.close()
+
+
 class ManagementClient:
     """A client that tries the management nodes at *addresses* in order. See :func:`request` for *certificate*."""
 
-    def __init__(self, host: Host, addresses: list[tuple[str, int]], certificate: str) -> None:
+    def __init__(self, host: Host, addresses: list[tuple[str, int]], certificate: str, sessions: Sessions) -> None:
         self._host = host
         self._addresses = addresses
         self._certificate = certificate
+        self._sessions = sessions
 
     def data_node_statuses(self, deadline: Deadline) -> dict[int, NodeStatus]:
         """Return ``{node id: status}`` for all data nodes. Raises ManagementUnavailable."""
@@ -88,7 +131,7 @@ class ManagementClient:
         for address in self._addresses:
             limit = deadline.within(STATUS_TIMEOUT)
             try:
-                statuses = status(self._host, address, node_type, limit, self._certificate)
+                statuses = status(self._sessions, address, node_type, limit, self._certificate)
             except HealthCheckError as error:
                 first_error = first_error or error.detail
                 continue
@@ -142,12 +185,36 @@ def request(
     *certificate* is the path prefix of the files ``PREFIX-cert`` and ``PREFIX-private-key``. TLS is used only if the
     server requires it, because the handshake costs far more than the request.
     """
-    command = tuple(command)
-    with Connection(host, address, deadline) as connection:
-        lines = _send(connection, command)
-        if lines[:1] == [TLS_REQUIRED_REPLY]:
-            lines = _send(_start_tls(connection, certificate), command)
-    return lines
+    session = _Session(host, address, deadline, certificate)
+    try:
+        return session.send(tuple(command), deadline)
+    finally:
+        session.close()
+
+
+class _Session:
+    """A connection to a management node, which changes to TLS when the server requires it."""
+
+    def __init__(self, host: Host, address: tuple[str, int], deadline: Deadline, certificate: str) -> None:
+        self.expires = Deadline(host.clock, SESSION_LIFETIME)
+        self._certificate = certificate
+        self._connection = Connection(host, address, deadline)
+        self._tls: TlsConnection | None = None
+
+    def uses_tls(self) -> bool:
+        return self._tls is not None
+
+    def send(self, command: tuple[str, ...], deadline: Deadline) -> list[str]:
+        self._connection.deadline = deadline
+        if self._tls is None:
+            lines = _send(self._connection, command)
+            if lines[:1] != [TLS_REQUIRED_REPLY]:
+                return lines
+            self._tls = _start_tls(self._connection, self._certificate)
+        return _send(self._tls, command)
+
+    def close(self) -> None:
+        self._connection.close()
 
 
 def _send(channel: Connection | TlsConnection, command: Iterable[str]) -> list[str]:
@@ -183,10 +250,10 @@ def _start_tls(connection: Connection, certificate: str) -> TlsConnection:
 
 
 def status(
-    host: Host, address: tuple[str, int], node_type: str, deadline: Deadline, certificate: str = ""
+    sessions: Sessions, address: tuple[str, int], node_type: str, deadline: Deadline, certificate: str = ""
 ) -> dict[int, NodeStatus]:
     """Return ``{node id: status}`` for one *node_type* (``NDB``, ``MGM`` or ``API``). Raises HealthCheckError."""
-    lines = request(host, address, ("get status", f"types: {node_type}"), deadline, certificate)
+    lines = sessions.request(address, ("get status", f"types: {node_type}"), deadline, certificate)
     if not lines or lines[0] != "node status":
         raise HealthCheckError(f"{with_port(*address)} is not an NDB management node: unexpected status reply")
     statuses: dict[int, NodeStatus] = {}

@@ -248,7 +248,7 @@ class NdbMgmd(NdbNode):
         return (self.address(), self.params.number("port"))
 
     def check_health(self, deadline: Deadline) -> None:
-        client.status(self.host, self.listens_on(), "MGM", deadline, self.certificate())
+        client.status(self.sessions(), self.listens_on(), "MGM", deadline, self.certificate())
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         # A restart does not fix a certificate.

@@ -23,7 +23,7 @@ from quorate.admin.workstation.nodeconfig.database import ACCOUNTS
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.render import render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
-from quorate.agents.ndb.client import STARTED, STARTING, ManagementClient, ManagementUnavailable, NodeStatus
+from quorate.agents.ndb.client import STARTED, STARTING, ManagementClient, ManagementUnavailable, NodeStatus, Sessions
 from quorate.agents.ndb.config import DATA_DIR, MANAGEMENT_PORT
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
@@ -103,7 +103,7 @@ class Cluster:
     def data_nodes(self) -> dict[int, NodeStatus]:
         """Return the statuses by node id, or nothing while the management nodes restart."""
         host = RealHost()
-        client = ManagementClient(host, [(address, MANAGEMENT_PORT) for address in self.addresses], "")
+        client = ManagementClient(host, [(address, MANAGEMENT_PORT) for address in self.addresses], "", Sessions(host))
         try:
             return client.data_node_statuses(Deadline(host.clock, 5))
         except ManagementUnavailable:

@@ -363,7 +363,7 @@ def test_only_the_sentinel_checks_the_disk_of_a_data_node(site: Site, disk_probl
     assert assess(agent) == Verdict(NOT_READY, "hung")
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     disk_problems.clear()
-    agent.management_client = lambda: ManagementClient(agent.host, [], "")
+    agent.management_client = lambda: ManagementClient(agent.host, [], "", agent.sessions())
     assert assess(agent).state == UNKNOWN
 
 

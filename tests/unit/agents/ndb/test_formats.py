@@ -107,7 +107,7 @@ def test_status_reply_is_parsed() -> None:
     host = FakeHost()
     answer = b"node status\nnodes: 2\nnode.11.type: NDB\nnode.11.status: STARTING\nnode.11.startphase: 4\n"
     host.serve(("h", 1186), answer + b"node.12.status: NO_CONTACT\nnode.12.address: \n\n")
-    found = client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1))
+    found = client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1))
     assert {node: repr(state) for node, state in found.items()} == {11: "STARTING, start phase 4", 12: "NO_CONTACT"}
 
 
@@ -116,7 +116,7 @@ def test_reply_of_another_protocol_is_rejected(answer: bytes) -> None:
     host = FakeHost()
     host.serve(("h", 1186), answer)
     with pytest.raises(HealthCheckError, match="not an NDB management node"):
-        client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1))
+        client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1))
 
 
 STATUS = b"node status\nnodes: 1\nnode.11.type: NDB\nnode.11.status: STARTED\n\n"
@@ -137,9 +137,12 @@ def test_client_uses_tls_if_the_server_requires_it(tmp_path: Path, certificate: 
     certificate = {"own": own, "untrusted": untrusted, "lost": f"{tmp_path}/lost", "": ""}[certificate]
     if reason:
         with pytest.raises(TlsVerificationError, match=reason):
-            client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1), certificate)
+            client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), certificate)
         return
-    assert client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1), certificate)[11].status == STARTED
+    assert (
+        client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), certificate)[11].status
+        == STARTED
+    )
     assert other_end.received == [b"get status\ntypes: NDB\n\n", b"start tls\n\n", b"get status\ntypes: NDB\n\n"]
 
 
@@ -149,7 +152,54 @@ def test_tls_shutdown_without_a_reply_is_an_error(tmp_path: Path) -> None:
     host = FakeHost()
     host.sockets["h", 1186] = lambda: other_end
     with pytest.raises(HealthCheckError, match="closed the connection without an answer"):
-        client.status(host, ("h", 1186), "NDB", Deadline(host.clock, 1), own)
+        client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), own)
+
+
+class TlsManagementNode:
+    """A management node that requires TLS, and one client's sessions with it."""
+
+    def __init__(self, directory: Path) -> None:
+        self.host = FakeHost()
+        self.connections: list[TlsSocket] = []
+        self._certificate = issue(directory, "own")
+        self._sessions = client.Sessions(self.host)
+        self.host.sockets["h", 1186] = self._accept
+
+    def _accept(self) -> TlsSocket:
+        self.connections.append(TlsSocket(server(self._certificate), STATUS, clear=(TLS_REQUIRED, TLS_ACCEPTED)))
+        return self.connections[-1]
+
+    def status(self) -> str:
+        deadline = Deadline(self.host.clock, 1)
+        return client.status(self._sessions, ("h", 1186), "NDB", deadline, self._certificate)[11].status
+
+
+def test_a_tls_session_is_used_again_until_it_expires(tmp_path: Path) -> None:
+    node = TlsManagementNode(tmp_path)
+    for _ in range(3):
+        assert node.status() == STARTED
+        node.host.clock.sleep(5)
+    assert len(node.connections) == 1
+    node.host.clock.sleep(client.SESSION_LIFETIME)
+    assert node.status() == STARTED
+    assert len(node.connections) == 2
+
+
+def test_a_session_that_the_server_has_closed_fails_no_request(tmp_path: Path) -> None:
+    node = TlsManagementNode(tmp_path)
+    node.status()
+    node.connections[0].answer = b""
+    assert node.status() == STARTED
+
+
+def test_a_kept_session_does_not_hide_a_server_that_has_exited(tmp_path: Path) -> None:
+    node = TlsManagementNode(tmp_path)
+    node.status()
+    node.connections[0].answer = b""
+    del node.host.sockets["h", 1186]
+    with pytest.raises(HealthCheckError) as failure:
+        node.status()
+    assert failure.value.refused
 
 
 # --- the system file
