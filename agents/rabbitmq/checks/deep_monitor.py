@@ -248,21 +248,24 @@ class DeepMonitor:
         # Missing members are only logged: their own nodes report the failure, and this broker still serves.
         for message in cluster_status.missing_members(status, [broker.name_of(node) for node in broker.peers()]):
             broker.log.info(f"monitor: {message}")
-        if queues.vhosts is not None:
-            problems = self._check_runtime_state(status, queues)
-            if not problems:
-                return []
+        problems = self._check_runtime_state(status, queues)
+        if cache.vhosts is not None and _has_finding(problems):
             if self._deadline.remaining() < 4 * MIN_COMMAND_TIME:
                 cache.clear()
                 return problems
             # The cached virtual hosts may be outdated. Repeat the check without them.
+            cache.store_status(status)
             queues.vhosts = None
-        problems = self._check_runtime_state(status, queues) + self._check_configuration(status)
-        if problems or self._skipped_changes():
+            problems = self._check_runtime_state(status, queues)
+        if cache.is_configuration_checked:
+            return problems
+        misconfigured = self._check_configuration(status)
+        if _has_finding(problems + misconfigured) or self._skipped_changes():
             cache.clear()
-        else:
-            cache.store_full_check(queues.vhosts or [])
-        return problems
+        elif queues.vhosts is not None:
+            # A slow node that had to begin again each time would never finish, and would stay busy with the attempts.
+            cache.store_full_check(queues.vhosts, is_configuration_checked=not misconfigured)
+        return problems + misconfigured
 
     def _check_runtime_state(self, status: Status, queues: QueueCheck) -> list[str]:
         problems = cluster_status.maintenance_problems(status)
@@ -283,3 +286,8 @@ class DeepMonitor:
         if actual in (None, expected):
             return []
         return [f"RabbitMQ's configuration overrides partition_handling={expected} with {actual}"]
+
+
+def _has_finding(problems: list[str]) -> bool:
+    """Return whether any of *problems* is more than a lack of time."""
+    return not all(isinstance(problem, OutOfTime) for problem in problems)

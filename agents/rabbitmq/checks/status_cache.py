@@ -29,6 +29,7 @@ class StatusCache:
     Attributes:
         status: The last healthy ``cluster_status``, or empty.
         vhosts: The virtual hosts at the last full check, or None if a full check is due.
+        is_configuration_checked: That full check has also had the time for the policies and the settings.
     """
 
     def __init__(self, marker: Marker, clock: Clock, links: list[str]) -> None:
@@ -38,6 +39,7 @@ class StatusCache:
         self._checked_at = 0.0
         self.status: Status = {}
         self.vhosts: list[str] | None = None
+        self.is_configuration_checked = False
 
     def load(self) -> None:
         try:
@@ -47,6 +49,7 @@ class StatusCache:
                 self._checked_at = data["checked_at"]
                 if 0 <= self._clock.time() - self._checked_at < FULL_CHECK_INTERVAL:
                     self.vhosts = data["vhosts"]
+                    self.is_configuration_checked = data["is_configuration_checked"]
         except (OSError, ValueError, KeyError, TypeError):
             self.status = {}
             self.vhosts = None
@@ -55,18 +58,22 @@ class StatusCache:
         """Cache a healthy status, and make a full check due."""
         self.status = status
         self.vhosts = None
+        self.is_configuration_checked = False
         self._checked_at = 0.0
         self._save()
 
-    def store_full_check(self, vhosts: list[str]) -> None:
-        """Record that a full check has found no problems."""
+    def store_full_check(self, vhosts: list[str], *, is_configuration_checked: bool) -> None:
+        """Record that a full check has found no problems, as far as it has come."""
+        if self.vhosts is None:
+            self._checked_at = self._clock.time()
         self.vhosts = vhosts
-        self._checked_at = self._clock.time()
+        self.is_configuration_checked = is_configuration_checked
         self._save()
 
     def clear(self) -> None:
         self.status = {}
         self.vhosts = None
+        self.is_configuration_checked = False
         self._marker.remove()
 
     def _save(self) -> None:
@@ -76,7 +83,13 @@ class StatusCache:
         # connected peer that is starting or stopping changes the status without changing any link.
         if not addresses or not isinstance(running, list) or len(addresses) != len(running) - 1:
             return
-        data = {"links": self._links, "status": self.status, "vhosts": self.vhosts, "checked_at": self._checked_at}
+        data = {
+            "links": self._links,
+            "status": self.status,
+            "vhosts": self.vhosts,
+            "is_configuration_checked": self.is_configuration_checked,
+            "checked_at": self._checked_at,
+        }
         try:
             self._marker.write(json.dumps(data))
         except OSError:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import json
 import ssl
+from collections.abc import Sequence
 from unittest.mock import patch
 
 import pytest
@@ -367,6 +368,20 @@ def test_configuration_is_checked_every_half_hour(monitor: MonitorRunner) -> Non
     monitor.node.queues = [{"name": "q", "type": "classic", "state": "down"}]
     assert monitor(20, DEGRADED)[:2] == ["list_queues", "list_vhosts"]
     assert monitor(20, DEGRADED)[:3] == expected[:3]
+
+
+def test_a_slow_node_finishes_the_full_check_in_a_second_monitor(monitor: MonitorRunner) -> None:
+    host = monitor.node.host
+    tools = monitor.node.ctl
+
+    def time_out_the_fifth(argv: Sequence[str]) -> Result:
+        return Result(124, "", "") if len(host.ran) >= 5 else tools(argv)
+
+    monitor.connect(TO_N2, FROM_N3)
+    host.commands["/usr/sbin/rabbitmqctl"] = time_out_the_fifth
+    assert monitor(20) == [*STATUS, "list_vhosts", "list_queues", "list_policies", "list_operator_policies"]
+    assert monitor(20) == ["list_queues", "list_policies", "list_operator_policies"]
+    assert monitor(20) == ["list_queues"]
 
 
 def test_reload_clears_the_cache(monitor: MonitorRunner) -> None:
