@@ -251,5 +251,8 @@ random-single:
 upgrade:
   - test_previous_release.py
 
+reference-original-tls:
+  - test_reference_clusters.py::test_from_deployment_to_restore[original-tls]
+
 host:
   - test_host.py
