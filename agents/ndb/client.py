@@ -71,7 +71,7 @@ class Sessions:
             try:
                 return self._send_and_keep(address, session, command, deadline)
             except HealthCheckError as error:
-                # Otherwise the server may just have restarted, which only a new connection can show.
+                # After any other error, the server may only have restarted. A new connection shows whether it has.
                 if error.timed_out:
                     raise
         return self._send_and_keep(address, _Session(self._host, address, deadline, certificate), command, deadline)
