@@ -107,8 +107,17 @@ def applicable_checks(running: int, peers: int, *, mirrored: bool, booting: bool
 
 def critical_queues(result: Result) -> str:
     """Summarise the queues that a check reported. Return an empty string if there are none or it is unsupported."""
+    names = [name for name in reported_queues(result) or () if PROBE_PREFIX not in name]
+    return abbreviate(names) if names else ""
+
+
+def reported_queues(result: Result) -> list[str] | None:
+    """Return the queues in the *result* of QUORUM_CHECK or MIRROR_CHECK, or None if the command itself has failed.
+
+    RabbitMQ 4 has no mirrors, and answers MIRROR_CHECK with EX_USAGE.
+    """
     if result.rc in (0, EX_USAGE):
-        return ""
+        return []
     for output in (result.err, result.out):
         try:
             data = json.loads(output)
@@ -116,10 +125,8 @@ def critical_queues(result: Result) -> str:
             continue
         queues = data.get("queues") if isinstance(data, dict) else None
         if isinstance(queues, list) and queues:
-            names = [str(q.get("readable_name", q.get("name", "?")) if isinstance(q, dict) else q) for q in queues]
-            names = [name for name in names if PROBE_PREFIX not in name]
-            return abbreviate(names) if names else ""
-    return ""
+            return [str(q.get("readable_name", q.get("name", "?")) if isinstance(q, dict) else q) for q in queues]
+    return None
 
 
 def is_epmd_in_use(host: Host, deadline: Deadline) -> bool:

@@ -521,5 +521,5 @@ class Machines:
         return Result(1, "", "")
 
     _adapt = _python3 = _empty_list
-    _address_owner = _await_replicas = _env = _ndb_prepare = _timers = _touch = _true
+    _address_owner = _env = _ndb_prepare = _rabbitmq_queues = _timers = _touch = _true
     _database_is_starting = _test = _false

@@ -7,13 +7,14 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from quorate.admin.node.rabbitmq import forget
-from quorate.admin.node.rabbitmq.ctl import Ctl
+from quorate.admin.node.rabbitmq.ctl import TIMEOUT, Ctl
 from quorate.admin.node.status.model import Row
 from quorate.admin.workstation.deploy import projects, shell
 from quorate.admin.workstation.deploy.cib import objects
 from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker
 from quorate.admin.workstation.deploy.nodes import machines
 from quorate.admin.workstation.nodeconfig.site import Site
+from quorate.agents.rabbitmq.stop import MIRROR_CHECK, QUORUM_CHECK, critical_queues, reported_queues
 from quorate.cib.topology.model import SENTINEL
 from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.cluster.gateway import Gateway
@@ -82,7 +83,7 @@ class Rollout:
     """
 
     def __init__(self, pacemaker: Pacemaker, site: Site, *, keeps_quorum: bool = True) -> None:
-        self._awaited_replicas = "all" if keeps_quorum else "mirrors"
+        self._replica_checks = (QUORUM_CHECK, MIRROR_CHECK) if keeps_quorum else (MIRROR_CHECK,)
         self._pacemaker = pacemaker
         self._cluster = pacemaker.cluster
         self._site = site
@@ -212,12 +213,23 @@ class Rollout:
             what = f"the other nodes to be ready to replace {node}"
             self._pacemaker.wait_ready(what, matters, PEER_TIMEOUT, excuses=is_useless)
         if objects.primitive_of(live, "rabbitmq") in running:
-            # The script waits twice.
-            seconds = max(1.0, self._pacemaker.timeout * 0.4)
-            argv = shell.command("await_replicas", f"{seconds:.0f}", self._awaited_replicas)
-            result = self._cluster.remote.run(node, argv, timeout=2 * seconds + 60)
-            if result.rc:
-                raise Failed(f"a queue has too few replicas to do without the broker on {node}: {result.last_line()}")
+            what = f"the queues to have enough replicas without the broker on {node}"
+            self._pacemaker.wait(what, lambda: self._queues_that_need(node))
+
+    def _queues_that_need(self, node: str) -> list[str]:
+        """Describe the queues that cannot do without the broker on *node*. Raises Failed if the broker does not tell.
+
+        ``rabbitmq-upgrade await_online_quorum_plus_one`` would also wait for the sentinels' own queues, whose missing
+        replicas nobody repairs.
+        """
+        for check in self._replica_checks:
+            result = self._cluster.remote.run(node, ["rabbitmq-queues", check, "--formatter", "json"], timeout=TIMEOUT)
+            if reported_queues(result) is None:
+                raise Failed(f"rabbitmq-queues {check}: {result.last_line()}")
+            queues = critical_queues(result)
+            if queues:
+                return [f"it is needed by {queues}"]
+        return []
 
     @contextmanager
     def _drained(self, node: str, services: Collection[str]) -> Iterator[None]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
@@ -11,6 +13,7 @@ from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.admin.workstation.progress import Progress
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Failed
+from quorate.lib.system.host import Result
 from tests.support.deploy.workstation import Workstation, described
 
 
@@ -40,3 +43,35 @@ def test_the_apis_of_a_node_are_drained_while_its_haproxy_is_stopped(workstation
     workstation.run("restart haproxy --node n3 --yes")
     assert serving_without_proxy == {("n1", "n2")}
     assert machines.serving("keystone") == ["n1", "n2", "n3"]
+
+
+def critical(*queues: str) -> Result:
+    return Result(69, "", json.dumps({"result": "error", "queues": [{"name": name} for name in queues]}))
+
+
+def answer_the_replica_checks(workstation: Workstation, answer: Result) -> None:
+    workstation.machines.intercept = lambda node, words: answer if words[0] == "rabbitmq-queues" else None
+
+
+def test_a_sentinels_queue_does_not_hold_up_the_restart_of_a_broker(workstation: Workstation) -> None:
+    """After a node has been removed, such a queue has two members until its sentinel replaces it."""
+    answer_the_replica_checks(workstation, critical("quorate-probe-n1-0123456789ab"))
+    before = workstation.machines["n3"].processes["rabbitmq"]
+    workstation.run("restart rabbitmq --node n3 --yes")
+    assert workstation.machines["n3"].processes["rabbitmq"] is not before
+
+
+@pytest.mark.parametrize(
+    ("answer", "reason"),
+    [
+        (critical("quorate-probe-n1-0123456789ab", "conductor"), "it is needed by conductor"),
+        (Result(69, "", "Error: unable to perform an operation on node 'rabbit@n3'"), "unable to perform"),
+    ],
+)
+def test_a_broker_is_not_stopped_unless_the_queues_can_do_without_it(
+    workstation: Workstation, answer: Result, reason: str
+) -> None:
+    answer_the_replica_checks(workstation, answer)
+    before = workstation.machines["n3"].processes["rabbitmq"]
+    assert reason in workstation.run("restart rabbitmq --node n3 --yes", code=1)
+    assert workstation.machines["n3"].processes["rabbitmq"] is before
