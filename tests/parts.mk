@@ -4,8 +4,8 @@
 TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents ndb migration servers \
   reference-default reference-original reference-recommended
 SOAK_PARTS := agents incidents matrices security tools harness random compute ndb-matrices heartbeat khepri \
-  address sick declared changes drill cloud first-server current-openstack debian13-cloud host corpus \
-  backup ndb-backup random-single upgrade reference-original-tls
+  address sick declared deployment repairs changes machines membership drill cloud first-server \
+  current-openstack debian13-cloud host corpus backup ndb-backup random-single upgrade reference-original-tls
 
 # A part that fails does not keep the others from running. Each has its own make, so that lab-down runs again.
 define run_parts
@@ -44,7 +44,10 @@ lab-test-packages:
 # All other parts create their own labs. A second running lab would compete for the CPUs and cause timeouts.
 part-debian13-cloud: override RELEASE = 13
 
-$(addprefix part-,ndb migration compute ndb-matrices heartbeat khepri changes drill): engine lab-down
+$(addprefix part-,ndb migration compute ndb-matrices heartbeat khepri drill): engine lab-down
+	$(ON_LAB) --part $(PART)
+
+$(addprefix part-,deployment repairs changes machines membership): engine lab-down
 	$(ON_LAB) --part $(PART)
 
 $(addprefix part-,reference-default reference-original reference-original-tls reference-recommended upgrade): engine lab-down

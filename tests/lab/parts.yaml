@@ -224,8 +224,21 @@ sick:
 khepri:
   - test_khepri.py
 
+deployment:
+  - test_deploy.py::test_the_guides_topology_needs_no_tuning_on_minimal_machines
+  - test_deploy.py::TestFirstDeployment
+
+repairs:
+  - test_deploy.py::TestRepairs
+
 changes:
-  - test_deploy.py
+  - test_deploy.py::TestChanges
+
+machines:
+  - test_deploy.py::TestMachines
+
+membership:
+  - test_deploy.py::TestMembership
 
 drill:
   - test_drill.py

@@ -88,7 +88,7 @@ def test_the_guides_topology_needs_no_tuning_on_minimal_machines(tmp_path: Path)
         assert_clean(machines)
 
 
-class TestCloud:
+class TestFirstDeployment:
     @pytest.fixture(scope="class")
     @classmethod
     def machines(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
@@ -179,6 +179,23 @@ class TestCloud:
         assert [pids(machines, unit) for unit in units] == before
         assert_clean(machines)
 
+
+class DeployedCloud:
+    """Gives each subclass its own machines, with the guide's topology deployed."""
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def machines(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+        with stock_machines(THREE, RELEASE, tmp_path_factory.mktemp("workstation")) as started:
+            started.deploy(guide_topology())
+            yield started
+
+    @pytest.fixture
+    def client(self, machines: Machines) -> ApiClient:
+        return ApiClient(machines.site / "clouds.yaml")
+
+
+class TestRepairs(DeployedCloud):
     def test_a_harmful_reload_is_undone(self, machines: Machines, client: ApiClient) -> None:
         # HAProxy accepts this file, but its checks then cannot read Horizon's response.
         harmful = "config: {corosync: {token: 2000}, haproxy: {tune.http.maxhdr: 6}, "
@@ -266,6 +283,8 @@ class TestCloud:
         machines.run("deploy", "--yes")
         assert_clean(machines)
 
+
+class TestChanges(DeployedCloud):
     def test_a_galera_setting_restarts_only_galera(self, machines: Machines, client: ApiClient) -> None:
         others = [pids(machines, unit) for unit in ("rabbitmq-server", "keystone", "nova-api", "haproxy")]
         with under_load(client):
@@ -335,6 +354,31 @@ class TestCloud:
         assert sql(machines, "n1", "SELECT user FROM mysql.user WHERE user LIKE 'nova%'") == "nova_2"
         assert_clean(machines)
 
+    def test_a_service_is_added(self, machines: Machines, client: ApiClient) -> None:
+        others = [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")]
+        deployed = (machines.directory / "topology.yaml").read_text()
+        machines.describe(deployed.replace("services:\n", "services:\n  placement: {}\n"))
+        with under_load(client):
+            output = machines.run("deploy", "--yes")
+        assert "Install on n1, n2, n3: placement-api." in output
+        assert client.connect().placement.post("/resource_providers", json={"name": "compute1"}).ok
+        assert sql(machines, "n3", "SELECT name FROM placement.resource_providers") == "compute1"
+        assert "admin/hypervisors" in horizon_panels(machines)
+        assert [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")] == others
+        assert_clean(machines)
+
+    def test_tls_is_switched_on_and_off_in_one_outage_each(self, machines: Machines) -> None:
+        plain = (machines.directory / "topology.yaml").read_text()
+        for topology, scheme, required in ((f"{plain}tls: all\n", "https", "ANY"), (plain, "http", "")):
+            machines.describe(topology)
+            assert "`tls: all` is switched on or off" in machines.run("deploy", "--yes", rc=2)
+            assert f"\n  {scheme}://{NETWORK}10:8774/v2.1" in machines.run("deploy", "--yes", "--allow-outage")
+            assert sql(machines, "n1", "SELECT ssl_type FROM mysql.user WHERE user LIKE 'nova%'") == required
+            assert list(ApiClient(machines.site / "clouds.yaml").connect().compute.servers()) == []
+            assert_clean(machines)
+
+
+class TestMachines(DeployedCloud):
     def test_a_dead_node_is_replaced(self, machines: Machines, client: ApiClient) -> None:
         with under_load(client):
             machines.lab.power.off("n1")
@@ -372,29 +416,6 @@ class TestCloud:
                 for clone in clones:
                     lab.exec(node, ["crm_resource", "--clear", "--resource", clone])
                 lab.wait_healthy(300)
-
-    def test_a_service_is_added(self, machines: Machines, client: ApiClient) -> None:
-        others = [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")]
-        deployed = (machines.directory / "topology.yaml").read_text()
-        machines.describe(deployed.replace("services:\n", "services:\n  placement: {}\n"))
-        with under_load(client):
-            output = machines.run("deploy", "--yes")
-        assert "Install on n1, n2, n3: placement-api." in output
-        assert client.connect().placement.post("/resource_providers", json={"name": "compute1"}).ok
-        assert sql(machines, "n3", "SELECT name FROM placement.resource_providers") == "compute1"
-        assert "admin/hypervisors" in horizon_panels(machines)
-        assert [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")] == others
-        assert_clean(machines)
-
-    def test_tls_is_switched_on_and_off_in_one_outage_each(self, machines: Machines) -> None:
-        plain = (machines.directory / "topology.yaml").read_text()
-        for topology, scheme, required in ((f"{plain}tls: all\n", "https", "ANY"), (plain, "http", "")):
-            machines.describe(topology)
-            assert "`tls: all` is switched on or off" in machines.run("deploy", "--yes", rc=2)
-            assert f"\n  {scheme}://{NETWORK}10:8774/v2.1" in machines.run("deploy", "--yes", "--allow-outage")
-            assert sql(machines, "n1", "SELECT ssl_type FROM mysql.user WHERE user LIKE 'nova%'") == required
-            assert list(ApiClient(machines.site / "clouds.yaml").connect().compute.servers()) == []
-            assert_clean(machines)
 
 
 class TestMembership:

@@ -94,7 +94,7 @@ def assert_every_panel_of_horizon_loads(machines: Machines, address: str) -> Non
 @pytest.mark.parametrize("reference", REFERENCES, ids=lambda reference: reference.name)
 def test_from_deployment_to_restore(reference: Reference, tmp_path: Path) -> None:
     queue = f"queue-{reference.queues}"
-    # The part `changes` does this on Debian 12.
+    # The part `deployment` does this on Debian 12.
     opens_horizon = reference.name == "recommended"
     if opens_horizon:
         # Building the browser's image beside the cluster would starve it.
