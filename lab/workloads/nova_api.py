@@ -158,8 +158,7 @@ class NovaApi:
         reply = self._request(
             http, catalogue, endpoint, method="DELETE", path=f"{catalogue.path}/{name}", timeout=timeout
         )
-        if reply.status == 404:
-            raise Rejected("status 404: the object does not exist")
+        # 404 is indeterminate: HAProxy repeats a DELETE that was answered with 500, although it may have committed.
         reply.expect(202, 204)
 
     def list(self, http: Http, kind: str, endpoint: Endpoint, timeout: float) -> list[str]:
