@@ -38,7 +38,7 @@ from quorate.agents.sentinel.decide.reports import (
     Target,
 )
 from quorate.agents.sentinel.observe.configuration import Configuration
-from quorate.agents.sentinel.observe.exchange import Exchange, read_key
+from quorate.agents.sentinel.observe.exchange import Exchange, Received, read_key
 from quorate.agents.sentinel.observe.links import Links
 from quorate.agents.sentinel.observe.members import Examiner
 from quorate.agents.sentinel.observe.probes import Probes
@@ -61,9 +61,14 @@ if TYPE_CHECKING:
 SILENT_AFTER = 1.6
 """Seconds without a datagram after which a peer counts as silent. That only begins an investigation."""
 LATE_UNTIL = 8.0
-"""Seconds for which the last report of a silent peer still shows that it is starved."""
+"""Seconds for which the last report of a silent peer still shows that it is starved, and what it has withdrawn."""
 INVESTIGATION_TIME = 5.0
 """Seconds for which an investigation continues after its reason has ended."""
+PEER_BLOCK_TIMEOUT = 8.0
+"""The most seconds to wait until the peers have blocked a lost node. The brokers soon time it out by themselves."""
+OLDER_PEER_BLOCK_TIME = 0.3
+"""Seconds that a sentinel of version 0.3 gets for that, because it does not report it."""
+PEER_POLL_INTERVAL = 0.05
 STEERING_TIMEOUT = 1.0
 CLAIM_RULES_INTERVAL = 10.0
 
@@ -116,7 +121,14 @@ class Coordinator:
 
         isolation = Isolation(options.isolated_ports, cluster, log, self._peers.values())
         self.lost_nodes = LostNodeHandler(
-            self._peers, isolation, cluster, log, options.instance, avoid=self.set_lost, on_absence=self.set_absent
+            self._peers,
+            isolation,
+            cluster,
+            log,
+            options.instance,
+            avoid=self.set_lost,
+            on_absence=self.set_absent,
+            await_peers=self.await_blocks,
         )
         self._unreachable_nodes = UnreachableNodes(cluster, log)
         self._prepare_claims_at = NEVER
@@ -183,6 +195,22 @@ class Coordinator:
                     self._network.exchange.forget(node)
             self._absent = frozenset(nodes)
             self._sick_nodes.note_absence(nodes)
+
+    def await_blocks(self, node_ids: frozenset[int]) -> None:
+        """Tell the peers that this node has blocked *node_ids*, and wait until they have too. Thread-safe."""
+        self._publish()
+        clock = self._host.clock
+        started = clock.monotonic()
+        while (waited := clock.monotonic() - started) < PEER_BLOCK_TIMEOUT:
+            with self._lock:
+                reports = [last.datagram.report for last in self._last_received(LATE_UNTIL).values()]
+            if not any(
+                report.connected & node_ids or (report.is_older_version and waited < OLDER_PEER_BLOCK_TIME)
+                for report in reports
+            ):
+                return
+            clock.sleep(PEER_POLL_INTERVAL)
+        self._log.warning(f"Not all other sentinels have blocked a lost node within {PEER_BLOCK_TIMEOUT:g} s")
 
     def clear_history(self) -> None:
         """Forget the earlier stops and evictions of nodes that are fully back."""
@@ -362,6 +390,10 @@ class Coordinator:
     def _peer_reports(self, max_age: float | None = None) -> dict[str, NodeReport]:
         return self._network.exchange.reports(max_age) if self._network else {}
 
+    def _last_received(self, max_age: float) -> dict[str, Received]:
+        received = self._network.exchange.last_received(max_age) if self._network else {}
+        return {node: last for node, last in received.items() if node not in self._absent}
+
     def _peers_of(self, name: str) -> dict[str, Report]:
         reports = self._peer_reports()
         return {node: report.instances[name] for node, report in reports.items() if name in report.instances}
@@ -395,12 +427,14 @@ class Coordinator:
 
     def _situation(self) -> Situation:
         now = self._host.clock.monotonic()
-        known = {node: report for node, report in self._peer_reports(math.inf).items() if node not in self._absent}
+        known = {node: last.datagram.report for node, last in self._last_received(math.inf).items()}
+        recent = self._last_received(LATE_UNTIL)
         heard = frozenset(known).intersection(self._peer_reports(SILENT_AFTER))
         own = NodeReport(
             instances=self._own_instances(),
             probes=self._probe_results,
             hears=heard,
+            connected=self.lost_nodes.connected,
             starvation=max((examiner.starvation(now) for examiner in self._examiners.values()), default=0.0),
             restriction=self._restriction(),
             # A sentinel that has stalled must not repeat an old vote.
@@ -412,7 +446,8 @@ class Coordinator:
             nodes=tuple(self._peers),
             reports={self._cluster.known_node: own} | {node: known[node] for node in sorted(heard)},
             silent={node: report for node, report in known.items() if node not in heard},
-            late=frozenset(known).intersection(self._peer_reports(LATE_UNTIL)) - heard,
+            late=frozenset(recent) - heard,
+            lagging=frozenset(node for node, last in recent.items() if last.pause > SILENT_AFTER),
             can_fence=self.configuration.settings.can_fence,
         )
 
@@ -524,8 +559,8 @@ class Coordinator:
         for finding in self._findings_in_force():
             services = all_services if finding.service == WHOLE_NODE else [finding.service]
             withdrawn.update((service, finding.node) for service in services)
-        for node, report in self._peer_reports().items():
-            withdrawn.update((each.agent, node) for each in report.instances.values() if each.withdrawn)
+        for node, last in self._last_received(LATE_UNTIL).items():
+            withdrawn.update((each.agent, node) for each in last.datagram.report.instances.values() if each.withdrawn)
         for instance in self._instances.values():
             if instance.tracker.withdrawn or instance.stop_reason:
                 withdrawn.add((instance.agent.name, self._cluster.known_node))

@@ -22,8 +22,6 @@ from quorate.lib.system.addresses import bracketed, lookup
 from quorate.lib.system.cib import unmanaged_reason
 
 COMMAND_TIMEOUT = 5.0
-# Seconds to wait before closing connections, so that all other nodes have also blocked the lost node.
-PROPAGATION_DELAY = 0.3
 # Seconds before retrying after an error from Corosync or iptables.
 RETRY_INTERVAL = 10.0
 # Seconds by which all survivors but one delay the update of the aliases, so that they repeat it only if it has failed.
@@ -38,6 +36,11 @@ class LostNodeHandler:
     *isolation* blocks a lost node until it rejoins. Nothing is done while the sentinel's own resource, *instance*, is
     unmanaged on this node or on the lost one. *avoid* receives the names of all lost nodes whenever they change.
     Without quorum, there are none. *on_absence* receives those of all nodes that have left, cleanly or not.
+    *await_peers* receives the ids of the nodes that have just left. It returns when the other sentinels have blocked
+    them too, because a broker that loses a live peer before the others do sees a partial partition, and exits.
+
+    Attributes:
+        connected: The ids of the members, and of the nodes that have left but may not be blocked yet.
     """
 
     def __init__(
@@ -50,7 +53,10 @@ class LostNodeHandler:
         *,
         avoid: Callable[[Collection[str]], None] = lambda _: None,
         on_absence: Callable[[Collection[str]], None] = lambda _: None,
+        await_peers: Callable[[frozenset[int]], None] = lambda _: None,
     ) -> None:
+        self.connected: frozenset[int] = frozenset()
+        self._await_peers = await_peers
         self._on_absence = on_absence
         self._absent: dict[int, str] = {}
         # The ports of the databases and brokers, for each node that is evicted.
@@ -144,6 +150,7 @@ class LostNodeHandler:
             aliases.notify_of_loss(self._cluster, cib, node_names(cib, gone), 0.0 if is_first else ALIAS_BACKUP_DELAY)
             self._disconnect(cib, gone)
         self._members = members
+        self.connected = members
         self._unblocked &= members
         if members - self._unblocked:
             self._unblock_members(members)
@@ -194,8 +201,9 @@ class LostNodeHandler:
         for node, address in targets:
             has_blocked |= self._isolation.block(node, address)
             self._isolation.block(node, address, self._evicted.get(node, ()))
+        self.connected -= gone
         if has_blocked:
-            time.sleep(PROPAGATION_DELAY)
+            self._await_peers(gone)
         for node, address in targets:
             self._close_connections(node, address)
         for node in self._evicted.keys() & lost:

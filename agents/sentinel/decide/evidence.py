@@ -17,6 +17,8 @@ CONTRAST = 4.0
 """How many times worse than on the other nodes a measurement must be."""
 SLOW_ANSWER = 0.5
 """Seconds from which the answer to a probe is abnormal. A probe needs no other member and no disk."""
+DELAYED_ANSWER = 0.05
+"""The same on a node whose sentinel cannot keep up. The kernel favours idle processes, so they wait only briefly."""
 SLOW_WORK = 0.5
 """Seconds from which a replicated write or message counts as held up. A client's request needs several of them."""
 STALLED_DISK = 1.5
@@ -58,17 +60,18 @@ def suspicions(situation: Situation) -> list[Suspicion]:
     for node in situation.nodes:
         own_targets = [target for target in targets if target.node == node]
         found += _hung_or_cut_off(situation, node, own_targets)
-        found += _starved_node(situation, node)
+        found += _starved_node(situation, node, own_targets)
         for service in situation.clusters():
             found += _harmful_member(situation, Target(node, service))
         for target in own_targets:
             found += _unreachable_for_clients(situation, target)
+            found += _unresponsive_api(situation, target)
     return found
 
 
 def needs_investigation(situation: Situation) -> bool:
     """Return whether the sentinels should examine their members, and send requests to each other's."""
-    if any(report.instances for report in situation.silent.values()):
+    if any(is_struggling(situation, node) for node in situation.nodes):
         return True
     return any(
         instance.member and (instance.member.wait >= SLOW_WORK or instance.verdict.is_broken)
@@ -87,6 +90,13 @@ def is_starved(situation: Situation, node: str) -> bool:
     report = situation.silent[node] if node in situation.late else situation.reports.get(node)
     others = [_starvation(other) for name, other in situation.reports.items() if name != node]
     return report is not None and _stands_out(_starvation(report), others)
+
+
+def is_struggling(situation: Situation, node: str) -> bool:
+    """Return whether the sentinel of *node* may be unable to withdraw its own instances in time."""
+    is_silent = node in situation.silent and bool(situation.silent[node].instances)
+    # If all peers seem to lag, it is the observer that has stalled.
+    return is_silent or situation.lagging == {node} or is_starved(situation, node)
 
 
 def _starvation(report: NodeReport) -> float:
@@ -119,11 +129,14 @@ def _hung_or_cut_off(situation: Situation, node: str, targets: Collection[Target
         return
     failing: dict[str, Cause] = {}
     witnesses: set[str] = set()
+    members = {service for service, nodes in situation.clusters().items() if node in nodes}
     for target in targets:
         if target.path != Path.CLIENT:
             continue
         probes = _probes_of(situation, target).values()
-        if any(probe.seconds is not None and probe.seconds < SLOW_ANSWER for probe in probes):
+        answers = any(probe.seconds is not None and probe.seconds < SLOW_ANSWER for probe in probes)
+        # An API that still answers does not make up for members that hang.
+        if answers and (target.service in members or not members):
             return
         for cause in (Cause.UNREACHABLE, Cause.UNRESPONSIVE):
             if seen_by := _witnesses(situation, target, cause):
@@ -149,23 +162,43 @@ def _hung_or_cut_off(situation: Situation, node: str, targets: Collection[Target
     )
 
 
-def _starved_node(situation: Situation, node: str) -> Iterator[Suspicion]:
+def _starved_node(situation: Situation, node: str, targets: Collection[Target]) -> Iterator[Suspicion]:
     """Yield a node on which everything answers, but too late. Its queues and its cache delay all nodes' clients."""
-    if not is_starved(situation, node):
+    if not is_struggling(situation, node):
         return
     members = (situation.reports.get(node) or situation.silent[node]).members().values()
     # A node without members has little to do, and does not measure its own starvation.
-    witnesses = tuple(sorted(name for name, report in situation.reports.items() if name != node and report.members()))
-    if not is_majority(witnesses, situation.nodes):
+    peers = tuple(sorted(name for name, report in situation.reports.items() if name != node and report.members()))
+    if not is_majority(peers, situation.nodes) or any(_may_be_slow(situation, member) for member in members):
         return
-    if _all_wait(members) and not any(_may_be_slow(situation, member) for member in members):
+    witnesses = tuple(name for name in peers if _finds_node_slow(situation, name, targets))
+    if is_majority(witnesses, situation.nodes):
+        yield Suspicion(
+            target=Target(node, WHOLE_NODE),
+            cause=Cause.CPU,
+            evidence="Its sentinel cannot keep up, and its services answer far later than those of the other nodes",
+            witnesses=witnesses,
+            harm=Harm.ALL_CLIENTS if members else Harm.OWN_CLIENTS,
+        )
+    elif is_starved(situation, node) and _all_wait(members):
         yield Suspicion(
             target=Target(node, WHOLE_NODE),
             cause=Cause.CPU,
             evidence="It alone is short of CPU time, and the clients of all its members wait",
-            witnesses=witnesses,
+            witnesses=peers,
             harm=Harm.LED_DATA,
         )
+
+
+def _finds_node_slow(situation: Situation, witness: str, targets: Collection[Target]) -> bool:
+    """Return whether several of one node's *targets* stand out for *witness*, and one is too slow for its clients.
+
+    These need not be the same. An API that waits for the slow node's database or cache is slow on all nodes.
+    """
+    probes = situation.reports[witness].probes
+    seconds = {target: probes[target].seconds or 0.0 for target in targets if target in probes}
+    delayed = [target for target in seconds if _answers_later(situation, witness, target, DELAYED_ANSWER)]
+    return len(delayed) > 1 and max(seconds.values()) >= SLOW_ANSWER
 
 
 def _unreachable_for_clients(situation: Situation, target: Target) -> Iterator[Suspicion]:
@@ -182,6 +215,20 @@ def _unreachable_for_clients(situation: Situation, target: Target) -> Iterator[S
             target=target,
             cause=Cause.UNREACHABLE,
             evidence=f"Unreachable: {' and '.join(witnesses)} {problem}",
+            witnesses=witnesses,
+            harm=Harm.OWN_CLIENTS,
+        )
+
+
+def _unresponsive_api(situation: Situation, target: Target) -> Iterator[Suspicion]:
+    """Yield an API that leaves the other nodes' requests unanswered. They are sent only while a node is struggling."""
+    if target.service in situation.clusters() or not is_struggling(situation, target.node):
+        return
+    if witnesses := _witnesses(situation, target, Cause.UNRESPONSIVE):
+        yield Suspicion(
+            target=target,
+            cause=Cause.UNRESPONSIVE,
+            evidence=f"It does not answer within {SLOW_ANSWER:g} s, although the other instances do",
             witnesses=witnesses,
             harm=Harm.OWN_CLIENTS,
         )
@@ -257,22 +304,32 @@ def _probes_of(situation: Situation, target: Target) -> dict[str, Probe]:
     }
 
 
+def _probes_elsewhere(situation: Situation, witness: str, target: Target) -> list[Probe]:
+    """Return the probes by which *witness* has reached the service of *target* on third nodes."""
+    return [
+        probe
+        for probed, probe in situation.reports[witness].probes.items()
+        if probed.service == target.service and probed.path == target.path
+        if probed.node not in (witness, target.node) and probe.reach == Reach.CONNECTED
+    ]
+
+
+def _answers_later(situation: Situation, witness: str, target: Target, abnormal: float) -> bool:
+    """Return whether *witness* has waited *abnormal* seconds or more for *target*, and far less on third nodes."""
+    waited = situation.reports[witness].probes[target].seconds or 0.0
+    elsewhere = [probe.seconds for probe in _probes_elsewhere(situation, witness, target) if probe.seconds is not None]
+    return _stands_out(waited / abnormal, [seconds / abnormal for seconds in elsewhere])
+
+
 def _witnesses(situation: Situation, target: Target, cause: Cause, *, counts_refusals: bool = False) -> tuple[str, ...]:
     """Return the nodes whose probes show *cause* for *target* and not for a third node, if they are a majority."""
     witnesses = []
     for node, probe in _probes_of(situation, target).items():
-        elsewhere = [
-            other
-            for probed, other in situation.reports[node].probes.items()
-            if probed.service == target.service and probed.path == target.path
-            if probed.node not in (node, target.node) and other.reach == Reach.CONNECTED
-        ]
         if cause == Cause.UNREACHABLE:
             fails = probe.reach == Reach.UNREACHABLE or (counts_refusals and probe.reach == Reach.REFUSED)
-            is_witness = fails and bool(elsewhere)
+            is_witness = fails and bool(_probes_elsewhere(situation, node, target))
         else:
-            answers = [other.seconds / SLOW_ANSWER for other in elsewhere if other.seconds is not None]
-            is_witness = _stands_out((probe.seconds or 0.0) / SLOW_ANSWER, answers)
+            is_witness = _answers_later(situation, node, target, SLOW_ANSWER)
         if is_witness:
             witnesses.append(node)
     members = situation.clusters().get(target.service, situation.nodes)

@@ -133,6 +133,7 @@ class NodeReport:
         instances: Its reports by resource id.
         probes: Its tests of the other nodes.
         hears: The peers whose datagrams it receives.
+        connected: The Corosync ids of the nodes that it has not seen leave, or has yet to block.
         starvation: How late its own work was, as the severity of a symptom. It is 0 unless it is investigating.
         restriction: Why it allows no stop and no eviction, or "".
         votes: The stops and evictions to which it agrees.
@@ -142,6 +143,7 @@ class NodeReport:
     instances: Mapping[str, Report]
     probes: Mapping[Target, Probe] = field(default_factory=dict)
     hears: frozenset[str] = frozenset()
+    connected: frozenset[int] = frozenset()
     starvation: float = 0.0
     restriction: str = ""
     votes: tuple[Finding, ...] = ()
@@ -162,6 +164,7 @@ class Situation:
         reports: The current reports, including its own.
         silent: The last report of each node that has fallen silent, but has not left Corosync.
         late: Those of the silent nodes whose last report is only a few seconds old.
+        lagging: The nodes whose last report is only a few seconds old, and has ended a silence.
         can_fence: Whether fencing is enabled.
     """
 
@@ -171,6 +174,7 @@ class Situation:
     reports: Mapping[str, NodeReport]
     silent: Mapping[str, NodeReport] = field(default_factory=dict)
     late: frozenset[str] = frozenset()
+    lagging: frozenset[str] = frozenset()
     can_fence: bool = True
 
     def members(self, service: str) -> dict[str, Member]:

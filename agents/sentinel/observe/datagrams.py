@@ -74,6 +74,7 @@ def encode(key: bytes, datagram: Datagram, now: float) -> bytes:
             for target, probe in report.probes.items()
         ],
         "hears": sorted(report.hears),
+        "connected": sorted(report.connected),
         "starvation": round(report.starvation, 2),
         "restriction": report.restriction,
         "votes": [vars(vote) for vote in report.votes],
@@ -130,6 +131,7 @@ def _decode_report(message: Mapping[str, Any], now: float) -> NodeReport:
         instances={name: _decode_instance(fields, now) for name, fields in message["instances"].items()},
         probes=probes,
         hears=frozenset(map(str, message.get("hears", ()))),
+        connected=frozenset(map(int, message.get("connected", ()))),
         starvation=float(message.get("starvation", 0)),
         restriction=str(message.get("restriction", "")),
         is_older_version="votes" not in message,

@@ -1,7 +1,8 @@
 """Exchange reports between the sentinels, in one UDP datagram per peer and second.
 
-Nothing here blocks, so a hung peer cannot delay a sentinel. A datagram counts only if it echoes a recent one of the
-receiver. That rules out replays and late reports without comparing the nodes' clocks.
+Nothing here blocks, so a hung peer cannot delay a sentinel. A datagram is current only if it echoes a recent one of the
+receiver. That rules out replays and late votes without comparing the nodes' clocks. A starved sentinel is too slow for
+that, so its datagrams are still kept as the last word of their node.
 """
 
 from __future__ import annotations
@@ -42,9 +43,18 @@ def read_key(files: Files) -> bytes:
 
 
 @dataclass(frozen=True)
-class _Received:
+class Received:
+    """The last datagram of a peer, which arrived at the monotonic time *at*.
+
+    Attributes:
+        pause: Seconds since the previous datagram of the same run of its sentinel, or 0.
+        has_recent_echo: Whether it was current when it arrived.
+    """
+
     at: float
     datagram: Datagram
+    pause: float
+    has_recent_echo: bool
 
 
 class Exchange:
@@ -64,7 +74,7 @@ class Exchange:
         self._address = peers[node]
         self._port = port
         self._run = os.urandom(8).hex()
-        self._received: dict[str, _Received] = {}
+        self._received: dict[str, Received] = {}
         self._echoes: dict[str, Stamp] = {}
         self.set_peers(peers)
         self.socket = socket.socket(socket.AF_INET6 if is_ipv6(peers[node]) else socket.AF_INET, socket.SOCK_DGRAM)
@@ -98,7 +108,7 @@ class Exchange:
                 self.socket.sendto(data, (address, self._port))
 
     def receive(self) -> None:
-        """Read the waiting datagrams, and ignore those that are invalid, outdated or older than one already read."""
+        """Read the waiting datagrams, and ignore those that are invalid or older than one already read."""
         for _ in range(MAX_BATCH):
             now = self._clock.monotonic()
             try:
@@ -111,9 +121,14 @@ class Exchange:
                 self._consider(datagram, now)
 
     def reports(self, max_age: float | None = None) -> dict[str, NodeReport]:
-        """Return the last report of each peer that has sent one within *max_age* seconds, by default LIFETIME."""
-        oldest = self._clock.monotonic() - (LIFETIME if max_age is None else max_age)
-        return {node: received.datagram.report for node, received in self._received.items() if received.at >= oldest}
+        """Return the current reports that have arrived within *max_age* seconds, by default LIFETIME."""
+        recent = self.last_received(LIFETIME if max_age is None else max_age)
+        return {node: received.datagram.report for node, received in recent.items() if received.has_recent_echo}
+
+    def last_received(self, max_age: float) -> dict[str, Received]:
+        """Return what has last arrived from each peer within *max_age* seconds, even if it was outdated by then."""
+        oldest = self._clock.monotonic() - max_age
+        return {node: received for node, received in self._received.items() if received.at >= oldest}
 
     def forget(self, node: str) -> None:
         """Drop the last report of *node*."""
@@ -122,9 +137,15 @@ class Exchange:
     def _consider(self, datagram: Datagram, now: float) -> None:
         last = self._received.get(datagram.node)
         previous = last.datagram if last and now - last.at <= LIFETIME else None
-        is_valid = self._is_recent(datagram, now) and (previous is None or _is_later(datagram, previous))
+        is_recent = self._is_recent(datagram, now)
+        if last and _is_same_run(datagram, last.datagram):
+            is_valid = _is_later(datagram, last.datagram)
+            pause = now - last.at
+        else:
+            is_valid = is_recent and (previous is None or _is_later(datagram, previous))
+            pause = 0.0
         if is_valid:
-            self._received[datagram.node] = _Received(now, datagram)
+            self._received[datagram.node] = Received(now, datagram, pause=pause, has_recent_echo=is_recent)
         # A peer needs an echo before it can send a valid datagram. A replay must not replace that of a working peer.
         if datagram.stamp and (is_valid or previous is None):
             self._echoes[datagram.node] = datagram.stamp
@@ -134,6 +155,10 @@ class Exchange:
             return abs(datagram.unix_time - self._clock.time()) < MAX_CLOCK_OFFSET
         echo = datagram.echoes.get(self._node)
         return echo is not None and echo.run == self._run and now - echo.time <= LIFETIME
+
+
+def _is_same_run(datagram: Datagram, previous: Datagram) -> bool:
+    return datagram.stamp is not None and previous.stamp is not None and datagram.stamp.run == previous.stamp.run
 
 
 def _is_later(datagram: Datagram, previous: Datagram) -> bool:

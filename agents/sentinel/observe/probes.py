@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.sentinel.background import Tasks
-from quorate.agents.sentinel.decide.evidence import SLOW_WORK
+from quorate.agents.sentinel.decide.evidence import SLOW_WORK, is_struggling
 from quorate.agents.sentinel.decide.reports import Path, Probe, Reach, Situation, Target
 from quorate.lib.ocf.log import Log
 from quorate.lib.probes.haproxy import Server
@@ -80,8 +80,8 @@ class Probes:
                 if agent.cluster_ports() and agent.name in own and own[agent.name].wait >= SLOW_WORK:
                     endpoint = (address, agent.cluster_ports()[0])
                     self._start(Target(node, agent.name, Path.CLUSTER), partial(self._connect, endpoint))
-        if any(report.instances and not report.members() for report in situation.silent.values()):
-            # Only its APIs can show whether such a node hangs.
+        if any(is_struggling(situation, node) for node in addresses):
+            # These requests cost CPU time, so they are sent only if some node may be unable to check its own APIs.
             for target, endpoint in _endpoints(situation, addresses).items():
                 if target.service not in situation.clusters():
                     self._start(target, partial(self._send_http_request, endpoint))

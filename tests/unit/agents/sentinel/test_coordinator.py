@@ -389,7 +389,39 @@ def test_dead_sentinel_takes_nothing_out_of_service(site: Site, monkeypatch: pyt
     site.alive.remove(site.n1)
     site.n1.may_return.clear()
     monkeypatch.setattr(exchange, "LIFETIME", 0.1)
+    monkeypatch.setattr(coordinator, "LATE_UNTIL", 0.1)
     site.until(lambda: site.n2.avoided == frozenset() and not site.n2.view())
+
+
+def test_instance_stays_withdrawn_while_its_sentinel_is_too_slow_to_answer_in_time(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site.withdraw_n1()
+    monkeypatch.setattr(coordinator, "LATE_UNTIL", 60.0)
+    monkeypatch.setattr(exchange, "LIFETIME", 0.0)
+    site.until(lambda: not site.n2.view())
+    site.more_checks()
+    assert site.n2.coordinator.withdrawn_nodes(3306) == ["n1"]
+
+
+@pytest.mark.parametrize("peer_blocks", [True, False])
+def test_sentinel_waits_until_its_peer_has_blocked_a_lost_node_or_time_is_up(
+    site: Site, monkeypatch: pytest.MonkeyPatch, peer_blocks: bool
+) -> None:
+    monkeypatch.setattr(coordinator, "PEER_BLOCK_TIMEOUT", 60.0)
+    monkeypatch.setattr(coordinator, "LATE_UNTIL", 60.0)
+    site.n2.coordinator.lost_nodes.connected = frozenset({1, 2, 3})
+    site.more_checks()
+    waiting = threading.Thread(target=site.n1.coordinator.await_blocks, args=(frozenset({3}),))
+    waiting.start()
+    site.more_checks()
+    assert waiting.is_alive()
+    if peer_blocks:
+        site.n2.coordinator.lost_nodes.connected = frozenset({1, 2})
+    else:
+        monkeypatch.setattr(coordinator, "PEER_BLOCK_TIMEOUT", 0.0)
+    site.until(lambda: not waiting.is_alive())
+    assert any("Not all other sentinels" in line for line in site.n1.log.lines) != peer_blocks
 
 
 def test_stopped_instance_is_forgotten_everywhere(site: Site) -> None:

@@ -134,6 +134,7 @@ def test_evidence_and_votes_arrive_unchanged(pair: Pair) -> None:
         instances={"db": Report("galera", port=3306, writer="n1", is_steady=True, member=member)},
         probes={Target("n3", "galera", Path.CLUSTER): Probe(Reach.CONNECTED, 0.9)},
         hears=frozenset({"n1"}),
+        connected=frozenset({1, 2}),
         starvation=0.5,
         restriction="maintenance",
         votes=(vote,),
@@ -180,6 +181,27 @@ def test_late_datagram_is_ignored(pair: Pair) -> None:
     assert pair.deliver(late) == {}
     pair.greet()
     assert pair.deliver(pair.datagram(BAD)) == {"n2": BAD}
+
+
+def test_outdated_datagram_is_the_last_word_of_a_slow_peer_but_is_not_current(pair: Pair) -> None:
+    old = pair.datagram(GOOD)
+    pair.deliver(old)
+    pair.clock.sleep(LIFETIME + 1)
+    assert pair.deliver(pair.datagram(BAD)) == {}
+    last = pair.n1.last_received(0)["n2"]
+    assert last.datagram.report == BAD
+    assert last.pause == LIFETIME + 1
+    pair.clock.sleep(LIFETIME + 1)
+    pair.deliver(old)
+    assert pair.n1.last_received(LIFETIME + 1) == {"n2": last}
+
+
+def test_restart_of_a_sentinel_is_no_pause(pair: Pair) -> None:
+    pair.deliver(pair.datagram(GOOD))
+    pair.clock.sleep(LIFETIME - 1)
+    pair.n2.send(BAD)
+    assert pair.deliver() == {"n2": BAD}
+    assert pair.n1.last_received(0)["n2"].pause == 0
 
 
 def test_datagram_for_an_earlier_sentinel_is_ignored(pair: Pair) -> None:

@@ -122,6 +122,23 @@ def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: View) 
     LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log, avoid=avoided.append).follow(memberships)
 
 
+def test_connections_are_closed_only_after_all_sentinels_have_blocked_the_node() -> None:
+    cluster = FakeCluster(cib_with_state(LOST))
+    log = RecordingLog()
+    awaited = []
+
+    def await_peers(node_ids: frozenset[int]) -> None:
+        assert any("DROP" in rule for rule in cluster.rules)
+        assert handler.connected == {1, 3}
+        assert not cluster.ran
+        awaited.append(node_ids)
+
+    handler = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log, await_peers=await_peers)
+    handler.follow(lambda: iter((view(1, 2, 3), view(1, 3))))
+    assert awaited == [{2}]
+    assert cluster.ran[0] == [*SS, "--kill", "dst", "10.0.0.2"]
+
+
 def test_peer_that_was_added_later_is_disconnected() -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     log = RecordingLog()

@@ -12,6 +12,7 @@ import pytest
 from quorate.agents.sentinel.decide.evidence import (
     CATCH_UP_TIME,
     CONTRAST,
+    DELAYED_ANSWER,
     SLOW_ANSWER,
     SLOW_WORK,
     STALLED_DISK,
@@ -245,8 +246,10 @@ def test_node_that_one_peer_hears_is_not_hung() -> None:
     assert not suspected(reports)
 
 
-def test_node_with_one_answering_service_is_not_hung() -> None:
-    reports = hung()
+def test_node_with_one_answering_member_is_not_hung() -> None:
+    reports = unreachable(SLOW)
+    reports.add_cluster("rabbitmq", reports.nodes)
+    reports.silence("n3")
     reports.probe(Target("n3", "rabbitmq"), Probe(Reach.CONNECTED, 0.9 * SLOW_ANSWER), by=["n2"])
     assert not suspected(reports)
 
@@ -613,3 +616,74 @@ def test_starvation_in_an_old_report_is_no_evidence() -> None:
     reports.silence("n3")
     assert suspicions(replace(reports.situation(), late=frozenset({"n3"})))
     assert not suspicions(reports.situation())
+
+
+# --- a node that is too slow to measure and report its own state
+
+API = "keystone"
+PROMPT = Probe(Reach.CONNECTED, DELAYED_ANSWER / CONTRAST)
+DELAYED = Probe(Reach.CONNECTED, DELAYED_ANSWER)
+
+
+def answering(on_n3: dict[str, Probe], elsewhere: dict[str, Probe] | None = None) -> Reports:
+    """Return the reports of a cluster with three services, all of which answer promptly unless they are named."""
+    reports = Reports()
+    for node in reports.nodes:
+        results = on_n3 if node == "n3" else elsewhere or {}
+        for service in (SERVICE, API, "dashboard"):
+            reports.probe(Target(node, service), results.get(service, PROMPT))
+    return reports
+
+
+def test_slow_node_is_evicted_without_a_report_from_its_sentinel() -> None:
+    reports = answering({SERVICE: DELAYED, API: SLOW})
+    reports.silence("n3")
+    assert not watch(reports, CPU_STOP_AFTER[Harm.ALL_CLIENTS] - TICK).votes
+    assert steps(watch(reports, CPU_STOP_AFTER[Harm.ALL_CLIENTS] + TICK).votes) == [Step.EVICT]
+
+
+def test_slow_node_stands_out_although_it_has_made_an_api_slow_on_all_nodes() -> None:
+    reports = answering({SERVICE: DELAYED, "dashboard": DELAYED, API: SLOW}, elsewhere={API: SLOW})
+    reports.silence("n3")
+    assert suspected(reports) == [(Target("n3", WHOLE_NODE), Cause.CPU, Harm.ALL_CLIENTS)]
+
+
+@pytest.mark.parametrize(("lagging", "is_suspected"), [({"n3"}, True), ({"n2", "n3"}, False), (set(), False)])
+def test_slow_services_count_only_while_their_sentinel_alone_lags(lagging: set[str], is_suspected: bool) -> None:
+    situation = replace(answering({SERVICE: DELAYED, API: SLOW}).situation(), lagging=frozenset(lagging))
+    assert bool(suspicions(situation)) == is_suspected
+    assert needs_investigation(situation) == is_suspected
+
+
+def test_one_hung_api_beside_a_silent_sentinel_is_only_withdrawn() -> None:
+    reports = answering({API: SLOW})
+    reports.silence("n3")
+    (finding,) = watch(reports, 2 * SETTLE_TIME).findings
+    assert (finding.service, finding.step) == (API, Step.WITHDRAW)
+
+
+def test_delay_that_harms_no_client_is_no_evidence() -> None:
+    reports = answering({SERVICE: DELAYED, API: DELAYED, "dashboard": DELAYED})
+    reports.silence("n3")
+    assert not suspected(reports)
+
+
+def test_one_witness_cannot_make_a_node_slow() -> None:
+    reports = answering({})
+    reports.probe(MEMBER, DELAYED, by=["n1"])
+    reports.probe(Target("n3", API), SLOW, by=["n1"])
+    reports.silence("n3")
+    assert not suspected(reports)
+
+
+def test_node_that_has_just_returned_may_be_slow() -> None:
+    reports = answering({SERVICE: DELAYED, API: SLOW})
+    reports.change_member("n3", since=0.0)
+    reports.silence("n3")
+    assert not watch(reports, CATCH_UP_TIME - TICK).votes
+
+
+def test_api_that_answers_does_not_hide_hung_members() -> None:
+    reports = answering({SERVICE: SLOW})
+    reports.silence("n3")
+    assert suspected(reports) == [(Target("n3", WHOLE_NODE), Cause.UNRESPONSIVE, Harm.ALL_CLIENTS)]
