@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.lab.checkers.tokens import ISSUE, REVOKE, VALIDATE, TokenChecker
 from quorate.lab.cluster.clients import Endpoint, Login
 from quorate.lab.history import OK
-from quorate.lab.workloads.base import Call, LoadProfile, Rejected
+from quorate.lab.workloads.base import Call, LoadProfile
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.identity import PORT, TOKENS, issue, service_token
 
@@ -106,9 +106,8 @@ class Keystone:
 
     def revoke(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> None:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}
-        reply = http.request(endpoint, "DELETE", TOKENS, timeout, headers=headers).expect(204, 404)
-        if reply.status == 404:
-            raise Rejected("status 404: the token is no longer valid")
+        # 404 is indeterminate: HAProxy repeats a DELETE that was answered with 500, although it may have committed.
+        http.request(endpoint, "DELETE", TOKENS, timeout, headers=headers).expect(204)
 
 
 class KeystoneSession:
