@@ -129,16 +129,18 @@ def _hung_or_cut_off(situation: Situation, node: str, targets: Collection[Target
         return
     failing: dict[str, Cause] = {}
     witnesses: set[str] = set()
-    members = {service for service, nodes in situation.clusters().items() if node in nodes}
+    has_only_apis = node in situation.silent and not situation.silent[node].members()
     for target in targets:
         if target.path != Path.CLIENT:
             continue
-        probes = _probes_of(situation, target).values()
-        answers = any(probe.seconds is not None and probe.seconds < SLOW_ANSWER for probe in probes)
-        # An API that still answers does not make up for members that hang.
-        if answers and (target.service in members or not members):
-            return
-        for cause in (Cause.UNREACHABLE, Cause.UNRESPONSIVE):
+        causes = [Cause.UNREACHABLE]
+        # An API can hang or answer whatever the members do, so its time counts only where there are none.
+        if has_only_apis or target.service in situation.clusters():
+            probes = _probes_of(situation, target).values()
+            if any(probe.seconds is not None and probe.seconds < SLOW_ANSWER for probe in probes):
+                return
+            causes.append(Cause.UNRESPONSIVE)
+        for cause in causes:
             if seen_by := _witnesses(situation, target, cause):
                 failing[target.service] = cause
                 witnesses.update(seen_by)
@@ -178,7 +180,7 @@ def _starved_node(situation: Situation, node: str, targets: Collection[Target]) 
             cause=Cause.CPU,
             evidence="Its sentinel cannot keep up, and its services answer far later than those of the other nodes",
             witnesses=witnesses,
-            harm=Harm.ALL_CLIENTS if members else Harm.OWN_CLIENTS,
+            harm=Harm.ALL_CLIENTS,
         )
     elif is_starved(situation, node) and _all_wait(members):
         yield Suspicion(
@@ -194,11 +196,13 @@ def _finds_node_slow(situation: Situation, witness: str, targets: Collection[Tar
     """Return whether several of one node's *targets* stand out for *witness*, and one is too slow for its clients.
 
     These need not be the same. An API that waits for the slow node's database or cache is slow on all nodes.
+    A member must be among those that stand out, because a withdrawal is enough for APIs.
     """
     probes = situation.reports[witness].probes
     seconds = {target: probes[target].seconds or 0.0 for target in targets if target in probes}
     delayed = [target for target in seconds if _answers_later(situation, witness, target, DELAYED_ANSWER)]
-    return len(delayed) > 1 and max(seconds.values()) >= SLOW_ANSWER
+    has_member = any(target.service in situation.clusters() for target in delayed)
+    return has_member and len(delayed) > 1 and max(seconds.values()) >= SLOW_ANSWER
 
 
 def _unreachable_for_clients(situation: Situation, target: Target) -> Iterator[Suspicion]:

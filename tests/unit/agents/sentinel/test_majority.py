@@ -45,6 +45,7 @@ from quorate.agents.sentinel.decide.reports import (
     Path,
     Probe,
     Reach,
+    Report,
     Step,
     Target,
     Verdict,
@@ -655,8 +656,18 @@ def test_slow_services_count_only_while_their_sentinel_alone_lags(lagging: set[s
     assert needs_investigation(situation) == is_suspected
 
 
-def test_one_hung_api_beside_a_silent_sentinel_is_only_withdrawn() -> None:
-    reports = answering({API: SLOW})
+@pytest.mark.parametrize("member", [PROMPT, Probe(Reach.REFUSED), Probe(Reach.CONNECTED)])
+@pytest.mark.parametrize("hung_apis", [{API}, {API, "dashboard"}])
+def test_hung_apis_beside_a_silent_sentinel_are_only_withdrawn(hung_apis: set[str], member: Probe) -> None:
+    reports = answering({SERVICE: member} | dict.fromkeys(hung_apis, SLOW))
+    reports.silence("n3")
+    findings = watch(reports, 2 * SETTLE_TIME).findings
+    assert {(finding.service, finding.step) for finding in findings} == {(api, Step.WITHDRAW) for api in hung_apis}
+
+
+def test_slow_apis_on_a_node_without_members_are_only_withdrawn() -> None:
+    reports = answering({SERVICE: Probe(Reach.REFUSED), API: SLOW, "dashboard": DELAYED})
+    reports.change("n3", instances={API: Report(API)})
     reports.silence("n3")
     (finding,) = watch(reports, 2 * SETTLE_TIME).findings
     assert (finding.service, finding.step) == (API, Step.WITHDRAW)
