@@ -452,7 +452,8 @@ class Coordinator:
         )
 
     def _collect_probes(self, network: _Network) -> None:
-        peers = self._peer_reports(SILENT_AFTER)
+        # A sentinel of version 0.3 does not answer the test of a link.
+        peers = [node for node, report in self._peer_reports(SILENT_AFTER).items() if not report.is_older_version]
         results = self._probes.results(self._host.clock.monotonic())
         for (link, node), passes in network.links.observe(self.configuration.settings.addresses, peers).items():
             results[Target(node, link, Path.LINK)] = Probe(Reach.CONNECTED if passes else Reach.UNREACHABLE)

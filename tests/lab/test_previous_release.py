@@ -116,6 +116,7 @@ def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None
 
     # A sentinel that has only just started would not vote anyway.
     time.sleep(SETTLE_TIME)
+    assert findings(lab, upgraded) == []
     with cut_off(lab, old, upgraded):
         wait_until(f"both sentinels withhold the eviction of {old}", is_eviction_withheld, 30)
         time.sleep(VOTING_TIME)
