@@ -81,6 +81,7 @@ def gather_on_first_node(cluster: ClusterUnderTest) -> None:
     first = cluster.nodes[0]
     if (writer := cluster.writer()) != first:
         _drain_writer(cluster, writer)
+    _close_sessions_of_former_writers(cluster)
     for resource, address in _virtual_ips(cluster):
         if _holders(cluster, address) != [first]:
             _move(cluster, resource, address, destination=first)
@@ -88,8 +89,7 @@ def gather_on_first_node(cluster: ClusterUnderTest) -> None:
 
 def _drain_writer(cluster: ClusterUnderTest, writer: str) -> None:
     """The proxies then choose their first server, and stay with it."""
-    is_ndb = any(service.name == "ndb-sql" for service in cluster.topology.services)
-    server = f"ndb-sql/{writer}" if is_ndb else f"galera{MAJORITY}/{writer}"
+    server = f"ndb-sql/{writer}" if _has_ndb(cluster) else f"galera{MAJORITY}/{writer}"
 
     def on_all_proxies(*arguments: str) -> None:
         call_each(lambda node: shell.run(cluster.remote, node, "haproxy", *arguments), cluster.nodes)
@@ -101,6 +101,19 @@ def _drain_writer(cluster: ClusterUnderTest, writer: str) -> None:
         on_all_proxies("drain", server)
         cluster.wait_for(problems, _MOVE_TIMEOUT)
         time.sleep(_AGREEMENT_TIME)
+
+
+def _close_sessions_of_former_writers(cluster: ClusterUnderTest) -> None:
+    """The services' connection pools would stay there, where they escape the fault and read another replica."""
+    backends = ("ndb-sql",) if _has_ndb(cluster) else ("galera", f"galera{MAJORITY}")
+    commands = [f"shutdown sessions server {backend}/{node}" for backend in backends for node in cluster.nodes[1:]]
+    # A proxy that lacks one of the backends only says so.
+    script = 'for command; do echo "$command" | socat - UNIX-CONNECT:/run/haproxy/admin.sock || exit; done'
+    call_each(lambda node: cluster.exec(node, ["sh", "-c", script, "sh", *commands]), cluster.nodes)
+
+
+def _has_ndb(cluster: ClusterUnderTest) -> bool:
+    return any(service.name == "ndb-sql" for service in cluster.topology.services)
 
 
 def _virtual_ips(cluster: ClusterUnderTest) -> Iterator[tuple[str, str]]:

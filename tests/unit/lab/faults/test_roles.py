@@ -112,12 +112,15 @@ def test_the_writer_and_the_address_are_gathered_on_the_first_node(monkeypatch: 
     remote = remote_with(holder="n3", writer="n2", dc="n1")
     drained: set[str] = set()
     writer = ["n2"]
+    writer_at_shutdown: dict[str, str] = {}
 
     def proxy(call: Call) -> str:
         if list(call.argv[-2:]) == ["drain", "galera-majority/n2"]:
             drained.add(call.node)
         elif call.argv[-1] == "undrain":
             drained.remove(call.node)
+        elif "shutdown sessions server galera-majority/n2" in call.argv:
+            writer_at_shutdown[call.node] = writer[0]
         if len(drained) == 3:
             writer[0] = "n1"
         return f"galera-writer,{writer[0]},1\n"
@@ -131,6 +134,7 @@ def test_the_writer_and_the_address_are_gathered_on_the_first_node(monkeypatch: 
     roles.gather_on_first_node(cluster)
     assert cluster.writer() == "n1"
     assert not drained
+    assert writer_at_shutdown == {"n1": "n1", "n2": "n1", "n3": "n1"}
     assert changes(remote) == [f"{MOVE} --node n1", CLEAR]
 
 
