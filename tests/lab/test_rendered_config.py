@@ -132,12 +132,17 @@ def test_https_front_end_on_the_standard_ports_verifies_its_backend(ipv6_node: S
         "frontend: {kind: virtual-ip, addresses: {public: 'fd02::10'}, names: [cloud.test],"
         " ports: {keystone: 5000, dashboard: 80}, certificate: /etc/haproxy/site.pem}",
     )
-    node.sh(INSTALL.format(""))
+    refused = node.run("bash", "-ec", INSTALL.format(""))
+    assert refused.rc != 0
+    assert "/etc/haproxy/site.pem" in refused.output
     node.sh(
         "mkdir -p /etc/keystone/ssl/{private,public}; cd /etc/keystone/ssl;"
         "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test -keyout private/n1.pem -out public/n1.crt"
         " -addext subjectAltName=DNS:n1.example.test,DNS:cloud.test; chown -R keystone .;"
-        "cp public/n1.crt /etc/ca.pem; cat public/n1.crt private/n1.pem > /etc/haproxy/site.pem;"
+        "cp public/n1.crt /etc/ca.pem; cat public/n1.crt private/n1.pem > /etc/haproxy/site.pem"
+    )
+    node.sh(INSTALL.format(""))
+    node.sh(
         "systemctl start haproxy keystone apache2;"
         # The floating address arrives after HAProxy has started.
         "ip address add fd02::10/64 dev lo; echo fd02::10 cloud.test >> /etc/hosts"
