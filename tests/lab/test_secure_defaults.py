@@ -52,12 +52,14 @@ os.read(events, 4096)
 os.rename("nova.conf.d", "moved"); os.symlink("/srv/canary", "nova.conf.d")
 """
 SLOW_CLIENTS = r"""
-import socket, threading, time
+import multiprocessing, socket, time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 class Api(BaseHTTPRequestHandler):
     def do_GET(self): self.send_response(200); self.end_headers()
     def do_POST(self): self.rfile.read(int(self.headers["Content-Length"])); self.do_GET()
-threading.Thread(target=ThreadingHTTPServer(("192.0.2.1", 5000), Api).serve_forever, daemon=True).start()
+# The server logs the last, aborted request while this script ends. In a thread, that would crash the interpreter.
+server = ThreadingHTTPServer(("192.0.2.1", 5000), Api)
+multiprocessing.get_context("fork").Process(target=server.serve_forever, daemon=True).start()
 def send(data, source, target=("192.0.2.10", 5001)):
     client = socket.create_connection(target, 8, (source, 0))
     client.sendall(data)
