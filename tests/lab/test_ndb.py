@@ -260,7 +260,7 @@ def test_a_commit_whose_receipt_is_gone_is_not_acknowledged(cluster: Lab) -> Non
 def test_only_old_receipts_expire(cluster: Lab) -> None:
     rows = "('age 0', 3), ('age 6', UNIX_TIMESTAMP() - 6 * 86400), ('age 8', UNIX_TIMESTAMP() - 8 * 86400)"
     ours = "FROM quorate.receipts WHERE id LIKE 'age %'"
-    ages = f"SELECT ROUND((UNIX_TIMESTAMP() - looks) / 86400) {ours} ORDER BY id"
+    ages = f"SELECT ROUND((UNIX_TIMESTAMP() - CAST(looks AS SIGNED)) / 86400) {ours} ORDER BY id"
     schedule = "ALTER EVENT quorate.expire_receipts ON SCHEDULE EVERY 1"
     query(cluster, "n1", f"INSERT INTO quorate.receipts VALUES {rows}; {schedule} SECOND")
     try:

@@ -95,10 +95,10 @@ class Cluster:
         return outcome.output.strip()
 
     def status(self) -> tuple[Verdict, str]:
-        """Return the verdict and the text of ``quorate status``."""
+        """Return the health and the text of ``quorate status``. The health ignores how full the host's disk is."""
         outputs = [node.run("quorate-status", "--observe").output for node in self.nodes]
         report = build_report([Observation.decode(name, text, text) for name, text in zip(NODES, outputs, strict=True)])
-        return report.verdict, report.as_text()
+        return report.health, report.as_text()
 
     def data_nodes(self) -> dict[int, NodeStatus]:
         """Return the statuses by node id, or nothing while the management nodes restart."""
