@@ -18,11 +18,12 @@ from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.sentinel.act import aliases
 from quorate.agents.sentinel.act.address_claims import AddressClaims
 from quorate.agents.sentinel.act.addresses import UnreachableNodes
+from quorate.agents.sentinel.act.corosync_filter import LEASE, CorosyncFilter
 from quorate.agents.sentinel.act.isolation import Isolation
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.act.sick_nodes import SickNodes
 from quorate.agents.sentinel.background import Tasks
-from quorate.agents.sentinel.decide import evidence, majority, readiness
+from quorate.agents.sentinel.decide import evidence, exclusion, majority, readiness
 from quorate.agents.sentinel.decide.reports import (
     NEVER,
     NOT_READY,
@@ -41,6 +42,7 @@ from quorate.agents.sentinel.observe.configuration import Configuration
 from quorate.agents.sentinel.observe.exchange import Exchange, Received, read_key
 from quorate.agents.sentinel.observe.links import Links
 from quorate.agents.sentinel.observe.members import Examiner
+from quorate.agents.sentinel.observe.packet_loss import PacketLoss
 from quorate.agents.sentinel.observe.probes import Probes
 from quorate.agents.sentinel.observe.readiness_checks import CheckedInstance, create_agent
 from quorate.agents.sentinel.options import Options
@@ -79,6 +81,7 @@ class _Network:
 
     exchange: Exchange
     links: Links
+    packet_loss: PacketLoss
     claims: AddressClaims
     has_key: bool
 
@@ -110,12 +113,15 @@ class Coordinator:
         self._network_error = ""
         self._probes = Probes(host, log)
         self._probe_results: dict[Target, Probe] = {}
+        self._loss: dict[str, float] = {}
         self._investigate_until = NEVER
         self._failing_peers: set[tuple[str, str]] = set()
         self._lost: frozenset[str] = frozenset()
         self._absent: frozenset[str] = frozenset()
 
         self._judgement = majority.Judgement(started_at=host.clock.monotonic())
+        self._exclusion: exclusion.Exclusion | None = None
+        self._corosync_filter = CorosyncFilter(host.files, cluster, log)
         self._logged: set[tuple[str, str, str]] = set()
         self._withdrawn: frozenset[tuple[str, str]] = frozenset()
 
@@ -152,7 +158,8 @@ class Coordinator:
             return None
         try:
             key = read_key(self._host.files)
-            exchange = Exchange(self._host.clock, key, node, _resolved(self._peers), port)
+            addresses = _resolved(self._peers)
+            exchange = Exchange(self._host.clock, key, node, addresses, port)
         except OSError as error:
             if str(error) != self._network_error:
                 self._log.error(f"Readiness does not steer traffic: cannot use UDP port {port}: {error}")
@@ -161,9 +168,13 @@ class Coordinator:
         if not key:
             # Then Corosync itself trusts the network, so this is no reason to do without steering.
             self._log.warning(f"Corosync has no key, so anyone who reaches UDP port {port} can forge readiness")
-        claims = AddressClaims(self._cluster, self._log, node)
-        links = Links(self._log, key, node)
-        self._network = _Network(exchange=exchange, links=links, claims=claims, has_key=bool(key))
+        self._network = _Network(
+            exchange=exchange,
+            links=Links(self._log, key, node),
+            packet_loss=PacketLoss(addresses[node], self._log),
+            claims=AddressClaims(self._cluster, self._log, node),
+            has_key=bool(key),
+        )
         return exchange.socket.fileno()
 
     def set_peers(self, peers: Mapping[str, str]) -> None:
@@ -253,6 +264,8 @@ class Coordinator:
             self._update_withdrawals()
             if any(report.votes for report in self._peer_reports().values()):
                 self._carry_out_votes(self._situation())
+            if self._network and self._exclusion:
+                self._exclude(self._network, self._situation())
 
     def tick(self) -> None:
         """Observe, decide, tell the peers, and act."""
@@ -264,9 +277,11 @@ class Coordinator:
             situation = self._situation()
             self._start_observations(self._network, situation)
             situation = self._judge(situation)
+            situation = self._vote_on_exclusion(situation)
             self._network.exchange.send(situation.reports[situation.node])
             self._update_withdrawals()
             self._carry_out_votes(situation)
+            self._exclude(self._network, situation)
             self._place_addresses(self._network, situation)
 
     def close(self) -> None:
@@ -283,6 +298,7 @@ class Coordinator:
             network.exchange.send(NodeReport(instances={}, restriction=self._restriction()))
             network.exchange.socket.close()
             network.links.close()
+            network.packet_loss.close()
             network.claims.close()
         if had_withdrawals:
             for instance in instances:
@@ -433,12 +449,14 @@ class Coordinator:
         own = NodeReport(
             instances=self._own_instances(),
             probes=self._probe_results,
+            loss=self._loss,
             hears=heard,
             connected=self.lost_nodes.connected,
             starvation=max((examiner.starvation(now) for examiner in self._examiners.values()), default=0.0),
             restriction=self._restriction(),
             # A sentinel that has stalled must not repeat an old vote.
             votes=self._judgement.votes if now - self._judgement.at <= SILENT_AFTER else (),
+            exclusion=self._exclusion.finding if self._exclusion else None,
         )
         return Situation(
             now=now,
@@ -448,10 +466,13 @@ class Coordinator:
             silent={node: report for node, report in known.items() if node not in heard},
             late=frozenset(recent) - heard,
             lagging=frozenset(node for node, last in recent.items() if last.pause > SILENT_AFTER),
+            absent=self._absent,
+            lost=self._lost,
             can_fence=self.configuration.settings.can_fence,
         )
 
     def _collect_probes(self, network: _Network) -> None:
+        self._loss = network.packet_loss.measure(network.exchange.addresses, self._host.clock.monotonic())
         # A sentinel of version 0.3 does not answer the test of a link.
         peers = [node for node, report in self._peer_reports(SILENT_AFTER).items() if not report.is_older_version]
         results = self._probes.results(self._host.clock.monotonic())
@@ -511,6 +532,15 @@ class Coordinator:
             if node not in situation.nodes or majority.is_fully_back(situation, self._judgement, node):
                 self._sick_nodes.close_decisions(node)
         own = replace(situation.reports[situation.node], votes=self._judgement.votes)
+        return replace(situation, reports={**situation.reports, situation.node: own})
+
+    def _vote_on_exclusion(self, situation: Situation) -> Situation:
+        """Update the vote to keep a node out of Corosync, and return *situation* with it."""
+        previous = self._exclusion
+        self._exclusion = exclusion.updated(situation, previous) if self._corosync_filter.is_usable else None
+        if previous and not self._exclusion:
+            self._log.info(f"This node no longer votes to keep {previous.finding.node} out of Corosync")
+        own = replace(situation.reports[situation.node], exclusion=self._exclusion.finding if self._exclusion else None)
         return replace(situation, reports={**situation.reports, situation.node: own})
 
     def _log_findings(self) -> None:
@@ -604,6 +634,21 @@ class Coordinator:
     def _carry_out_votes(self, situation: Situation) -> None:
         if not situation.reports[situation.node].restriction:
             self._sick_nodes.carry_out(majority.agreed(situation), situation, self._members())
+
+    def _exclude(self, network: _Network, situation: Situation) -> None:
+        """Renew the block of the node that all others vote to keep out of Corosync."""
+        task = "change the filter for Corosync"
+        finding = exclusion.unanimous(situation)
+        if finding and finding.node in network.exchange.addresses:
+            # The lease counts from the oldest vote, so it ends on all nodes at nearly the same time.
+            received = self._last_received(math.inf)
+            voted_at = min((received[node].at for node in finding.witnesses if node in received), default=situation.now)
+            address = network.exchange.addresses[finding.node]
+            self._tasks.start(task, partial(self._corosync_filter.block, address, voted_at + LEASE))
+            if finding.node in self._absent:
+                self._sick_nodes.note_exclusion(finding, situation.now)
+        elif self._corosync_filter.needs_tidying():
+            self._tasks.start(task, self._corosync_filter.tidy)
 
     def _place_addresses(self, network: _Network, situation: Situation) -> None:
         addresses = self.configuration.settings.addresses

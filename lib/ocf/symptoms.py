@@ -10,10 +10,11 @@ from enum import StrEnum
 
 
 class Cause(StrEnum):
-    """The kinds of evidence against a member. The peers observe the first two, and its own node the others."""
+    """The kinds of evidence against a member. The peers observe the first three, and its own node the others."""
 
     UNREACHABLE = "unreachable"
     UNRESPONSIVE = "unresponsive"
+    PACKET_LOSS = "packet loss"
     CPU = "cpu"
     DISK = "disk"
     DISK_ALARM = "disk alarm"

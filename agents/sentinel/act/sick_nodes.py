@@ -126,13 +126,20 @@ class SickNodes:
                 undo = self._begin_eviction(finding, situation, members)
             else:
                 undo = self._begin_stop(finding, situation, members)
-            what = f"{finding.service} on {finding.node}" if finding.service else finding.node
-            voters = " and ".join(finding.witnesses)
-            self._log.warning(f"{voters} have decided to {finding.step} {what}: {finding.evidence}. {undo}")
-            now = self._host.clock.time()
-            self._decisions.append(Decision(finding=finding, at=now, undo=undo, monotonic_time=situation.now))
-            self._save()
+            self._record(finding, undo, situation.now)
         self._disconnect_stopped_members(situation)
+
+    def note_exclusion(self, finding: Finding, now: float) -> None:
+        """Record why a node is kept out of Corosync, if it had left before the majority could evict it."""
+        if not any(each.node == finding.node and each.cause == finding.cause for each in self.removed()):
+            self._record(finding, _return_after_packet_loss(finding.node), now)
+
+    def _record(self, finding: Finding, undo: str, now: float) -> None:
+        what = f"{finding.service} on {finding.node}" if finding.service else finding.node
+        voters = " and ".join(finding.witnesses)
+        self._log.warning(f"{voters} have decided to {finding.step} {what}: {finding.evidence}. {undo}")
+        self._decisions.append(Decision(finding=finding, at=self._host.clock.time(), undo=undo, monotonic_time=now))
+        self._save()
 
     def _is_under_way(self, finding: Finding, now: float) -> bool:
         recent = (decision.finding for decision in self._decisions if now - decision.monotonic_time < REPEAT_AFTER)
@@ -190,6 +197,8 @@ class SickNodes:
                 "Its last eviction did not cure it, so it stays in standby. Repair it, and run: "
                 f"crm_standby --node {node} --delete"
             )
+        if finding.cause == Cause.PACKET_LOSS:
+            return _return_after_packet_loss(node)
         return f"Pacemaker fences it. If it does not rejoin, reboot {node} and run there: systemctl start pacemaker"
 
     def _has_relapsed(self, node: str) -> bool:
@@ -211,3 +220,10 @@ class SickNodes:
             result = self._cluster.run(argv, COMMAND_TIMEOUT)
             if result.rc:
                 self._log.warning(f"'{' '.join(argv)}' did not succeed: {result.last_line()}")
+
+
+def _return_after_packet_loss(node: str) -> str:
+    return (
+        "Pacemaker fences it, and it is kept out of Corosync until it answers all pings. Repair its network. "
+        f"If it does not rejoin then, reboot {node} and run there: systemctl start pacemaker"
+    )

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
+from statistics import mean
 
 from quorate.agents.sentinel.decide.reports import WHOLE_NODE, Member, NodeReport, Path, Probe, Reach, Situation, Target
 from quorate.lib.ocf.symptoms import Cause
@@ -25,6 +26,8 @@ STALLED_DISK = 1.5
 """The same where only the disk is slow, because a check writes to it even if the clients do not."""
 FLOW_CONTROL_DISK_WEIGHT = 5.0
 """A member that cannot keep up waits for its disk at every commit, so a much shorter delay explains that."""
+LOSSY = 0.1
+"""The share of lost packets from which a node's network is abnormal."""
 CATCH_UP_TIME = 30.0
 """Seconds after its start for which a member may be slow."""
 
@@ -59,6 +62,7 @@ def suspicions(situation: Situation) -> list[Suspicion]:
     targets = sorted({target for report in situation.reports.values() for target in report.probes})
     for node in situation.nodes:
         own_targets = [target for target in targets if target.node == node]
+        found += _lossy_member(situation, node)
         found += _hung_or_cut_off(situation, node, own_targets)
         found += _starved_node(situation, node, own_targets)
         for service in situation.clusters():
@@ -71,7 +75,8 @@ def suspicions(situation: Situation) -> list[Suspicion]:
 
 def needs_investigation(situation: Situation) -> bool:
     """Return whether the sentinels should examine their members, and send requests to each other's."""
-    if any(is_struggling(situation, node) for node in situation.nodes):
+    present = set(situation.nodes) - situation.absent
+    if any(is_struggling(situation, node) or packet_loss(situation, node) for node in present):
         return True
     return any(
         instance.member and (instance.member.wait >= SLOW_WORK or instance.verdict.is_broken)
@@ -99,6 +104,24 @@ def is_struggling(situation: Situation, node: str) -> bool:
     return is_silent or situation.lagging == {node} or is_starved(situation, node)
 
 
+def packet_loss(situation: Situation, node: str) -> Suspicion | None:
+    """Return the evidence if a majority loses packets on the way to *node* and back, and far fewer to third nodes."""
+    shares = {}
+    for witness, report in situation.reports.items():
+        elsewhere = [share / LOSSY for peer, share in report.loss.items() if peer != node]
+        if _stands_out(report.loss.get(node, 0.0) / LOSSY, elsewhere):
+            shares[witness] = report.loss[node]
+    if not is_majority(shares, situation.nodes):
+        return None
+    return Suspicion(
+        target=Target(node, WHOLE_NODE),
+        cause=Cause.PACKET_LOSS,
+        evidence=f"Its network loses {100 * mean(shares.values()):.0f} % of the other nodes' pings",
+        witnesses=tuple(sorted(shares)),
+        harm=Harm.ALL_CLIENTS,
+    )
+
+
 def _starvation(report: NodeReport) -> float:
     """Return how starved the sentinel is or, if that is more, all of several members are."""
     severities = [_severity(member, Cause.CPU) for member in report.members().values()]
@@ -121,6 +144,17 @@ def _stands_out(severity: float, others: Collection[float]) -> bool:
 
 def _all_wait(members: Collection[Member]) -> bool:
     return bool(members) and all(member.wait >= SLOW_WORK for member in members)
+
+
+def _lossy_member(situation: Situation, node: str) -> Iterator[Suspicion]:
+    """Yield a node that loses packets. It needs a second sign, because a new firewall rule may limit only the pings."""
+    members = [member for report in situation.reports.values() for member in report.members().values()]
+    # A state transfer can fill a link.
+    if node in situation.absent or any(map(_has_task, members)):
+        return
+    is_harmful = is_struggling(situation, node) or any(member.wait >= SLOW_WORK for member in members)
+    if is_harmful and (suspicion := packet_loss(situation, node)):
+        yield suspicion
 
 
 def _hung_or_cut_off(situation: Situation, node: str, targets: Collection[Target]) -> Iterator[Suspicion]:

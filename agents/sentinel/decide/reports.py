@@ -132,21 +132,25 @@ class NodeReport:
     Attributes:
         instances: Its reports by resource id.
         probes: Its tests of the other nodes.
+        loss: The share of its pings that each peer leaves unanswered, from 0 to 1, where that is known.
         hears: The peers whose datagrams it receives.
         connected: The Corosync ids of the nodes that it has not seen leave, or has yet to block.
         starvation: How late its own work was, as the severity of a symptom. It is 0 unless it is investigating.
         restriction: Why it allows no stop and no eviction, or "".
         votes: The stops and evictions to which it agrees.
+        exclusion: Its vote to keep a node out of Corosync.
         is_older_version: It has version 0.3, which reports no members and obeys no votes.
     """
 
     instances: Mapping[str, Report]
     probes: Mapping[Target, Probe] = field(default_factory=dict)
+    loss: Mapping[str, float] = field(default_factory=dict)
     hears: frozenset[str] = frozenset()
     connected: frozenset[int] = frozenset()
     starvation: float = 0.0
     restriction: str = ""
     votes: tuple[Finding, ...] = ()
+    exclusion: Finding | None = None
     is_older_version: bool = False
 
     def members(self) -> dict[str, Member]:
@@ -165,6 +169,8 @@ class Situation:
         silent: The last report of each node that has fallen silent, but has not left Corosync.
         late: Those of the silent nodes whose last report is only a few seconds old.
         lagging: The nodes whose last report is only a few seconds old, and has ended a silence.
+        absent: The nodes that have left Corosync.
+        lost: Those of them that have not left cleanly.
         can_fence: Whether fencing is enabled.
     """
 
@@ -175,6 +181,8 @@ class Situation:
     silent: Mapping[str, NodeReport] = field(default_factory=dict)
     late: frozenset[str] = frozenset()
     lagging: frozenset[str] = frozenset()
+    absent: frozenset[str] = frozenset()
+    lost: frozenset[str] = frozenset()
     can_fence: bool = True
 
     def members(self, service: str) -> dict[str, Member]:

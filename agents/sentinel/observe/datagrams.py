@@ -73,11 +73,13 @@ def encode(key: bytes, datagram: Datagram, now: float) -> bytes:
             [target.node, target.service, target.path, probe.reach, probe.seconds]
             for target, probe in report.probes.items()
         ],
+        "loss": report.loss,
         "hears": sorted(report.hears),
         "connected": sorted(report.connected),
         "starvation": round(report.starvation, 2),
         "restriction": report.restriction,
         "votes": [vars(vote) for vote in report.votes],
+        "exclusion": vars(report.exclusion) if report.exclusion else None,
     }
     body = json.dumps(message, separators=(",", ":")).encode()
     return _sign(key, body) + body
@@ -130,12 +132,14 @@ def _decode_report(message: Mapping[str, Any], now: float) -> NodeReport:
     return NodeReport(
         instances={name: _decode_instance(fields, now) for name, fields in message["instances"].items()},
         probes=probes,
+        loss={node: float(share) for node, share in message.get("loss", {}).items()},
         hears=frozenset(map(str, message.get("hears", ()))),
         connected=frozenset(map(int, message.get("connected", ()))),
         starvation=float(message.get("starvation", 0)),
         restriction=str(message.get("restriction", "")),
         is_older_version="votes" not in message,
         votes=tuple(map(decode_finding, message.get("votes", ()))),
+        exclusion=decode_finding(message["exclusion"]) if message.get("exclusion") else None,
     )
 
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 import fcntl
 import hmac
 import json
-import os
 import socket
 import struct
 from collections.abc import Collection, Iterator
@@ -23,6 +22,7 @@ from pathlib import Path
 from time import monotonic, time_ns
 from xml.etree.ElementTree import Element
 
+from quorate.agents.sentinel.observe.pings import PingSocket
 from quorate.lib.ocf.log import Log
 from quorate.lib.system.addresses import is_ipv6
 
@@ -44,7 +44,6 @@ _MAX_PACKET = 1500
 _SIGNATURE_SIZE = 32
 _SIOCGIFADDR = 0x8915
 _RTF_GATEWAY = 0x2
-_ECHO_REQUEST = b"\x08\x00"
 
 
 @dataclass(frozen=True)
@@ -199,17 +198,16 @@ class _Probe:
         self._peers: dict[str, _Peer] = {}
         self._heard: dict[str, int] = {}
         self._flooded_until = 0.0
-        self._ping_token = os.urandom(12)
         self._frames = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-        self._pings = socket.socket(socket.AF_INET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMP)
+        self._pings = PingSocket()
 
     def bind(self, floating: Collection[str]) -> None:
         """Bind to the interface, which may have been created again, and read its address. Raises OSError."""
         name = self._interface.encode()
         self._frames.bind((self._interface, ETHERTYPE))
-        self._pings.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, name)
+        self._pings.socket.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, name)
         try:
-            ip = socket.inet_ntoa(fcntl.ioctl(self._pings, _SIOCGIFADDR, struct.pack("40s", name))[20:24])
+            ip = socket.inet_ntoa(fcntl.ioctl(self._pings.socket, _SIOCGIFADDR, struct.pack("40s", name))[20:24])
         except OSError:
             ip = ""
         self._ip = "" if ip in floating else ip
@@ -226,8 +224,7 @@ class _Probe:
             self._frames.sendto(heartbeat.encode(self._key), (self._interface, ETHERTYPE, 0, 0, BROADCAST))
         for peer in self._peers.values():
             if self._ip and peer.ip:
-                with suppress(OSError):
-                    self._pings.sendto(_echo_request(self._ping_token), (peer.ip, 0))
+                self._pings.send(peer.ip)
 
     def view(self, subject: str, now: float) -> dict[tuple[str, str], bool]:
         """Return this interface's part of the result of :meth:`Links.observe`."""
@@ -246,13 +243,13 @@ class _Probe:
 
     def close(self) -> None:
         self._frames.close()
-        self._pings.close()
+        self._pings.socket.close()
 
     def _read_heartbeats(self, sequence: int, now: float) -> None:
         # The highest number of this round counts, so a peer may restart with lower ones.
         heard: dict[str, int] = {}
         foreign = 0
-        for frame, _ in _waiting_packets(self._frames):
+        for frame in _waiting_frames(self._frames):
             heartbeat = _Heartbeat.decode(self._key, frame)
             if heartbeat is None or heartbeat.sequence <= heard.get(heartbeat.node, 0):
                 foreign += 1
@@ -269,29 +266,18 @@ class _Probe:
             self._flooded_until = now + TIMEOUT
 
     def _read_pings(self, now: float) -> None:
-        packets = list(_waiting_packets(self._pings))
-        senders = {sender for packet, sender in packets if packet.endswith(self._ping_token)}
+        senders = {sender for _, sender in self._pings.answers(MAX_BATCH)}
         for peer in self._peers.values():
             if peer.ip in senders:
                 peer.ping_answered_at = now
-            elif len(packets) >= FLOOD:
-                peer.ping_answered_at = None
 
 
-def _waiting_packets(sock: socket.socket) -> Iterator[tuple[bytes, str]]:
+def _waiting_frames(sock: socket.socket) -> Iterator[bytes]:
     for _ in range(MAX_BATCH):
         try:
-            packet, sender = sock.recvfrom(_MAX_PACKET)
+            yield sock.recv(_MAX_PACKET)
         except OSError:
             return
-        yield packet, sender[0]
-
-
-def _echo_request(token: bytes) -> bytes:
-    """Return a ping (RFC 792) whose identifier, sequence number and data are *token*, which has an even length."""
-    # The sum of 16-bit words in ones' complement is the remainder of a division by 0xFFFF (RFC 1071).
-    checksum = -int.from_bytes(_ECHO_REQUEST + token) % 0xFFFF
-    return _ECHO_REQUEST + checksum.to_bytes(2) + token
 
 
 def _routed_interface(ip: str) -> str:

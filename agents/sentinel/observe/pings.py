@@ -1,0 +1,72 @@
+"""Send pings (RFC 792, RFC 4443) without blocking. The other node's kernel answers them, whatever runs there."""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+from array import array
+
+_SO_ATTACH_FILTER = 26
+_MAX_PACKET = 1500
+
+
+class PingSocket:
+    """A raw socket that receives only the answers to its own pings. Raises OSError if raw sockets are not allowed.
+
+    Attributes:
+        socket: The caller may bind it, and must close it.
+    """
+
+    def __init__(self, *, ipv6: bool = False) -> None:
+        self._request_type = 128 if ipv6 else 8
+        # This fills both the identifier and the sequence number.
+        self._token = os.urandom(4)
+        family, protocol = (socket.AF_INET6, socket.IPPROTO_ICMPV6) if ipv6 else (socket.AF_INET, socket.IPPROTO_ICMP)
+        self.socket = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol)
+        instructions = _reply_filter(self._token, ipv6=ipv6)
+        program = array("B", b"".join(struct.pack("HBBI", *instruction) for instruction in instructions))
+        description = struct.pack("HP", len(instructions), program.buffer_info()[0])
+        self.socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, description)
+
+    def send(self, address: str, data: bytes = b"", count: int = 1) -> None:
+        """Send *count* pings with *data*, which has an even length. A failure to send shows as a missing answer."""
+        header = bytes((self._request_type, 0))
+        # The sum of 16-bit words in ones' complement is the remainder of a division by 0xFFFF (RFC 1071).
+        # For IPv6, the kernel replaces it.
+        checksum = -int.from_bytes(header + self._token + data) % 0xFFFF
+        packet = header + checksum.to_bytes(2) + self._token + data
+        for _ in range(count):
+            try:
+                self.socket.sendto(packet, (address, 0))
+            except OSError:
+                continue
+
+    def answers(self, limit: int) -> list[tuple[bytes, str]]:
+        """Return up to *limit* waiting answers with their senders. Each packet ends with the data of its ping."""
+        answers: list[tuple[bytes, str]] = []
+        while len(answers) < limit:
+            try:
+                packet, sender = self.socket.recvfrom(_MAX_PACKET)
+            except OSError:
+                break
+            answers.append((packet, sender[0]))
+        return answers
+
+
+def _reply_filter(token: bytes, *, ipv6: bool) -> list[tuple[int, int, int, int]]:
+    """Return a classic BPF program that passes the echo replies with *token*, as (code, jump, else jump, operand).
+
+    A raw socket otherwise gets all of the host's ICMP packets, which could fill its buffer.
+    See https://docs.kernel.org/networking/filter.html.
+    """
+    return [
+        # Only a socket for IPv4 sees the IP header. Put its length in X.
+        (0x01, 0, 0, 0) if ipv6 else (0xB1, 0, 0, 0),
+        (0x50, 0, 0, 0),  # ldb [x + 0], the type
+        (0x15, 0, 3, 129 if ipv6 else 0),  # jne "echo reply", drop
+        (0x40, 0, 0, 4),  # ld [x + 4]
+        (0x15, 0, 1, int.from_bytes(token)),  # jne token, drop
+        (0x06, 0, 0, _MAX_PACKET),  # pass
+        (0x06, 0, 0, 0),  # drop
+    ]
