@@ -262,10 +262,9 @@ class Coordinator:
                 self._network.exchange.receive()
             self._wake_checks()
             self._update_withdrawals()
-            if any(report.votes for report in self._peer_reports().values()):
+            if self._network and any(report.votes or report.exclusion for report in self._peer_reports().values()):
                 self._carry_out_votes(self._situation())
-            if self._network and self._exclusion:
-                self._exclude(self._network, self._situation())
+                self._exclude(self._network, self._vote_on_exclusion(self._situation()))
 
     def tick(self) -> None:
         """Observe, decide, tell the peers, and act."""
@@ -456,7 +455,7 @@ class Coordinator:
             restriction=self._restriction(),
             # A sentinel that has stalled must not repeat an old vote.
             votes=self._judgement.votes if now - self._judgement.at <= SILENT_AFTER else (),
-            exclusion=self._exclusion.finding if self._exclusion else None,
+            exclusion=vote.finding if (vote := self._exclusion) and now - vote.cast_at <= SILENT_AFTER else None,
         )
         return Situation(
             now=now,
@@ -537,9 +536,13 @@ class Coordinator:
     def _vote_on_exclusion(self, situation: Situation) -> Situation:
         """Update the vote to keep a node out of Corosync, and return *situation* with it."""
         previous = self._exclusion
-        self._exclusion = exclusion.updated(situation, previous) if self._corosync_filter.is_usable else None
+        vote = exclusion.updated(situation, previous, self._sick_nodes.removed())
+        self._exclusion = vote if self._corosync_filter.is_usable else None
         if previous and not self._exclusion:
             self._log.info(f"This node no longer votes to keep {previous.finding.node} out of Corosync")
+        if self._exclusion and not previous:
+            # The blocks must begin together on all nodes.
+            self._publish()
         own = replace(situation.reports[situation.node], exclusion=self._exclusion.finding if self._exclusion else None)
         return replace(situation, reports={**situation.reports, situation.node: own})
 
@@ -647,8 +650,8 @@ class Coordinator:
             self._tasks.start(task, partial(self._corosync_filter.block, address, voted_at + LEASE))
             if finding.node in self._absent:
                 self._sick_nodes.note_exclusion(finding, situation.now)
-        elif self._corosync_filter.needs_tidying():
-            self._tasks.start(task, self._corosync_filter.tidy)
+        elif self._corosync_filter.needs_upkeep():
+            self._tasks.start(task, self._corosync_filter.keep_up)
 
     def _place_addresses(self, network: _Network, situation: Situation) -> None:
         addresses = self.configuration.settings.addresses

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
@@ -15,6 +15,9 @@ CONFIGURATION = "/etc/corosync/corosync.conf"
 AUTHKEY = "/etc/corosync/authkey"
 TOKEN_MS = 1000
 """The token timeout with which docs/results was measured. Corosync's default is 3000."""
+DEFAULT_TOKEN_COEFFICIENT_MS = 650
+PING_INTERVAL_MS = 200
+"""The shortest interval that knet's timers allow."""
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -38,6 +41,24 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "token": TOKEN_MS,
     } | site.config.options("corosync")
     ids = secrets.node_ids([node.name for node in topology.nodes])
-    content = render_template("corosync.conf", topology=topology, totem=totem, ids=ids)
+    # With a second link, knet must give up the first one early, so that the token gets through on the second.
+    link = {} if host.ring1_address else _only_link(totem, len(topology.nodes))
+    content = render_template("corosync.conf", topology=topology, totem=totem, link=link, ids=ids)
     yield ConfigFile(CONFIGURATION, content, checker="corosync")
     yield ConfigFile(AUTHKEY, secrets.binary_key("corosync-authkey"), mode=0o400, key_store=AUTHKEY)
+
+
+def _only_link(totem: Mapping[str, object], nodes: int) -> dict[str, int]:
+    """Return the options with which knet gives up the link only just before the token times out.
+
+    By default, two lost pings are enough. A node that loses packets then often has a link to only one of its peers,
+    and Corosync may drop the other, healthy one.
+    """
+    token = str(totem["token"])
+    coefficient = str(totem.get("token_coefficient", DEFAULT_TOKEN_COEFFICIENT_MS))
+    if totem["transport"] != "knet" or not token.isdecimal() or not coefficient.isdecimal():
+        return {}
+    timeout = int(token) + max(0, nodes - 2) * int(coefficient) - PING_INTERVAL_MS
+    if timeout <= 2 * PING_INTERVAL_MS:
+        return {}
+    return {"linknumber": 0, "knet_ping_interval": PING_INTERVAL_MS, "knet_ping_timeout": timeout}

@@ -6,7 +6,9 @@ Each block is a short lease in the kernel, so it ends by itself.
 
 from __future__ import annotations
 
+import math
 import re
+from collections.abc import Sequence
 from time import monotonic
 from typing import TYPE_CHECKING
 
@@ -42,28 +44,29 @@ class CorosyncFilter:
         self._files = files
         self._cluster = cluster
         self._log = log
-        self._blocked_until: float | None = None
-        self._retry_at = 0.0
+        # An earlier sentinel may have left a block, which must not end before those of its peers.
+        self._remove_at = monotonic() + LEASE
+        self._check_at = 0.0
         self._error = ""
 
     def block(self, address: str, until: float) -> None:
         """Drop the packets from the IP *address* until the monotonic time *until*, instead of any earlier address."""
         seconds = until - monotonic()
-        if seconds > 0 and self._run(*self._commands(address, seconds)):
-            self._blocked_until = until
+        if seconds > 0 and self._run(self._commands(address, seconds)):
+            self._remove_at = until
 
-    def needs_tidying(self) -> bool:
-        """Return whether :meth:`tidy` has work to do."""
-        if self._blocked_until is not None:
-            return monotonic() > self._blocked_until
-        return not self.is_usable and monotonic() >= self._retry_at
+    def needs_upkeep(self) -> bool:
+        """Return whether :meth:`keep_up` has work to do."""
+        return monotonic() > (self._remove_at if self.is_usable else self._check_at)
 
-    def tidy(self) -> None:
-        """Remove the table of a block that has ended, and find out whether nftables accepts the rules."""
-        self._blocked_until = None
-        self._retry_at = monotonic() + RETRY_INTERVAL
-        # This is one transaction, so the rule for the documentation's address never takes effect.
-        self._run(*self._commands("192.0.2.0", LEASE), *_REMOVE)
+    def keep_up(self) -> None:
+        """Find out whether nftables accepts the rules, or else remove the table of a block that has ended."""
+        if self.is_usable:
+            self._remove_at = math.inf
+            self._run(_REMOVE)
+        else:
+            self._check_at = monotonic() + RETRY_INTERVAL
+            self._run(self._commands("192.0.2.0", LEASE), "--check")
 
     def _commands(self, address: str, seconds: float) -> list[str]:
         family, kind = ("ip6", "ipv6_addr") if is_ipv6(address) else ("ip", "ipv4_addr")
@@ -85,8 +88,8 @@ class CorosyncFilter:
         configured = re.findall(rb"^\s*mcastport[ \t]*:[ \t]*(\d+)", text, re.MULTILINE)
         return {*DEFAULT_PORTS, *map(int, configured)}
 
-    def _run(self, *commands: str) -> bool:
-        result = self._cluster.run(["nft", "; ".join(commands)], COMMAND_TIMEOUT)
+    def _run(self, commands: Sequence[str], *options: str) -> bool:
+        result = self._cluster.run(["nft", *options, "; ".join(commands)], COMMAND_TIMEOUT)
         self.is_usable = result.rc == 0
         error = "" if self.is_usable else result.err.partition("\n")[0] or result.last_line()
         if error and error != self._error:

@@ -147,7 +147,7 @@ def _all_wait(members: Collection[Member]) -> bool:
 
 
 def _lossy_member(situation: Situation, node: str) -> Iterator[Suspicion]:
-    """Yield a node that loses packets. It needs a second sign, because a new firewall rule may limit only the pings."""
+    """Yield a node that loses packets. Lost pings alone are not enough: clients or the sentinels must suffer."""
     members = [member for report in situation.reports.values() for member in report.members().values()]
     # A state transfer can fill a link.
     if node in situation.absent or any(map(_has_task, members)):

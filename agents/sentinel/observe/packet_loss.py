@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from statistics import median_low
 
 from quorate.agents.sentinel.observe.pings import PingSocket
 from quorate.lib.ocf.log import Log
@@ -17,20 +18,26 @@ BURST = 20
 """The pings that each peer gets in one round."""
 PING_SIZE = 1000
 """Bytes. A bad cable damages large packets more often than small ones."""
+ROUND_TIME = 0.9
+"""The fewest seconds between two rounds."""
 WINDOW = 3.25
 """Seconds for which a round counts."""
 MIN_ROUNDS = 2
-ROUND_TIME = 0.4
-"""The fewest seconds that a round gets for its answers."""
 
-_TAG_SIZE = 8
+_TAG_SIZE = 7
 
 
 @dataclass
 class _Round:
+    """Each ping ends with the *tag* and its own number. *answered* has those numbers."""
+
     tag: bytes
     sent_at: float
-    answers: int = 0
+    answered: set[int] = field(default_factory=set)
+
+    def loss(self) -> float:
+        """Count only the gaps. The end of a burst is also missing if it is late, or if a firewall limits pings."""
+        return 1 - len(self.answered) / (max(self.answered) + 1)
 
 
 class _Path:
@@ -39,8 +46,6 @@ class _Path:
     def __init__(self, source: str, address: str) -> None:
         self._address = address
         self._rounds: list[_Round] = []
-        self._has_been_clean = False
-        self._last_loss: float | None = None
         self.pings = PingSocket(ipv6=is_ipv6(address))
         try:
             self.pings.socket.bind((source, 0))
@@ -49,29 +54,23 @@ class _Path:
             raise
 
     def measure(self, now: float) -> float | None:
-        """Return the loss of the earlier rounds, or None if it is unknown, and begin the next round."""
-        if self._rounds and now - self._rounds[-1].sent_at < ROUND_TIME:
-            return self._last_loss
+        """Return the loss of the recent rounds, or None if it is unknown. Begin the next round if that is due."""
         self._rounds = [each for each in self._rounds if now - each.sent_at <= WINDOW]
         for packet, _ in self.pings.answers(limit=10 * BURST):
             for each in self._rounds:
-                if packet.endswith(each.tag):
-                    each.answers = min(BURST, each.answers + 1)
-        self._last_loss = self._loss()
+                if packet[:-1].endswith(each.tag) and packet[-1] < BURST:
+                    each.answered.add(packet[-1])
+        # A round without any answer is an outage, which Corosync handles.
+        losses = [each.loss() for each in self._rounds if each.answered]
+        if not self._rounds or now - self._rounds[-1].sent_at >= ROUND_TIME:
+            self._send_round(now)
+        return median_low(losses) if len(losses) >= MIN_ROUNDS else None
+
+    def _send_round(self, now: float) -> None:
         tag = os.urandom(_TAG_SIZE)
         self._rounds.append(_Round(tag, now))
-        self.pings.send(self._address, tag.rjust(PING_SIZE, b"\0"), BURST)
-        return self._last_loss
-
-    def _loss(self) -> float | None:
-        # A round without any answer is an outage, which Corosync handles.
-        answered = [each.answers for each in self._rounds if each.answers]
-        if len(answered) < MIN_ROUNDS or not self._rounds[-1].answers:
-            return None
-        loss = 1 - sum(answered) / (BURST * len(answered))
-        # A firewall that has always limited pings says nothing about the other traffic.
-        self._has_been_clean |= loss == 0
-        return loss if self._has_been_clean else None
+        for number in range(BURST):
+            self.pings.send(self._address, (tag + bytes([number])).rjust(PING_SIZE, b"\0"))
 
 
 class PacketLoss:
@@ -91,7 +90,7 @@ class PacketLoss:
 
         Returns:
             The share of the pings without an answer, from 0 to 1, by peer. A peer is left out if it does not answer
-            at all, or has never answered all pings. An error is logged once.
+            at all. An error is logged once.
         """
         for unused in self._paths.keys() - addresses.values():
             self._paths.pop(unused).pings.socket.close()

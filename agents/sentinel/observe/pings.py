@@ -6,6 +6,7 @@ import os
 import socket
 import struct
 from array import array
+from contextlib import suppress
 
 _SO_ATTACH_FILTER = 26
 _MAX_PACKET = 1500
@@ -29,18 +30,15 @@ class PingSocket:
         description = struct.pack("HP", len(instructions), program.buffer_info()[0])
         self.socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, description)
 
-    def send(self, address: str, data: bytes = b"", count: int = 1) -> None:
-        """Send *count* pings with *data*, which has an even length. A failure to send shows as a missing answer."""
+    def send(self, address: str, data: bytes = b"") -> None:
+        """Send a ping with *data*, which has an even length. A failure to send shows as a missing answer."""
         header = bytes((self._request_type, 0))
         # The sum of 16-bit words in ones' complement is the remainder of a division by 0xFFFF (RFC 1071).
         # For IPv6, the kernel replaces it.
         checksum = -int.from_bytes(header + self._token + data) % 0xFFFF
         packet = header + checksum.to_bytes(2) + self._token + data
-        for _ in range(count):
-            try:
-                self.socket.sendto(packet, (address, 0))
-            except OSError:
-                continue
+        with suppress(OSError):
+            self.socket.sendto(packet, (address, 0))
 
     def answers(self, limit: int) -> list[tuple[bytes, str]]:
         """Return up to *limit* waiting answers with their senders. Each packet ends with the data of its ping."""

@@ -138,6 +138,8 @@ def test_evidence_and_votes_arrive_unchanged(pair: Pair) -> None:
         starvation=0.5,
         restriction="maintenance",
         votes=(vote,),
+        loss={"n1": 0.0, "n3": 0.25},
+        exclusion=vote,
     )
     pair.n2.send(report)
     assert pair.deliver() == {"n2": report}

@@ -2,14 +2,9 @@
 
 from __future__ import annotations
 
-import ctypes
-import os
-import shutil
 import socket
-import subprocess
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
 from unittest.mock import Mock
 from xml.etree.ElementTree import fromstring
 
@@ -20,61 +15,24 @@ from quorate.agents.sentinel.act.address_claims import AddressClaims
 from quorate.agents.sentinel.observe import links
 from quorate.agents.sentinel.observe.links import FloatingAddress, Links, floating_addresses
 from quorate.agents.sentinel.pacemaker import Cluster
+from tests.support.bridged_hosts import NODES, BridgedHosts
 
-NODES = ("n1", "n2", "n3")
 IPV4 = "192.0.2.10"
 IPV6 = "2001:db8::10"
 HEALTHY = {("link eth1", "n2"): True, ("link eth1", "n3"): True}
 N3_FAILED = HEALTHY | {("link eth1", "n3"): False}
 EVERYONE = ("eth1", links.ETHERTYPE, 0, 0, links.BROADCAST)
-CLONE_NEWNET = 0x40000000
-LIBC = ctypes.CDLL(None)
 
 
-class Network:
+class Network(BridgedHosts):
     """Three nodes and a switch, with a simulated clock."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.now = 0.0
         self.addresses = [FloatingAddress(IPV4, "eth1")]
         self.links = {node: Links(Mock(), b"key", node) for node in NODES}
         self.views: dict[str, dict[tuple[str, str], bool]] = {}
-        self.namespaces = {"home": os.open("/proc/thread-self/ns/net", os.O_RDONLY)}
-        for host in ("switch", *NODES):
-            if LIBC.unshare(CLONE_NEWNET):
-                pytest.skip("needs network namespaces")
-            self.namespaces[host] = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-            assert LIBC.setns(self.namespaces["home"], CLONE_NEWNET) == 0
-        self.sh("switch", "ip link add br0 up type bridge mcast_snooping 0")
-        for node in NODES:
-            self.connect(node)
-
-    def connect(self, node: str) -> None:
-        namespace = f"/proc/{os.getpid()}/fd/{self.namespaces[node]}"
-        self.sh("switch", f"ip link add {node} up master br0 type veth peer name eth1 netns {namespace}")
-        self.sh(node, f"ip link set eth1 address 02:00:00:00:00:0{node[1]} up")
-        self.sh("switch", f"timeout 5 sh -c 'until ip -d link show {node} | grep -q forwarding; do sleep 0.05; done'")
-
-    def add_own_addresses(self) -> None:
-        for node in NODES:
-            self.sh(node, f"ip a add 192.0.2.{node[1]}/24 dev eth1; ip a add 2001:db8::{node[1]}/64 dev eth1 nodad")
-
-    @contextmanager
-    def on(self, host: str) -> Iterator[None]:
-        assert LIBC.setns(self.namespaces[host], CLONE_NEWNET) == 0
-        try:
-            yield
-        finally:
-            assert LIBC.setns(self.namespaces["home"], CLONE_NEWNET) == 0
-
-    def sh(self, host: str, script: str) -> str:
-        with self.on(host):
-            return subprocess.check_output(["sh", "-ec", script], text=True, timeout=20)
-
-    def drop(self, host: str, family: str, hook: str, match: str) -> None:
-        self.sh(
-            host, f"nft 'table {family} fault {{ chain c {{ type filter hook {hook} priority 0; {match} drop; }}; }}'"
-        )
 
     def run(self, seconds: int, nodes: Sequence[str] = NODES) -> dict[tuple[str, str], bool]:
         """Run one round a second on *nodes*, and return what n1 sees."""
@@ -98,16 +56,13 @@ class Network:
 
 @pytest.fixture
 def network(monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
-    if not shutil.which("nft") or not shutil.which("ip"):
-        pytest.skip("needs nftables and iproute2")
     network = Network()
     monkeypatch.setattr(links, "monotonic", lambda: network.now)
     monkeypatch.setattr(address_claims, "monotonic", lambda: network.now)
     yield network
     for probes in network.links.values():
         probes.close()
-    for descriptor in network.namespaces.values():
-        os.close(descriptor)
+    network.close()
 
 
 def test_only_valid_addresses_that_float_are_read() -> None:
