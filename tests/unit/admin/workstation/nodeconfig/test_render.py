@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 
 import pytest
@@ -144,6 +145,25 @@ def test_two_node_quorum_requires_fencing(fencing: str, expected: bool) -> None:
     nodes = "[{name: a, address: 192.0.2.1}, {name: b, address: 192.0.2.2}]"
     node = files("a", nodes=nodes, services="{}", fencing=fencing)
     assert ("two_node: 1" in node["/etc/corosync/corosync.conf"]) == expected
+
+
+@pytest.mark.parametrize(
+    ("options", "second_link", "timeouts"),
+    [
+        ("{}", False, ["1450"]),
+        ("{token: 3000, token_coefficient: 0}", False, ["2800"]),
+        ("{transport: udpu}", False, []),
+        ("{}", True, []),
+    ],
+)
+def test_corosyncs_only_link_stays_up_until_just_before_the_token_times_out(
+    options: str, second_link: bool, timeouts: list[str]
+) -> None:
+    nodes = [{"name": f"n{number}", "address": f"192.0.2.{number}"} for number in (1, 2, 3)]
+    if second_link:
+        nodes = [node | {"ring1-address": node["address"].replace("192.0.2", "198.51.100")} for node in nodes]
+    node = files("n1", nodes=json.dumps(nodes), services="{}", config=f"{{corosync: {options}}}")
+    assert re.findall(r"knet_ping_timeout: (\d+)", node["/etc/corosync/corosync.conf"]) == timeouts
 
 
 def test_https_service_is_never_offered_without_tls() -> None:
