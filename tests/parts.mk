@@ -23,7 +23,7 @@ DOWN = $(QUORATE) lab down --name $(LAB)
 $(addprefix part-,$(TEST_ALL_PARTS) $(SOAK_PARTS)): $(VENV)/.installed
 
 part-offline: packages check
-	@lab/setup.sh packages debhelper lintian prometheus openssh-server memcached pcs
+	@lab/setup.sh packages debhelper lintian prometheus openssh-server memcached pcs nftables iproute2
 	$(OFFLINE) $(JUNIT) -m 'not lab$(UNLESS_ROOT)'
 
 part-corpus: packages

@@ -42,13 +42,13 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     } | site.config.options("corosync")
     ids = secrets.node_ids([node.name for node in topology.nodes])
     # With a second link, knet must give up the first one early, so that the token gets through on the second.
-    link = {} if host.ring1_address else _only_link(totem, len(topology.nodes))
+    link = {} if host.ring1_address else _only_link(totem)
     content = render_template("corosync.conf", topology=topology, totem=totem, link=link, ids=ids)
     yield ConfigFile(CONFIGURATION, content, checker="corosync")
     yield ConfigFile(AUTHKEY, secrets.binary_key("corosync-authkey"), mode=0o400, key_store=AUTHKEY)
 
 
-def _only_link(totem: Mapping[str, object], nodes: int) -> dict[str, int]:
+def _only_link(totem: Mapping[str, object]) -> dict[str, int]:
     """Return the options with which knet gives up the link only just before the token times out.
 
     By default, two lost pings are enough. A node that loses packets then often has a link to only one of its peers,
@@ -58,7 +58,8 @@ def _only_link(totem: Mapping[str, object], nodes: int) -> dict[str, int]:
     coefficient = str(totem.get("token_coefficient", DEFAULT_TOKEN_COEFFICIENT_MS))
     if totem["transport"] != "knet" or not token.isdecimal() or not coefficient.isdecimal():
         return {}
-    timeout = int(token) + max(0, nodes - 2) * int(coefficient) - PING_INTERVAL_MS
+    # This is for three nodes. More have a longer token timeout, but no option may change while nodes are added.
+    timeout = int(token) + int(coefficient) - PING_INTERVAL_MS
     if timeout <= 2 * PING_INTERVAL_MS:
         return {}
     return {"linknumber": 0, "knet_ping_interval": PING_INTERVAL_MS, "knet_ping_timeout": timeout}
