@@ -71,8 +71,9 @@ def _settings(entry: Entry, path: tuple[str, ...], depth: int) -> Iterator[tuple
             yield from _settings(item, (*path, read_name(item, key)), depth - 1)
         return
     value = plain_value(entry)
-    # Corosync's token is a timeout.
-    if path != ("corosync", "token") and is_secret(path[-1], value):
+    # Corosync's token is a packet. Its options, such as token_retransmit, are times and counts.
+    is_about_totem = path[0] == "corosync" and path[-1].startswith("token")
+    if not is_about_totem and is_secret(path[-1], value):
         raise entry.place.problem("is a secret; keep it in the secrets directory or in a file of your own on the nodes")
     if path[0] == "rabbitmq-env" and re.fullmatch(r"[A-Z][A-Z0-9_]*", path[-1]) is None:
         raise entry.place.problem("is not a variable name: use upper-case letters, digits and '_'")
