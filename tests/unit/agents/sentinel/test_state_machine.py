@@ -369,7 +369,7 @@ class Interleavings(RuleBasedStateMachine):
 
     @rule(name=names, past=st.integers(0, 3))
     def previous_process_exits(self, name: str, past: int) -> None:
-        self.machine.on_exit((name, self.pid - past - 100, 0), self.now)
+        self.machine.on_exit(ProcessKey(name, self.pid - past - 100, 0), self.now)
         self.collect()
 
     @rule(name=names, bad=st.sampled_from(["", "error", "timeout"]), length=st.sampled_from([0.0, 1.0, 3.0, 5.0]))
