@@ -301,7 +301,7 @@ REGRESSIONS = (
         name="kill-galera-on-all-without-stall",
         description="kill-galera-on-all; no start may run into its timeout",
     ),
-    # A node that had just regained quorum removed both of its peers from an alias.
+    # A node that had just regained quorum removed both of its peers from an alias. It also cost them their quorum.
     _for_fault(LossyNode(), _APIS, _INCIDENT_HOLD, _LONG_RECOVERY),
     # The broker confirmed messages between losing its mirrors and pausing.
     _for_fault(incidents.ISOLATED_QUEUE_LEADER, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),

@@ -1,4 +1,4 @@
-"""A node with a lossy link. It leaves and rejoins the cluster, so its view of its peers is often outdated."""
+"""A node with a lossy link. Unless it is kept out, it leaves and rejoins Corosync with an outdated view."""
 
 from __future__ import annotations
 
