@@ -1,0 +1,93 @@
+"""How a real HAProxy with the rendered configuration shares the requests to an API."""
+
+from __future__ import annotations
+
+import shutil
+import socket
+import subprocess
+import threading
+import time
+from collections import Counter
+from contextlib import ExitStack, closing, suppress
+from http import HTTPStatus
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import pytest
+
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.cib.topology.reader import parse_topology
+
+TOPOLOGY = """
+nodes: [{name: n1, address: 192.0.2.1}, {name: n2, address: 192.0.2.2}, {name: n3, address: 192.0.2.3}]
+fencing: none
+services: {keystone: {}}
+frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10/24}, ports: {keystone: 5000}}
+"""
+NETWORK = "127.57.3."
+PORT = 5000
+REQUESTS = 120
+
+
+class NameOfNode(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response(HTTPStatus.OK)
+        self.end_headers()
+        with suppress(ConnectionError):
+            self.wfile.write(f"n{self.connection.getsockname()[0][-1]}".encode())
+
+
+def start_api(node: str, stack: ExitStack) -> None:
+    server = stack.enter_context(ThreadingHTTPServer((f"{NETWORK}{node[1]}", PORT), NameOfNode))
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    stack.callback(server.shutdown)
+
+
+def start_proxy(directory: Path, stack: ExitStack) -> None:
+    files = render(parse_topology(TOPOLOGY), Secrets({})).files["n1"]
+    text = next(file.content.decode() for file in files if file.path == "/etc/haproxy/haproxy.cfg")
+    text = text.replace("192.0.2.", NETWORK).replace("127.0.0.1", f"{NETWORK}9").replace("/run/haproxy", str(directory))
+    (directory / "haproxy.cfg").write_text(text)
+    proxy = stack.enter_context(subprocess.Popen(["haproxy", "-db", "-f", directory / "haproxy.cfg"]))
+    stack.callback(proxy.kill)
+
+
+def wait_for_state(directory: Path, node: str, state: str) -> None:
+    deadline = time.monotonic() + 30
+    while time.monotonic() < deadline:
+        with suppress(OSError), socket.socket(socket.AF_UNIX) as admin:
+            admin.connect(str(directory / "admin.sock"))
+            admin.sendall(b"show stat\n")
+            with admin.makefile() as rows:
+                if any(row.startswith(f"keystone,{node},") and f",{state}," in row for row in rows):
+                    return
+        time.sleep(0.1)
+    pytest.fail(f"HAProxy has not marked {node} as {state}")
+
+
+def answering_node() -> str:
+    with closing(HTTPConnection(f"{NETWORK}10", PORT, timeout=10)) as connection:
+        connection.request("GET", "/v3")
+        return connection.getresponse().read().decode()
+
+
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+@pytest.mark.root
+@pytest.mark.slow
+def test_a_returning_api_gets_few_requests_unless_it_is_the_only_one(tmp_path_factory: pytest.TempPathFactory) -> None:
+    directory = tmp_path_factory.mktemp("api")
+    with ExitStack() as stack, ExitStack() as peers:
+        start_api("n1", peers)
+        start_api("n2", peers)
+        start_proxy(directory, stack)
+        wait_for_state(directory, "n3", "DOWN")
+        start_api("n3", stack)
+        wait_for_state(directory, "n3", "UP")
+
+        shares = Counter(answering_node() for _ in range(REQUESTS))
+        assert 0 < shares["n3"] < REQUESTS / 6, shares
+
+        peers.close()
+        assert {answering_node() for _ in range(REQUESTS)} == {"n3"}
