@@ -91,8 +91,10 @@ def connect(
 ) -> RealCluster:
     """Return the cluster that the options name. Raises Problem."""
     clouds = clouds or (_SITE_CLOUDS if _SITE_CLOUDS.exists() else None)
-    if dashboard and (not clouds or urlsplit(dashboard).scheme not in ("http", "https")):
-        raise Problem("--dashboard needs a URL such as https://cloud.example.com/horizon, and a login from --clouds")
+    if dashboard and urlsplit(dashboard).scheme not in ("http", "https"):
+        raise Problem("--dashboard needs a URL such as https://cloud.example.com/horizon")
+    if dashboard and not clouds:
+        raise Problem(f"--dashboard needs a login, and there is no {_SITE_CLOUDS} here: name a file with --clouds")
     login = read_cloud(clouds, cloud) if clouds else None
     remote = SshRemote(hosts, ssh)
     cluster = RealCluster(NamedRemote(remote), login, dashboard, _reach_hypervisors(hypervisors, ssh))
