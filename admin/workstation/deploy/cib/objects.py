@@ -18,6 +18,14 @@ HANDOVER = "quorate-deploy-handover"
 _REFERENCES = ("rsc", "with-rsc", "first", "then")
 _OBJECTS = "configuration/*[self::resources or self::constraints]/*"
 _LEVELS = "configuration/fencing-topology/*"
+_SETTINGS = {
+    "crm_config": "cluster_property_set",
+    "rsc_defaults": "meta_attributes[@id='rsc-options']",
+    "op_defaults": "meta_attributes[@id='op-options']",
+    "resources//*[self::clone or self::group or self::primitive]": "meta_attributes",
+    "nodes/node": "instance_attributes",
+}
+"""The nvpair sets that an update only adds to, by the path of their owners. A primitive's parameters are replaced."""
 _DEFAULTS_FOR_EVERY_CLUSTER = frozenset({"pe-error-series-max", "transition-delay"})
 """Unlike the other defaults, these change none of Pacemaker's decisions, so a cluster that is in use gets them too."""
 
@@ -166,8 +174,8 @@ def target(
 ) -> etree._Element:
     """Return the CIB *live* with what *wanted* states, except for the top-level resources in *postponed*.
 
-    The resources, constraints and fencing levels that the last run has *deployed* are removed if they are no longer
-    wanted. Everything else stays: what an operator has added, and all tags, alerts, utilization and defaults.
+    The resources, constraints, fencing levels and settings that the last run has *deployed* are removed if they are no
+    longer wanted. Everything else stays: what an operator has added or set, and all tags, alerts and utilization.
     """
     stale: set[str] = set()
     if deployed is not None:
@@ -181,9 +189,44 @@ def target(
             _remove(element)
     for section in pruned.xpath("configuration/*[self::tags or self::fencing-topology][not(*)]"):
         _remove(section)
+    if deployed is not None:
+        _take_back_settings(pruned, without(wanted, postponed), deployed, implied)
     missing = _DEFAULTS_FOR_EVERY_CLUSTER.difference(live.xpath("configuration/crm_config//nvpair/@name"))
     implied = set(implied) - missing
     return update(pruned, without(wanted, postponed), implied).cib
+
+
+def _take_back_settings(
+    live: etree._Element, wanted: etree._Element, deployed: etree._Element, implied: Collection[str]
+) -> None:
+    """Remove from *live* the settings that the topology has dropped, or give them Quorate's default again.
+
+    A value that differs from the *deployed* one is the operator's, and stays.
+    """
+    present = _settings(live)
+    earlier = _settings(deployed)
+    for owner, stated in _settings(wanted).items():
+        for name, pair in present.get(owner, {}).items():
+            last = earlier.get(owner, {}).get(name)
+            if last is None or last.get("value") != pair.get("value"):
+                continue
+            if name not in stated:
+                nvset = next(pair.iterancestors())
+                _remove(nvset if len(nvset) == 1 else pair)
+            elif name in implied:
+                pair.set("value", stated[name].get("value", ""))
+
+
+def _settings(cib: etree._Element) -> dict[tuple[object, str | None], dict[str, etree._Element]]:
+    """Return the nvpairs without a rule by their name, for each section, resource and node that can have settings."""
+    settings = {}
+    for owners, sets in _SETTINGS.items():
+        for owner in cib.xpath(f"configuration/{owners}"):
+            pairs = owner.xpath(f"{sets}[not(rule)]/nvpair[@name]")
+            # Corosync assigns the ids of the nodes.
+            settings[owner.tag, owner.get("uname", owner.get("id"))] = {pair.get("name"): pair for pair in pairs}
+    # A topology without defaults has no such section.
+    return {("rsc_defaults", None): {}, ("op_defaults", None): {}} | settings
 
 
 def reverted(live: etree._Element, before: etree._Element, after: etree._Element) -> etree._Element:

@@ -68,6 +68,28 @@ def test_removed_service_goes_with_what_refers_to_it_and_the_operators_objects_s
     assert etree.tostring(live) == before
 
 
+SETTINGS = {
+    "property": {"cluster": "{options: {batch-limit: 77}}"},
+    "overridden property": {"cluster": "{options: {cluster-recheck-interval: 77s}}"},
+    "overridden resource default": {"cluster": "{resource-defaults: {resource-stickiness: 77}}"},
+    "operation default": {"cluster": "{operation-defaults: {timeout: 77s}}"},
+    "meta attribute": {"services": SERVICES.replace("keystone: {}", "keystone: {meta: {priority: 77}}")},
+    "node attribute": {"nodes": nodes(1, 2, 3).replace("name: n1,", "name: n1, attributes: {rack: '77'},")},
+}
+
+
+@pytest.mark.parametrize("setting", SETTINGS)
+def test_a_setting_that_the_topology_has_dropped_is_taken_back_unless_an_operator_has_changed_it(setting: str) -> None:
+    deployed = generated(**SETTINGS[setting])
+    assert changes(DEPLOYED, deployed)
+    assert changes(DEPLOYED, objects.target(deployed, DEPLOYED, deployed, IMPLIED)) == []
+
+    live = copy.deepcopy(deployed)
+    (pair,) = live.xpath("//nvpair[@value='77' or @value='77s']")
+    pair.set("value", "88")
+    assert changes(live, objects.target(live, DEPLOYED, deployed, IMPLIED)) == []
+
+
 def test_nothing_is_removed_without_a_record_of_the_last_run() -> None:
     wanted = generated(services=SERVICES.replace("dashboard: {}, ", ""))
     assert ids(objects.target(DEPLOYED, wanted, None, IMPLIED)) >= ids(DEPLOYED)
@@ -130,6 +152,6 @@ def test_a_cluster_in_use_gets_a_harmless_default_unless_it_has_a_value(name: st
     live = generated()
     (pair,) = live.xpath(path)
     pair.set("value", "7")
-    assert objects.target(live, generated(), live, IMPLIED).xpath(f"{path}/@value") == ["7"]
+    assert objects.target(live, DEPLOYED, DEPLOYED, IMPLIED).xpath(f"{path}/@value") == ["7"]
     pair.getparent().remove(pair)
     assert objects.target(live, generated(), live, IMPLIED).xpath(f"{path}/@value") == [default]
