@@ -316,6 +316,17 @@ def test_clouds_yaml_is_read_without_quoting_it_in_errors(tmp_path: Path) -> Non
         read_cloud(path, None)
 
 
+@pytest.mark.parametrize(
+    ("url", "message"), [("192.0.2.10", "needs a URL"), ("http://192.0.2.10/", "there is no site/clouds.yaml here")]
+)
+def test_what_the_dashboards_client_lacks_is_named(
+    url: str, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(Problem, match=message):
+        drill.connect(["n1"], "ssh", None, None, dashboard=url)
+
+
 def test_a_node_that_cannot_be_fenced_keeps_no_timer() -> None:
     remote = FakeRemote(default="").on("stonith_admin", Result(1, "", "Timer expired"))
     with pytest.raises(Failed, match="the fence device of n1 does not work"):
