@@ -234,8 +234,9 @@ class TestRepairs(DeployedCloud):
 
     def test_the_cloud_serves_after_a_move_of_its_front_end_is_killed(self, machines: Machines) -> None:
         def list_servers(client: ApiClient, address: str) -> None:
-            # No cache has the new token, so Nova must ask Keystone. HAProxy sends the requests to the nodes in turn.
-            for _ in THREE:
+            # No cache has the new token, so Nova must ask Keystone. HAProxy sends the requests to the nodes in turn,
+            # but an instance that has just started gets as little as one for every 16 that each of the others gets.
+            for _ in range(1 + 2 * 16):
                 with client.connect() as cloud:
                     assert cloud.compute.get_endpoint().startswith(f"http://{address}:8774/")
                     assert list(cloud.compute.servers()) == []

@@ -8,6 +8,7 @@ from collections.abc import Collection
 from lxml import etree
 from lxml.builder import E
 
+from quorate.cib.canonical.values import canonical_value
 from quorate.cib.plan.update import level_key, update
 
 HOLD = "quorate-deploy-hold"
@@ -20,8 +21,8 @@ _OBJECTS = "configuration/*[self::resources or self::constraints]/*"
 _LEVELS = "configuration/fencing-topology/*"
 _SETTINGS = {
     "crm_config": "cluster_property_set",
-    "rsc_defaults": "meta_attributes[@id='rsc-options']",
-    "op_defaults": "meta_attributes[@id='op-options']",
+    "rsc_defaults": "meta_attributes",
+    "op_defaults": "meta_attributes",
     "resources//*[self::clone or self::group or self::primitive]": "meta_attributes",
     "nodes/node": "instance_attributes",
 }
@@ -205,28 +206,40 @@ def _take_back_settings(
     """
     present = _settings(live)
     earlier = _settings(deployed)
+    # A node gets its attributes only after it has joined. Until then, another must keep a role that passes to it.
+    members = "configuration/nodes/node[not(@type='remote')]/@uname"
+    awaits_node = not set(wanted.xpath(members)) <= set(live.xpath(members))
     for owner, stated in _settings(wanted).items():
+        if awaits_node and owner[0] == "node":
+            continue
         for name, pair in present.get(owner, {}).items():
             last = earlier.get(owner, {}).get(name)
-            if last is None or last.get("value") != pair.get("value"):
+            if last is None or _value(last) != _value(pair):
                 continue
             if name not in stated:
                 nvset = next(pair.iterancestors())
                 _remove(nvset if len(nvset) == 1 else pair)
-            elif name in implied:
+            elif name in implied and _value(stated[name]) != _value(pair):
                 pair.set("value", stated[name].get("value", ""))
 
 
-def _settings(cib: etree._Element) -> dict[tuple[object, str | None], dict[str, etree._Element]]:
-    """Return the nvpairs without a rule by their name, for each section, resource and node that can have settings."""
-    settings = {}
+def _settings(cib: etree._Element) -> dict[tuple[str, str], dict[str, etree._Element]]:
+    """Return the nvpairs without a rule by their name, for the tag and the name of each owner in :data:`_SETTINGS`."""
+    # A topology's CIB omits these owners if they have no settings.
+    remotes = cib.xpath("configuration/resources/primitive[@type='remote']/@id")
+    optional = [("op_defaults", ""), *(("node", str(name)) for name in remotes)]
+    settings: dict[tuple[str, str], dict[str, etree._Element]] = {key: {} for key in optional}
     for owners, sets in _SETTINGS.items():
         for owner in cib.xpath(f"configuration/{owners}"):
             pairs = owner.xpath(f"{sets}[not(rule)]/nvpair[@name]")
             # Corosync assigns the ids of the nodes.
-            settings[owner.tag, owner.get("uname", owner.get("id"))] = {pair.get("name"): pair for pair in pairs}
-    # A topology without defaults has no such section.
-    return {("rsc_defaults", None): {}, ("op_defaults", None): {}} | settings
+            name = owner.get("uname", owner.get("id", ""))
+            settings[owner.tag, name] = {pair.get("name"): pair for pair in pairs}
+    return settings
+
+
+def _value(pair: etree._Element) -> str:
+    return canonical_value(pair.get("name", ""), pair.get("value", ""))
 
 
 def reverted(live: etree._Element, before: etree._Element, after: etree._Element) -> etree._Element:

@@ -90,6 +90,34 @@ def test_a_setting_that_the_topology_has_dropped_is_taken_back_unless_an_operato
     assert changes(live, objects.target(live, DEPLOYED, deployed, IMPLIED)) == []
 
 
+def test_a_default_is_taken_back_from_a_set_with_another_id_and_spelling() -> None:
+    deployed = generated(cluster="{operation-defaults: {timeout: 120s}}")
+    live = copy.deepcopy(deployed)
+    (pair,) = live.xpath("//op_defaults//nvpair")
+    pair.set("value", "2min")
+    pair.getparent().set("id", "op_defaults-meta_attributes")
+    assert changes(DEPLOYED, objects.target(live, DEPLOYED, deployed, IMPLIED)) == []
+
+
+def test_a_remote_node_loses_its_last_role() -> None:
+    deployed = generated(remotes="[{name: edge, roles: [compute]}]")
+    wanted = generated(remotes="[{name: edge}]")
+    assert not objects.target(deployed, wanted, deployed, IMPLIED).xpath("//node[@uname='edge']//nvpair")
+
+
+def test_a_role_that_passes_to_a_new_node_stays_until_that_has_joined() -> None:
+    def with_role(holder: str, *numbers: int) -> etree._Element:
+        return generated(nodes=nodes(*numbers).replace(f"name: {holder},", f"name: {holder}, roles: [api],"))
+
+    holders = "//node[.//nvpair/@name='api-role']/@uname"
+    deployed = with_role("n3", 1, 2, 3)
+    wanted = with_role("n4", 1, 2, 3, 4)
+    before_join = objects.target(deployed, wanted, deployed, IMPLIED)
+    assert before_join.xpath(holders) == ["n3"]
+    joined = objects.with_members(before_join, adding=["n4"], leaving=())
+    assert objects.target(joined, wanted, deployed, IMPLIED).xpath(holders) == ["n4"]
+
+
 def test_nothing_is_removed_without_a_record_of_the_last_run() -> None:
     wanted = generated(services=SERVICES.replace("dashboard: {}, ", ""))
     assert ids(objects.target(DEPLOYED, wanted, None, IMPLIED)) >= ids(DEPLOYED)
