@@ -133,15 +133,30 @@ def test_an_upgrade_from_0_3_installs_the_libraries_with_the_agents(workstation:
     assert {event.split()[1] for event in machines.events} == {"sentinel"}
 
 
-def with_operators_settings(cib: str) -> str:
+RULE_BASED_DEFAULTS = """<meta_attributes id="own-hours" score="1">
+  <rule id="own-rule" score="INFINITY"><date_expression id="own-date" operation="gt" start="2020-01-01"/></rule>
+  <nvpair id="own-stickiness" name="resource-stickiness" value="7"/>
+</meta_attributes>"""
+
+
+def with_objects_of_former_keys(cib: str) -> str:
+    """Add what the keys `tags`, `alerts`, `utilization` and `defaults` of 0.3.0 generated. `defaults` needed a rule."""
     root = etree.fromstring(cib)
     additions = [
         ("configuration", '<tags><tag id="own-tag"><obj_ref id="keystone-clone"/></tag></tags>'),
         ("configuration", '<alerts><alert id="own-alert" path="/usr/local/bin/page"/></alerts>'),
         (".//node", '<utilization id="own-node"><nvpair id="own-cpus" name="cpu" value="8"/></utilization>'),
         (".//clone/primitive", '<utilization id="own-use"><nvpair id="own-cpu" name="cpu" value="1"/></utilization>'),
-        (".//rsc_defaults/*", '<nvpair id="own-priority" name="priority" value="1"/>'),
+        (".//rsc_defaults", RULE_BASED_DEFAULTS),
     ]
+    for parent, xml in additions:
+        root.find(parent).append(etree.fromstring(xml))
+    return etree.tostring(root, encoding="unicode")
+
+
+def with_operators_defaults(cib: str) -> str:
+    root = etree.fromstring(cib)
+    additions = [(".//rsc_defaults/*", '<nvpair id="own-priority" name="priority" value="1"/>')]
     if root.find(".//op_defaults") is None:
         additions.append(("configuration", '<op_defaults><meta_attributes id="op-options"/></op_defaults>'))
     additions.append((".//op_defaults/*", '<nvpair id="own-pending" name="record-pending" value="true"/>'))
@@ -159,10 +174,10 @@ def test_tags_utilization_alerts_and_defaults_stay(was_generated: bool, workstat
         elements = etree.fromstring(state.cib).xpath("//*[starts-with(@id, 'own-')] | //obj_ref")
         return {element.get("id"): dict(element.attrib) for element in elements}
 
-    state.cib = with_operators_settings(state.cib)
+    state.cib = with_objects_of_former_keys(with_operators_defaults(state.cib))
     if was_generated:
         deployed = workstation.site / "deployed-cib.xml"
-        deployed.write_text(with_operators_settings(deployed.read_text()))
+        deployed.write_text(with_objects_of_former_keys(deployed.read_text()))
     before = settings()
     workstation.run("deploy --yes", with_parameter("keystone", "probe_path: /v3/"))
     assert 'value="/v3/"' in state.cib
