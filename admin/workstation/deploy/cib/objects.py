@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Collection
+from typing import NamedTuple
 
 from lxml import etree
 from lxml.builder import E
@@ -29,6 +30,14 @@ _SETTINGS = {
 """The nvpair sets that an update only adds to, by the path of their owners. A primitive's parameters are replaced."""
 _DEFAULTS_FOR_EVERY_CLUSTER = frozenset({"pe-error-series-max", "transition-delay"})
 """Unlike the other defaults, these change none of Pacemaker's decisions, so a cluster that is in use gets them too."""
+_OTHER_SETTING = "quorate-setting"
+
+
+class _Setting(NamedTuple):
+    owner_tag: str
+    owner_name: str
+    name: str
+    value: str
 
 
 def primitives(cib: etree._Element) -> dict[str, str]:
@@ -146,6 +155,17 @@ def with_objects(cib: etree._Element, other: etree._Element) -> etree._Element:
     return result
 
 
+def with_settings(cib: etree._Element, other: etree._Element) -> etree._Element:
+    """Return a copy of *cib* that also lists the settings of the CIB *other*. It is a record, and cannot be loaded.
+
+    Until a run has finished, the cluster can have either value of a setting, and :func:`target` must know both.
+    """
+    result = copy.deepcopy(cib)
+    for setting in sorted(_deployed_settings(other) - _deployed_settings(cib)):
+        etree.SubElement(result, _OTHER_SETTING, setting._asdict())
+    return result
+
+
 def with_members(cib: etree._Element, adding: Collection[str], leaving: Collection[str]) -> etree._Element:
     """Return a copy of *cib* as it will be once Pacemaker has added and removed those nodes, to check it beforehand."""
     result = copy.deepcopy(cib)
@@ -205,7 +225,7 @@ def _take_back_settings(
     A value that differs from the *deployed* one is the operator's, and stays.
     """
     present = _settings(live)
-    earlier = _settings(deployed)
+    earlier = _deployed_settings(deployed)
     # A node gets its attributes only after it has joined. Until then, another must keep a role that passes to it.
     members = "configuration/nodes/node[not(@type='remote')]/@uname"
     awaits_node = not set(wanted.xpath(members)) <= set(live.xpath(members))
@@ -213,14 +233,21 @@ def _take_back_settings(
         if awaits_node and owner[0] == "node":
             continue
         for name, pair in present.get(owner, {}).items():
-            last = earlier.get(owner, {}).get(name)
-            if last is None or _value(last) != _value(pair):
+            if _Setting(*owner, name, _value(pair)) not in earlier:
                 continue
             if name not in stated:
                 nvset = next(pair.iterancestors())
                 _remove(nvset if len(nvset) == 1 else pair)
             elif name in implied and _value(stated[name]) != _value(pair):
                 pair.set("value", stated[name].get("value", ""))
+
+
+def _deployed_settings(deployed: etree._Element) -> set[_Setting]:
+    """Return the settings of the CIB *deployed*, and those that :func:`with_settings` has added."""
+    settings = {_Setting(**element.attrib) for element in deployed.iterfind(_OTHER_SETTING)}
+    for owner, pairs in _settings(deployed).items():
+        settings.update(_Setting(*owner, name, _value(pair)) for name, pair in pairs.items())
+    return settings
 
 
 def _settings(cib: etree._Element) -> dict[tuple[str, str], dict[str, etree._Element]]:

@@ -85,8 +85,9 @@ class TargetCib:
         """Load the :meth:`current_stage` without the top-level resources in *postponed*. Raises Failed."""
         self._pacemaker.load(partial(self.current_stage, postponed=postponed))
         # If this run fails, the next one must still remove what the operator takes out of the topology.
+        # It must also take back what this stage has left, such as a role that waits for a new node.
         if self.both_front_ends is None:
-            self.save()
+            self._write(self.wanted if self.deployed is None else objects.with_settings(self.wanted, self.deployed))
 
     def load_without_new_resources(self) -> None:
         """Like :meth:`load`, but postpone all :meth:`missing_resources`."""
@@ -123,8 +124,9 @@ class TargetCib:
         self._write(self.wanted)
 
     def save_stage(self, stage: etree._Element) -> None:
-        """Record the objects of an intermediate CIB too, so that any later run removes those that it does not want."""
-        self.deployed = stage if self.deployed is None else objects.with_objects(self.deployed, stage)
+        """Record the objects and settings of an intermediate CIB too, so that any later run can remove them."""
+        earlier = stage if self.deployed is None else self.deployed
+        self.deployed = objects.with_settings(objects.with_objects(earlier, stage), stage)
         self._write(self.deployed)
 
     def _write(self, cib: etree._Element) -> None:

@@ -165,6 +165,14 @@ def test_the_move_is_taken_back_from_the_handover(steps: list[Snapshot], tmp_pat
     move(cloud(tmp_path, next(step for step in steps if "handover" in step.state.cib)), OLD)
 
 
+def test_a_setting_that_came_with_a_killed_move_is_taken_back(old: Snapshot, tmp_path: Path) -> None:
+    kind = Kind("deploy --allow-outage", behind(at(20), cluster="{options: {batch-limit: 77}}"))
+    steps = interruptions(cloud(tmp_path, old), kind)
+    workstation = cloud(tmp_path, next(step for step in steps if "batch-limit" in step.state.cib))
+    move(workstation, OLD)
+    assert "batch-limit" not in workstation.machines.state.cib
+
+
 def stage(step: Snapshot) -> object:
     """Return what distinguishes *step* for the next run, but not how many nodes have come how far."""
     machines = [step.state.machines[node] for node in ("n1", "n2", "n3")]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from lxml import etree
 
 from tests.support.deploy.interruptions import (
     Kind,
@@ -81,3 +82,15 @@ def test_change_is_resumed(name: str, every_step: bool, request: pytest.FixtureR
         resumed.run(f"{kind.resume or kind.command} --yes", kind.topology)
         require_finished(resumed, kind)
         require_no_lost_secret(resumed.snapshot(), snapshots[number])
+
+
+def test_a_role_passes_to_a_new_node_although_the_run_is_killed(workstation: Workstation, tmp_path: Path) -> None:
+    def with_role(holder: str, numbers: range) -> str:
+        return described(numbers).replace(f"name: {holder},", f"name: {holder}, roles: [api],")
+
+    workstation.run("deploy --yes", with_role("n3", range(1, 4)))
+    growth = Kind(topology=with_role("n4", range(1, 6)))
+    before_the_join = [step for step in interruptions(workstation, growth) if 'uname="n4"' not in step.state.cib]
+    resumed = Workstation(tmp_path, before_the_join[-1])
+    resumed.run("deploy --yes", growth.topology)
+    assert etree.fromstring(resumed.machines.state.cib).xpath("//node[.//nvpair/@name='api-role']/@uname") == ["n4"]
