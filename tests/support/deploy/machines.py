@@ -337,7 +337,8 @@ class Machines:
     def set_members(self, names: Sequence[str]) -> None:
         cib = etree.fromstring(self.state.cib or _tool("cibadmin", "--empty"))
         nodes = cib.find("configuration/nodes")
-        nodes[:] = [E.node(id=re.sub(r"\D", "", name), uname=name) for name in sorted(set(names))]
+        known = {node.get("uname"): node for node in nodes}
+        nodes[:] = [known.get(name, E.node(id=re.sub(r"\D", "", name), uname=name)) for name in sorted(set(names))]
         self.state.cib = etree.tostring(cib, encoding="unicode")
 
     def _crm_node(self, node: str, arguments: list[str], stdin: str) -> None:
