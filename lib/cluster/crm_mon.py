@@ -17,6 +17,8 @@ PROMOTED = "Promoted"
 ACTIVE_ROLES = ("Started", PROMOTED, "Unpromoted")
 _CHANGING_ROLES = ("Starting", "Stopping", "Promoting", "Demoting", "Migrating")
 """crm_mon shows these operations as the role. Its attribute ``pending`` has only the others, such as a monitor."""
+_HARD_EXIT_CODES = range(2, 7)
+"""From OCF_ERR_ARGS to OCF_ERR_CONFIGURED."""
 INFINITY = 1000000
 _RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
 
@@ -70,6 +72,15 @@ class Failure:
     node: str
     status: str
     reason: str
+    exit_code: int = 1
+
+    @property
+    def is_hard(self) -> bool:
+        """Whether Pacemaker does not retry on that node, whatever the migration-threshold, until the failure expires.
+
+        Source: Pacemaker Administration, "OCF Return Codes", recovery types hard and fatal.
+        """
+        return self.exit_code in _HARD_EXIT_CODES
 
     @property
     def resource(self) -> str:
@@ -202,6 +213,7 @@ def _failure(element: Element) -> Failure:
         status=element.get("exitstatus") or element.get("status") or "",
         # Pacemaker 2.1.5 escapes the reason twice.
         reason=html.unescape(element.get("exitreason") or ""),
+        exit_code=_score(element.get("exitcode") or "1"),
     )
 
 

@@ -212,7 +212,10 @@ class TestRepairs(DeployedCloud):
         machines.describe(
             guide_topology().replace("  nova-api: {}", "  nova-api: {parameters: {unit: nova-apl.service, port: 8779}}")
         )
-        assert "has been undone" in machines.run("deploy", "--yes", "--allow-outage", rc=1)
+        output = machines.run("deploy", "--yes", "--allow-outage", rc=1)
+        # The service is down on all nodes, so the run must not wait for its timeout.
+        assert "nova-api does not start on " in output
+        assert "has been undone" in output
         assert "0\n" not in pids(machines, "nova-api").values()
         machines.deploy(guide_topology())
         assert_clean(machines)

@@ -256,7 +256,7 @@ class Pacemaker:
 
         Raises PermanentFailure, with the agent's reason, once the start of an instance has failed *attempts* times.
         By default that is half of its migration-threshold, which is high for the agents of Galera and RabbitMQ, because
-        they fail a start on purpose while they wait for a peer.
+        they fail a start on purpose while they wait for a peer. One hard failure is enough, because no retry follows.
         """
 
         def problems() -> list[str]:
@@ -439,6 +439,7 @@ def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
         if (2 if fail_count.count == INFINITY else fail_count.count)
         >= (min(attempts, fail_count.threshold) or fail_count.threshold // 2)
     }
+    places |= {(failure.resource, failure.node) for failure in status.failures if failure.is_hard}
     places -= {(instance.resource, instance.node) for instance in status.instances if has_started(instance)}
     return [
         failure
