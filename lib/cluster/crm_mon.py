@@ -10,15 +10,14 @@ from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
 from quorate.lib.errors import Failed
-from quorate.lib.rc import WARNINGS
+from quorate.lib.rc import ERR_ARGS, ERR_CONFIGURED, ERR_INSTALLED, ERR_PERM, ERR_UNIMPLEMENTED, WARNINGS
 
 COMMAND = ("crm_mon", "-1", "--inactive", "--output-as=xml")
 PROMOTED = "Promoted"
 ACTIVE_ROLES = ("Started", PROMOTED, "Unpromoted")
 _CHANGING_ROLES = ("Starting", "Stopping", "Promoting", "Demoting", "Migrating")
 """crm_mon shows these operations as the role. Its attribute ``pending`` has only the others, such as a monitor."""
-_HARD_EXIT_CODES = range(2, 7)
-"""From OCF_ERR_ARGS to OCF_ERR_CONFIGURED."""
+_HARD_EXIT_CODES = (ERR_ARGS, ERR_UNIMPLEMENTED, ERR_PERM, ERR_INSTALLED, ERR_CONFIGURED)
 INFINITY = 1000000
 _RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
 

@@ -7,11 +7,12 @@ import json
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
-from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker
+from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker, failed_starts
 from quorate.admin.workstation.deploy.cluster.rollout import Rollout
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.admin.workstation.progress import Progress
 from quorate.cib.topology.reader import parse_topology
+from quorate.lib.cluster import crm_mon
 from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
 from tests.support.deploy.workstation import Workstation, described
@@ -43,6 +44,19 @@ def test_the_apis_of_a_node_are_drained_while_its_haproxy_is_stopped(workstation
     workstation.run("restart haproxy --node n3 --yes")
     assert serving_without_proxy == {("n1", "n2")}
     assert machines.serving("keystone") == ["n1", "n2", "n3"]
+
+
+@pytest.mark.parametrize(("exit_code", "is_final"), [(1, False), (2, True), (5, True), (6, True), (7, False)])
+def test_a_first_failed_start_ends_the_wait_only_if_pacemaker_will_not_retry(exit_code: int, is_final: bool) -> None:
+    status = crm_mon.parse(f"""
+        <pacemaker-result>
+          <summary><current_dc present="true" name="n1" with_quorum="true"/></summary>
+          <node_history>
+            <node name="n1"><resource_history id="nova-api" fail-count="1" migration-threshold="10"/></node>
+          </node_history>
+          <failures><failure op_key="nova-api_start_0" node="n1" exitcode="{exit_code}"/></failures>
+        </pacemaker-result>""")
+    assert bool(failed_starts(status)) == is_final
 
 
 def critical(*queues: str) -> Result:
