@@ -16,7 +16,7 @@ from quorate.admin.workstation.deploy.changes import (
 from quorate.admin.workstation.deploy.changes.rolling_update import RollingUpdate
 from quorate.admin.workstation.deploy.cib import front_end, objects
 from quorate.admin.workstation.deploy.cluster import stack
-from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState, failed_starts
+from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
 from quorate.admin.workstation.deploy.compare import outages, queues
 from quorate.admin.workstation.deploy.context import Context
 from quorate.admin.workstation.deploy.differences import names_of
@@ -210,9 +210,6 @@ def _start_services(context: Context) -> Step:
     diff = context.diff
 
     def start() -> None:
-        # This change may be the repair, so a start that has failed before it must not count against it.
-        if failed_starts(session.pacemaker.status(), attempts=1):
-            session.pacemaker.clean_up()
         session.pacemaker.release()
         finished = [markers.STOP_EVERYWHERE + name for name in diff.outages]
         markers.remove(session.cluster, session.cluster.nodes, finished)

@@ -69,11 +69,12 @@ def start(context: Context) -> Iterator[Step]:
 
 
 def retry_failed_starts(context: Context) -> Iterator[Step]:
-    """Clear the failed starts of an unfinished run. The operator may have corrected their cause since."""
+    """Clear the starts that have failed before this run. The operator may have corrected their cause since."""
     pacemaker = context.session.pacemaker
-    if context.diff.is_pending(markers.RUN):
+    has_failed_starts = context.live is not None and failed_starts(context.live.status)
+    if has_failed_starts or context.diff.is_pending(markers.RUN):
         yield Step(
-            "Retry any start that has failed in the unfinished run",
+            "Retry any start that has failed before this run",
             pacemaker.clean_up,
             is_done=lambda: not failed_starts(pacemaker.status()),
             undo=nothing_to_undo,

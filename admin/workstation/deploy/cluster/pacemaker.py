@@ -35,6 +35,7 @@ from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, INFINITY, ClusterStatus, F
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed
+from quorate.lib.rc import ERR_CONFIGURED
 
 _HOLD_LIFETIME = 20 * 60
 # A long wait asks less often, which prolongs it by at most a tenth.
@@ -256,7 +257,7 @@ class Pacemaker:
 
         Raises PermanentFailure, with the agent's reason, once the start of an instance has failed *attempts* times.
         By default that is half of its migration-threshold, which is high for the agents of Galera and RabbitMQ, because
-        they fail a start on purpose while they wait for a peer. One hard failure is enough, because no retry follows.
+        they fail a start on purpose while they wait for a peer. One failure is enough if Pacemaker will not retry.
         """
 
         def problems() -> list[str]:
@@ -439,10 +440,20 @@ def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
         if (2 if fail_count.count == INFINITY else fail_count.count)
         >= (min(attempts, fail_count.threshold) or fail_count.threshold // 2)
     }
-    places |= {(failure.resource, failure.node) for failure in status.failures if failure.is_hard}
+    places |= {(failure.resource, failure.node) for failure in status.failures if _is_given_up(failure, status)}
     places -= {(instance.resource, instance.node) for instance in status.instances if has_started(instance)}
     return [
         failure
         for failure in status.failures
         if (failure.resource, failure.node) in places and failure.operation.endswith("_start_0")
     ]
+
+
+def _is_given_up(failure: Failure, status: ClusterStatus) -> bool:
+    """A hard error bans the instance from its node, but another may take it. A fatal one bans it from all."""
+    if not failure.is_hard:
+        return False
+    banned = {other.node for other in status.failures if other.is_hard and other.resource == failure.resource}
+    remaining = {node.name for node in status.nodes if node.online and not node.remote} - banned
+    instances = sum(instance.resource == failure.resource for instance in status.instances)
+    return failure.exit_code == ERR_CONFIGURED or len(remaining) < instances

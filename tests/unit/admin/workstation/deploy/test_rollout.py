@@ -14,6 +14,7 @@ from quorate.admin.workstation.progress import Progress
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.cluster import crm_mon
 from quorate.lib.errors import Failed
+from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED
 from quorate.lib.system.host import Result
 from tests.support.deploy.workstation import Workstation, described
 
@@ -46,17 +47,38 @@ def test_the_apis_of_a_node_are_drained_while_its_haproxy_is_stopped(workstation
     assert machines.serving("keystone") == ["n1", "n2", "n3"]
 
 
-@pytest.mark.parametrize(("exit_code", "is_final"), [(1, False), (2, True), (5, True), (6, True), (7, False)])
-def test_a_first_failed_start_ends_the_wait_only_if_pacemaker_will_not_retry(exit_code: int, is_final: bool) -> None:
+@pytest.mark.parametrize(
+    ("exit_code", "instances", "is_final"),
+    [
+        pytest.param(ERR_GENERIC, 2, False, id="soft"),
+        pytest.param(ERR_INSTALLED, 2, True, id="hard"),
+        pytest.param(ERR_INSTALLED, 1, False, id="hard, with a free node"),
+        pytest.param(ERR_CONFIGURED, 1, True, id="fatal"),
+    ],
+)
+def test_a_first_failed_start_ends_the_wait_only_if_pacemaker_will_not_retry(
+    exit_code: int, instances: int, is_final: bool
+) -> None:
+    stopped = '<resource id="nova-api" role="Stopped"/>' * instances
     status = crm_mon.parse(f"""
         <pacemaker-result>
           <summary><current_dc present="true" name="n1" with_quorum="true"/></summary>
+          <nodes><node name="n1" online="true"/><node name="n2" online="true"/></nodes>
+          <resources><clone id="nova-api-clone">{stopped}</clone></resources>
           <node_history>
             <node name="n1"><resource_history id="nova-api" fail-count="1" migration-threshold="10"/></node>
           </node_history>
-          <failures><failure op_key="nova-api_start_0" node="n1" exitcode="{exit_code}"/></failures>
+          <failures><failure op_key="nova-api_start_0" node="n1" exitcode="{exit_code:d}"/></failures>
         </pacemaker-result>""")
     assert bool(failed_starts(status)) == is_final
+
+
+def test_a_start_that_has_failed_before_the_run_is_tried_again(workstation: Workstation) -> None:
+    machines = workstation.machines
+    machines["n1"].failed.add("keystone")
+    machines.schedule()
+    workstation.run("deploy --yes", described(cluster="{options: {batch-limit: 77}}"))
+    assert machines.serving("keystone") == ["n1", "n2", "n3"]
 
 
 def critical(*queues: str) -> Result:
