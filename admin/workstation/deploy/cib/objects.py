@@ -244,7 +244,9 @@ def _take_back_settings(
 
 def _deployed_settings(deployed: etree._Element) -> set[_Setting]:
     """Return the settings of the CIB *deployed*, and those that :func:`with_settings` has added."""
-    settings = {_Setting(**element.attrib) for element in deployed.iterfind(_OTHER_SETTING)}
+    settings = set()
+    for element in deployed.iterfind(_OTHER_SETTING):
+        settings.add(_Setting._make(element.get(field, "") for field in _Setting._fields))
     for owner, pairs in _settings(deployed).items():
         settings.update(_Setting(*owner, name, _value(pair)) for name, pair in pairs.items())
     return settings

@@ -118,6 +118,14 @@ def test_a_role_that_passes_to_a_new_node_stays_until_that_has_joined() -> None:
     assert objects.target(joined, wanted, deployed, IMPLIED).xpath(holders) == ["n4"]
 
 
+def test_a_damaged_setting_in_the_record_takes_nothing_back() -> None:
+    live = generated(**SETTINGS["property"])
+    record = objects.with_settings(DEPLOYED, live)
+    assert changes(live, objects.target(live, DEPLOYED, record, IMPLIED))
+    del record[-1].attrib["value"]
+    assert changes(live, objects.target(live, DEPLOYED, record, IMPLIED)) == []
+
+
 def test_nothing_is_removed_without_a_record_of_the_last_run() -> None:
     wanted = generated(services=SERVICES.replace("dashboard: {}, ", ""))
     assert ids(objects.target(DEPLOYED, wanted, None, IMPLIED)) >= ids(DEPLOYED)
