@@ -166,7 +166,10 @@ class Clustered(Daemon):
         if stop is None or stop.has_returned:
             return
         if stop.is_repeated:
-            reason = f"Stopped twice as sick ({stop.cause}). Repair it, and run: quorate-recover {instance} --cleanup"
+            reason = (
+                f"{stopped_member.STOPPED_TWICE} ({stop.cause}). "
+                f"Repair it, and run: quorate-recover {instance} --cleanup"
+            )
         elif stop.cause == Cause.DISK:
             reason = stopped_member.slow_disk(self.data_path())
         else:

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
 RELAPSE_TIME = 3600.0
 """Seconds within which a second stop shows that the restart has not removed the cause."""
+STOPPED_TWICE = "Stopped twice as sick"
+"""How the exit reason of such a member's start begins. `quorate deploy` recognises the member by it."""
 TEST_WRITES = 10
 TEST_WRITES_TIMEOUT = 0.8
 """Seconds in which a disk that was slow must finish TEST_WRITES synchronous writes."""

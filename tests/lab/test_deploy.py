@@ -12,15 +12,19 @@ import shutil
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import asdict
 from pathlib import Path
 from subprocess import TimeoutExpired
 
 import pytest
 
+from quorate.agents.common.stopped_member import Stop
 from quorate.lab import paths
+from quorate.lib.ocf.declare import STOPPED_MEMBER
 from tests.support.browser import check_horizon
 from tests.support.clients import ApiClient, QueueClient, SqlClient, under_load
 from tests.support.lab.deployments import SHARED_HOST, SMALL, THREE, assert_clean
+from tests.support.lab.recovery import wait_for_exit_reason, wait_until
 from tests.support.lab.release import RELEASE
 from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_machines
 
@@ -217,6 +221,26 @@ class TestRepairs(DeployedCloud):
         assert "nova-api does not start on " in output
         assert "has been undone" in output
         assert "0\n" not in pids(machines, "nova-api").values()
+        machines.deploy(guide_topology())
+        assert_clean(machines)
+
+    def test_a_failed_start_is_retried_but_a_sick_member_stays_out(self, machines: Machines) -> None:
+        lab = machines.lab
+        stop = Stop(cause="cpu", evidence="It waits for the CPU", times={}, is_repeated=True)
+        lab.exec("n3", ["tee", STOPPED_MEMBER.path("galera")], stdin=json.dumps(asdict(stop)))
+        lab.exec("n3", ["systemctl", "kill", "--signal=KILL", "mariadb"])
+        wait_for_exit_reason(lab, "Stopped twice as sick")
+        lab.exec("n1", ["systemctl", "mask", "--now", "nova-api"])
+        wait_until("a start fails", lambda: any("nova-api_start" in str(failure) for failure in lab.health().failures))
+        lab.exec("n1", ["systemctl", "unmask", "nova-api"])
+
+        machines.describe(guide_topology().replace("{options: {", "{options: {batch-limit: 77, "))
+        output = machines.run("deploy", "--yes", "--timeout=120", rc=1)
+        assert "Stopped twice as sick" in output
+        assert pids(machines, "nova-api")["n1"] != "0\n"
+        assert pids(machines, "mariadb")["n3"] == "0\n"
+
+        lab.exec("n1", ["quorate-recover", "galera", "--cleanup"], timeout=330)
         machines.deploy(guide_topology())
         assert_clean(machines)
 

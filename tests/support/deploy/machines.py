@@ -71,6 +71,7 @@ class Machine:
     standby: bool = False
     processes: dict[str, Process] = field(default_factory=dict)
     failed: set[str] = field(default_factory=set)
+    exit_reason: str = "a setting is broken"
     drained: set[str] = field(default_factory=set)
 
     def read(self, prefix: str) -> bytes:
@@ -303,7 +304,7 @@ class Machines:
                     instance.set("role", "Started")
                     etree.SubElement(instance, "node", name=member)
             for name in machine.failed:
-                failures.append(E.failure(op_key=f"{name}_start_0", node=member, exitreason="a setting is broken"))
+                failures.append(E.failure(op_key=f"{name}_start_0", node=member, exitreason=machine.exit_reason))
                 counts = {"id": name, "fail-count": "3", "migration-threshold": "3"}
                 history.append(E.node(E.resource_history(counts), name=member))
         for name in _parsed(self.state.cib).xpath("configuration/resources/primitive[@type='IPaddr2']/@id"):
@@ -350,6 +351,9 @@ class Machines:
             self[arguments[4]].failed.discard(arguments[2])
 
     def _quorate_recover(self, node: str, arguments: list[str], stdin: str) -> None:
+        if "--node" in arguments:
+            self[arguments[-2]].failed.discard(arguments[-1])
+            return
         for machine in self.state.machines.values():
             machine.failed.clear()
 

@@ -8,7 +8,7 @@ from functools import partial
 from quorate.admin.workstation.deploy import projects
 from quorate.admin.workstation.deploy.cib import objects
 from quorate.admin.workstation.deploy.cluster import stack
-from quorate.admin.workstation.deploy.cluster.pacemaker import failed_starts
+from quorate.admin.workstation.deploy.cluster.pacemaker import failed_starts, starts_to_retry
 from quorate.admin.workstation.deploy.compare import preflight
 from quorate.admin.workstation.deploy.context import Context
 from quorate.admin.workstation.deploy.differences import NodeDiff, names_of
@@ -76,7 +76,7 @@ def retry_failed_starts(context: Context) -> Iterator[Step]:
         yield Step(
             "Retry any start that has failed before this run",
             pacemaker.clean_up,
-            is_done=lambda: not failed_starts(pacemaker.status()),
+            is_done=lambda: not starts_to_retry(pacemaker.status()),
             undo=nothing_to_undo,
         )
 

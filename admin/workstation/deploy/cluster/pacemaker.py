@@ -24,6 +24,7 @@ from quorate.admin.workstation.cluster_health import membership_problems
 from quorate.admin.workstation.deploy.cib import objects
 from quorate.admin.workstation.deploy.cib.objects import HOLD
 from quorate.admin.workstation.progress import Progress
+from quorate.agents.common.stopped_member import STOPPED_TWICE
 from quorate.cib.canonical.normalize import configuration as configuration_of
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.plan import push
@@ -216,14 +217,23 @@ class Pacemaker:
         self.wait("the failures to be cleared", lambda: sorted(failed()))
 
     def clean_up(self) -> None:
-        """Erase all failures, so that Pacemaker tries again what it has given up."""
-        self.run("quorate-recover", "--cleanup", f"--timeout={math.ceil(min(150, self.timeout))}")
+        """Erase the failures, so that Pacemaker tries again what it has given up. Sick members stay out."""
+        command = ("quorate-recover", "--cleanup", f"--timeout={math.ceil(min(150, self.timeout))}")
+        status = self.status()
+        sick = _sick_members(status)
+        if not sick:
+            self.run(*command)
+            return
+        places = {(failure.resource, failure.node) for failure in status.failures}
+        places |= {(fail_count.resource, fail_count.node) for fail_count in status.fail_counts}
+        for resource, node in sorted(places - sick):
+            self.run(*command, "--node", node, resource)
 
     def retry_failed_starts(self) -> None:
         """After a rollback, let Pacemaker try again the starts that have failed."""
         # A start with the bad parameters may still be running.
         self.settle()
-        if failed_starts(self.status(), attempts=1):
+        if starts_to_retry(self.status(), attempts=1):
             self.clean_up()
 
     def settle(self, timeout: float = _SETTLE_TIMEOUT) -> bool:
@@ -447,6 +457,26 @@ def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
         for failure in status.failures
         if (failure.resource, failure.node) in places and failure.operation.endswith("_start_0")
     ]
+
+
+def starts_to_retry(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
+    """Return the :func:`failed_starts` that :meth:`Pacemaker.clean_up` erases."""
+    sick = _sick_members(status)
+    return [failure for failure in failed_starts(status, attempts) if (failure.resource, failure.node) not in sick]
+
+
+def _sick_members(status: ClusterStatus) -> set[tuple[str, str]]:
+    """Return the resource and node of each member that waits for an operator. A cleanup would release it.
+
+    A cluster that is down needs all its members to start again, so those do not count.
+    """
+    started = [(instance.resource, instance.node) for instance in status.instances if has_started(instance)]
+    running = {resource for resource, _ in started}
+    return {
+        (failure.resource, failure.node)
+        for failure in status.failures
+        if STOPPED_TWICE in failure.reason and failure.resource in running
+    }.difference(started)
 
 
 def _is_given_up(failure: Failure, status: ClusterStatus) -> bool:

@@ -81,6 +81,28 @@ def test_a_start_that_has_failed_before_the_run_is_tried_again(workstation: Work
     assert machines.serving("keystone") == ["n1", "n2", "n3"]
 
 
+def test_a_member_that_was_stopped_twice_as_sick_is_not_released(workstation: Workstation) -> None:
+    machines = workstation.machines
+    machines["n1"].failed.add("keystone")
+    machines["n3"].failed.add("galera")
+    machines["n3"].exit_reason = "Stopped twice as sick (cpu). Repair it, and run: quorate-recover galera --cleanup"
+    machines.schedule()
+    output = workstation.run("deploy --yes", described(cluster="{options: {batch-limit: 77}}"), code=1)
+    assert "Stopped twice as sick" in output
+    assert "keystone" in machines["n1"].processes
+    assert "galera" not in machines["n3"].processes
+
+
+def test_a_sick_member_is_released_if_its_cluster_is_down(workstation: Workstation) -> None:
+    machines = workstation.machines
+    for node in ("n1", "n2", "n3"):
+        machines[node].failed.add("galera")
+    machines["n3"].exit_reason = "Stopped twice as sick (cpu). Repair it, and run: quorate-recover galera --cleanup"
+    machines.schedule()
+    workstation.run("deploy --yes", described(cluster="{options: {batch-limit: 77}}"))
+    assert machines.serving("galera") == ["n1", "n2", "n3"]
+
+
 def critical(*queues: str) -> Result:
     return Result(69, "", json.dumps({"result": "error", "queues": [{"name": name} for name in queues]}))
 
