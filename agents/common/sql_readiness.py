@@ -77,9 +77,10 @@ def commit_write(agent: Daemon, evidence: str, deadline: Deadline) -> str:
 def probe_server(agent: Daemon, address: str, deadline: Deadline) -> None:
     """Log in to the server at *address* as HAProxy's check does. Raises HealthCheckError.
 
-    A connection without a login would count towards the server's ``max_connect_errors``.
+    A connection without a login would count towards the server's ``max_connect_errors``. A SELECT could be a causal
+    read, which one stalled member delays on all servers.
     """
-    mysql_client.query(agent.host, (address, agent.params.number("port")), CHECK_USER, "SELECT 1", deadline)
+    mysql_client.query(agent.host, (address, agent.params.number("port")), CHECK_USER, "SHOW WARNINGS", deadline)
 
 
 def explain_wait(agent: Daemon, error: WriteWaits, find_cause: Callable[[str, Deadline], str]) -> OcfError:

@@ -39,8 +39,8 @@ class NameOfNode(BaseHTTPRequestHandler):
             self.wfile.write(f"n{self.connection.getsockname()[0][-1]}".encode())
 
 
-def start_api(node: str, stack: ExitStack) -> None:
-    server = stack.enter_context(ThreadingHTTPServer((f"{NETWORK}{node[1]}", PORT), NameOfNode))
+def start_api(node: str, stack: ExitStack, handler: type[BaseHTTPRequestHandler] = NameOfNode) -> None:
+    server = stack.enter_context(ThreadingHTTPServer((f"{NETWORK}{node[1]}", PORT), handler))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     stack.callback(server.shutdown)
 
@@ -91,3 +91,33 @@ def test_a_returning_api_gets_few_requests_unless_it_is_the_only_one(tmp_path_fa
 
         peers.close()
         assert {answering_node() for _ in range(REQUESTS)} == {"n3"}
+
+
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+@pytest.mark.root
+def test_only_reads_and_logins_are_repeated_after_an_error(tmp_path_factory: pytest.TempPathFactory) -> None:
+    attempts: Counter[str] = Counter()
+
+    class FailsAfterItsWork(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            is_check = self.path.rstrip("/") in ("", "/v3", "/healthcheck")
+            if not is_check:
+                attempts[f"{self.command} {self.path}"] += 1
+            self.send_response(HTTPStatus.OK if is_check else HTTPStatus.INTERNAL_SERVER_ERROR)
+            self.end_headers()
+
+        do_POST = do_PUT = do_PATCH = do_DELETE = do_GET
+
+    repeated = {"GET /v3/users", "POST /v3/auth/tokens"}
+    once = {"DELETE /v3/users/1", "DELETE /v3/auth/tokens", "PUT /v3/users/1", "PATCH /v3/users/1", "POST /v3/users"}
+    directory = tmp_path_factory.mktemp("api")
+    with ExitStack() as stack:
+        for node in ("n1", "n2", "n3"):
+            start_api(node, stack, FailsAfterItsWork)
+        start_proxy(directory, stack)
+        wait_for_state(directory, "n3", "UP")
+        for request in repeated | once:
+            with closing(HTTPConnection(f"{NETWORK}10", PORT, timeout=10)) as connection:
+                connection.request(*request.split())
+                assert connection.getresponse().status == HTTPStatus.INTERNAL_SERVER_ERROR
+    assert attempts == {**dict.fromkeys(repeated, 4), **dict.fromkeys(once, 1)}
