@@ -22,11 +22,14 @@ REPORT ?=
 ROUNDS ?= 1
 # With VIP=1, both of its labs have virtual IPs, a public network and a link monitor.
 VIP ?=
+# Its peer: the agents of ocf:heartbeat, or keepalived and HAProxy with Kolla-Ansible's settings, which implies VIP=1.
+PEER ?= heartbeat
 REPORT := $(or $(REPORT),chaos-$(shell date +%Y%m%d-%H%M%S))
 # The parts that `make test-all` or `make soak` runs (by default all of them), and the directory for their JUnit XML.
 PARTS ?=
 RESULTS ?= build/junit
-HEARTBEAT_TOPOLOGY := lab/topologies/heartbeat$(if $(VIP),-vip).yaml
+PEER_heartbeat = --name $(LAB)-heartbeat --topology lab/topologies/heartbeat$(if $(VIP),-vip).yaml
+PEER_keepalived = --name $(LAB) --peer keepalived --topology lab/topologies/vip.yaml
 ROUND = $(QUORATE) chaos run $(SCENARIOS) --seed $$round
 UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) --profile $(PROFILE) $(if $(SUBNET),--subnet $(SUBNET))
 # The tests of one file run in one process, because they share expensive fixtures.
@@ -129,17 +132,18 @@ chaos: engine $(VENV)/.runtime ## Run fault scenarios under client load and writ
 	$(QUORATE) chaos run $(SCENARIOS) --name $(LAB) --release $(RELEASE) $(if $(SUBNET),--subnet $(SUBNET)) --report $(REPORT)
 
 .PHONY: chaos-compare
-chaos-compare: engine $(VENV)/.installed ## Compare the Quorate and ocf:heartbeat agents, then remove both labs (SCENARIOS, ROUNDS, VIP, REPORT)
+chaos-compare: engine $(VENV)/.installed ## Compare Quorate with a peer, then remove both labs (PEER, SCENARIOS, ROUNDS, VIP, REPORT)
 # The labs run one at a time, so that they do not compete for CPU.
 # Invalid verdicts belong in the comparison, so exit code 1 ends it only if the lab did not get as far as a report.
-	$(QUORATE) lab down --name $(LAB)-heartbeat
-	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB) $(if $(VIP),--topology lab/topologies/vip.yaml) \
+	$(if $(PEER_$(PEER)),,$(error PEER must be heartbeat or keepalived))
+	$(QUORATE) lab down --name $(LAB)-$(PEER)
+	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB) $(if $(VIP)$(filter keepalived,$(PEER)),--topology lab/topologies/vip.yaml) \
 	  --report $(REPORT)/quorate/$$round; [ $$? -le 1 ] && [ -e $(REPORT)/quorate/$$round/report.json ] || exit; done
 	$(QUORATE) lab down --name $(LAB)
-	for round in $$(seq $(ROUNDS)); do $(ROUND) --name $(LAB)-heartbeat --topology $(HEARTBEAT_TOPOLOGY) \
-	  --report $(REPORT)/heartbeat/$$round; [ $$? -le 1 ] && [ -e $(REPORT)/heartbeat/$$round/report.json ] || exit; done
-	$(QUORATE) lab down --name $(LAB)-heartbeat
-	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/heartbeat --html $(REPORT)/index.html
+	for round in $$(seq $(ROUNDS)); do $(ROUND) $(PEER_$(PEER)) \
+	  --report $(REPORT)/$(PEER)/$$round; [ $$? -le 1 ] && [ -e $(REPORT)/$(PEER)/$$round/report.json ] || exit; done
+	$(QUORATE) lab down --name $(LAB)-$(PEER)
+	$(QUORATE) chaos compare $(REPORT)/quorate $(REPORT)/$(PEER) --html $(REPORT)/index.html
 
 .PHONY: bench
 bench: $(VENV)/.installed ## List the benchmarks, or run one on the lab: make bench ARGS='idle-cpu --seconds 60'

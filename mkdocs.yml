@@ -46,6 +46,7 @@ nav:
       - guides/quorum-queues.md
   - Test:
       - guides/lab.md
+      - guides/faults.md
       - guides/drill.md
   - Reference:
       - reference/topology.md

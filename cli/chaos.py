@@ -5,8 +5,9 @@ from __future__ import annotations
 import math
 import random
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -19,18 +20,22 @@ from quorate.cib.topology.reader import read_topology
 from quorate.cli import chaos_report, drill
 from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
 from quorate.lab import faults, paths, workloads
-from quorate.lab.chaos import scenarios, schedule, suite
+from quorate.lab.chaos import composed, keepalived, scenarios, schedule, suite
 from quorate.lab.chaos.scenario import FAILOVER_LIMIT, Scenario, with_limits
 from quorate.lab.chaos.sick import SLOW_LIMIT
-from quorate.lab.checkers.failover import DEADLINE
+from quorate.lab.checkers.failover import DEADLINE, GOAL
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.drill.leftovers import DrillRestorer
+from quorate.lab.faults.composed import draw, vocabulary
 from quorate.lab.healing import healed_by
 from quorate.lab.interrupt import terminable
 from quorate.lab.report import comparison, conclusion, header, html, write
 from quorate.lab.report.markdown import MARKDOWN, markdown
 from quorate.lab.report.model import Report, Weakness, read_report, write_atomically, write_report
 from quorate.lib.errors import Unavailable
+
+_EFFECTS = "effects"
+_LAB_OPTIONS = ("name", "count", "duration", "peer", "topology", "db", "subnet", "release")
 
 
 @click.group()
@@ -48,10 +53,16 @@ def chaos() -> None:
 
 
 @chaos.command(name="list")
-@click.argument("group", required=False, type=click.Choice(list(scenarios.GROUPS)), metavar="[GROUP]")
+@click.argument("group", required=False, type=click.Choice([*scenarios.GROUPS, _EFFECTS]), metavar="[GROUP]")
 @click.option("--topology", type=click.Path(path_type=Path), help="Include the services that this topology declares.")
 def list_(group: str | None, topology: Path | None) -> None:
-    """List the basic scenarios, scenario groups, faults and workloads, or the scenarios of GROUP."""
+    """List the basic scenarios, scenario groups, faults and workloads, or the scenarios of GROUP.
+
+    `quorate chaos list effects` shows the parts from which you can compose a fault of your own.
+    """
+    if group == _EFFECTS:
+        chaos_report.print_listing(Console(), vocabulary.listing())
+        return
     described = read_topology(topology) if topology else None
     if group:
         members = [(scenario.name, scenario.description) for scenario in scenarios.select([group], described)]
@@ -65,6 +76,7 @@ def list_(group: str | None, topology: Path | None) -> None:
                 *((scenario.name, scenario.description) for scenario in scenarios.SCENARIOS),
                 *((scenario.name, scenario.description) for scenario in scenarios.declared(described)),
                 (schedule.NAME, schedule.DESCRIPTION),
+                *((name, f"drawn from --seed: {series.description}") for name, series in composed.SERIES.items()),
             ],
             "Groups": [
                 (name, f"{group.description} ({len(group.scenarios)})")
@@ -85,8 +97,21 @@ def list_(group: str | None, topology: Path | None) -> None:
     default=None,
     help="New or empty directory for the report.  [default: chaos-DATE-TIME]",
 )
-@click.option("--seed", type=int, default=None, help="Random seed. The same seed selects the same nodes.")
+@click.option("--seed", type=int, default=None, help="Random seed. The same seed draws the same faults and nodes.")
+@click.option(
+    "--count",
+    type=click.IntRange(1, draw.MAX_COUNT),
+    metavar="N",
+    help="How many scenarios to draw.  "
+    f"[default: {', and '.join(f'{series.count} for {name}' for name, series in composed.SERIES.items())}]",
+)
 @click.option("--duration", metavar="TIME", help="Length of the scenario random, from 30s to 3h.  [default: 10m]")
+@click.option(
+    "--peer",
+    type=click.Choice([keepalived.NAME]),
+    help="Test keepalived and HAProxy with Kolla-Ansible's settings instead of Quorate, and judge only the APIs. "
+    "This needs virtual IPs. It uses a lab of its own, NAME-keepalived, and removes that afterwards.",
+)
 @TOPOLOGY
 @click.option(
     "--db",
@@ -106,7 +131,8 @@ def list_(group: str | None, topology: Path | None) -> None:
     type=click.FloatRange(0, 900),
     metavar="SECONDS",
     help="Fail a scenario whose failover time or return time is longer than this. A fault on one node lasts longer "
-    f"than this.  [default: {FAILOVER_LIMIT:g} for a fault on one node, and {SLOW_LIMIT:g} if it only makes it slow]",
+    f"than this.  [default: {FAILOVER_LIMIT:g} for a fault on one node, {SLOW_LIMIT:g} if it only makes it slow, and "
+    f"{GOAL:g} for a composed name]",
 )
 @click.option(
     "--deadline",
@@ -135,7 +161,9 @@ def run_(
     names: tuple[str, ...],
     report: Path | None,
     seed: int | None,
+    count: int | None,
     duration: str | None,
+    peer: str | None,
     topology: Path | None,
     db: str | None,
     subnet: str | None,
@@ -161,9 +189,12 @@ def run_(
       quorate chaos run kill-rabbitmq power-off --report out/
       quorate chaos run all --report out/ --seed 7
       quorate chaos run sick --topology lab/topologies/vip.yaml
+      quorate chaos run random-single random-harmless --seed 7 --count 3
+      quorate chaos run stop-database-3s-every-6s+drop-pings-25pct-on-writer
       quorate chaos run random --seed 7 --duration 1h
       quorate chaos run ndb-data-subsets --db ndb --report out/
       quorate chaos run all --name heartbeat --subnet 172.30.80.0/24 --topology lab/topologies/heartbeat.yaml
+      quorate chaos run comparison --peer keepalived --topology lab/topologies/vip.yaml
       quorate chaos run --host n1 --dry-run
       quorate chaos run --host n1 --allow-power --max-failover 10
     """
@@ -177,42 +208,100 @@ def run_(
         if limit is not None and math.isnan(limit):
             raise click.UsageError(f"--{key.replace('_', '-')} must be a number")
     folder = report or Path(time.strftime("chaos-%Y%m%d-%H%M%S"))
-    console = Console()
-    progress = ConsoleProgress(console)
+    series = [requested for requested in dict.fromkeys(names) if requested in composed.SERIES]
     if options["hosts"]:
-        _refuse(("name", "duration", "topology", "db", "subnet", "release"), "applies only to the lab, not to --host")
+        _refuse(_LAB_OPTIONS, "applies only to the lab, not to --host")
         if schedule.NAME in names:
             raise click.UsageError(f"the scenario {schedule.NAME} overlaps faults, so it runs only in the lab")
+        if series:
+            raise click.UsageError(f"{series[0]} causes its faults from the host, so it runs only in the lab")
         wanted = [with_limits(scenario, **limits) for scenario in scenarios.select(names or ["drill"])]
+        console = Console()
         return _run_drill(
             wanted,
             names,
             folder=folder,
             seed=seed,
             console=console,
-            progress=progress,
+            progress=ConsoleProgress(console),
             wants_report=bool(report),
             **options,
         )
     _refuse(tuple(options), "needs --host")
     if not names:
         raise click.UsageError("name a scenario or a group for the lab, or your own cluster with --host")
-    seconds = _random_duration(names, duration)
+    if not series:
+        _refuse(("count",), f"applies only to {' and '.join(composed.SERIES)}")
+    request = _LabRequest(names, seed=seed, count=count, seconds=_random_duration(names, duration), peer=peer)
+    return _run_in_lab(
+        request, name=name, topology=topology, db=db, subnet=subnet, release=release, limits=limits, folder=folder
+    )
+
+
+@dataclass(frozen=True)
+class _LabRequest:
+    """The scenario *names* and the options that choose scenarios. *seconds* is the length of ``random``, or 0."""
+
+    names: tuple[str, ...]
+    seed: int | None
+    count: int | None
+    seconds: float
+    peer: str | None
+
+    @property
+    def listed(self) -> list[str]:
+        """The names of the scenarios and groups that are not drawn."""
+        return [name for name in self.names if name != schedule.NAME and name not in composed.SERIES]
+
+    def draw(self, lab: ClusterUnderTest, seed: int, console: Console) -> Iterator[Scenario]:
+        """Print and yield the scenarios that depend on *seed*."""
+        for name in dict.fromkeys(self.names):
+            if name in composed.SERIES:
+                drawn = composed.SERIES[name].scenarios(lab, seed, self.count)
+                chaos_report.print_drawn(console, name, seed, drawn)
+                yield from (scenario for scenario in drawn if scenario.name not in self.names)
+        if self.seconds:
+            yield schedule.random_scenario(lab, seed, self.seconds, ConsoleProgress(console).note)
+
+
+def _run_in_lab(
+    request: _LabRequest,
+    *,
+    name: str,
+    topology: Path | None,
+    db: str | None,
+    subnet: str | None,
+    release: int | None,
+    limits: Mapping[str, Any],
+    folder: Path,
+) -> int:
     try:
         # A drill on a real cluster works without the package docker.
         from quorate.cli import chaos_lab  # noqa: PLC0415
     except ModuleNotFoundError as error:
         raise Unavailable(f"the lab needs the Python package {error.name}; install it, or use --host") from None
-    suite.check_folder(folder)
+    console = Console()
+    progress = ConsoleProgress(console)
     if release is None:
         release = chaos_lab.default_release(name)
     source = topology or chaos_lab.default_topology(name, release, db)
-    selected = scenarios.select([requested for requested in names if requested != schedule.NAME], read_topology(source))
+    described = read_topology(source)
+    selected = scenarios.select(request.listed, described)
+    if request.peer:
+        keepalived.require_virtual_ips(described)
+    suite.check_folder(folder)
+    if request.peer:
+        name = f"{name}-{request.peer}"
+        click.get_current_context().with_resource(chaos_lab.removed_afterwards(name, progress))
     lab = chaos_lab.bring_up(name, source, subnet=subnet, release=release, progress=progress)
-    if seconds:
+    seed = request.seed
+    if len(request.listed) < len(request.names):
         seed = random.SystemRandom().randrange(2**31) if seed is None else seed
-        selected.append(schedule.random_scenario(lab, seed, seconds, progress.note))
-    selected = [with_limits(scenario, **limits) for scenario in suite.without_other_database(selected, lab, names)]
+        selected += request.draw(lab, seed, console)
+    selected = suite.without_other_database(selected, lab, request.names)
+    selected = [with_limits(scenario, **limits) for scenario in selected]
+    if request.peer:
+        selected = [keepalived.against_peer(scenario) for scenario in selected]
     skipped = suite.skipped(selected, lab) if len(selected) > 1 else {}
     for scenario, reason in skipped.items():
         console.print(f"Skipping {scenario}: {reason}", highlight=False)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from quorate.admin.workstation.progress import ConsoleProgress
@@ -35,6 +37,15 @@ def bring_up(name: str, source: Path, *, subnet: str | None, release: int, progr
     with state.exclusive_lock(name):
         bringup.up(lab, release, text, progress)
     return lab
+
+
+@contextmanager
+def removed_afterwards(name: str, progress: ConsoleProgress) -> Iterator[None]:
+    """Remove the lab *name* after the block."""
+    try:
+        yield
+    finally:
+        bringup.down(name, engine.connect(), progress)
 
 
 def restorer(lab: Lab, release: int, progress: ConsoleProgress) -> suite.Restorer:

@@ -12,12 +12,13 @@ from rich.table import Table
 from rich.text import Text
 
 from quorate.lab.chaos.runner import Outcome
+from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.checkers.failover import GOAL
 from quorate.lab.report import conclusion, summary
 from quorate.lab.report.comparison import Comparison, Metric
 from quorate.lab.report.formatting import NONE, duration, seconds
-from quorate.lab.report.model import Entry, Report
+from quorate.lab.report.model import Entry, Header, Report
 from quorate.lab.report.write import build_entry
 from quorate.lib.untrusted import printable
 
@@ -30,7 +31,7 @@ _SUMMARY_HEADINGS = (
     ("failover\ntime", "limit", "workload"),
     ("return\ntime",),
     ("bad\nrequests",),
-    ("lost", "duplicated"),
+    ("lost", "duplicated", "rebooted"),
     ("detected", "all\nrecovered"),
 )
 _COMPARISON_HEADINGS = (
@@ -56,6 +57,14 @@ def print_listing(console: Console, groups: Mapping[str, Sequence[tuple[str, str
         for name, description in lines:
             grid.add_row(Text(f"  {name}"), Text(description))
         console.print(grid)
+
+
+def print_drawn(console: Console, series: str, seed: int, drawn: Sequence[Scenario]) -> None:
+    """Print each name on a line of its own, so that it can be copied to repeat that scenario."""
+    console.print(Text(f"Drawn by: quorate chaos run {series} --seed {seed} --count {len(drawn)}"), soft_wrap=True)
+    for scenario in drawn:
+        console.print(Text(f"  {scenario.name}", style="bold"), soft_wrap=True)
+        console.print(Text(f"    {summary.sentence(scenario.description)}"), soft_wrap=True)
 
 
 def print_outcome(console: Console, outcome: Outcome, number: int, total: int) -> None:
@@ -128,7 +137,7 @@ def _summary_row(entry: Entry) -> list[Text]:
         Text(worst.workload if worst and worst.failover_time else ""),
         _time(entry.return_time, entry.limit),
         Text(f"{bad:,} of {requests:,}" if requests else NONE, style="" if bad else "dim"),
-        *(_number(value) for value in (entry.lost, entry.duplicated)),
+        *(_number(value) for value in (entry.lost, entry.duplicated, entry.reboots)),
         *(Text(seconds(value)) for value in (entry.detected_s, entry.all_recovered_s)),
     ]
 
@@ -153,15 +162,15 @@ def _problems(entry: Entry) -> list[str]:
 def print_comparison(console: Console, comparison: Comparison) -> None:
     """Print the verdicts, main metrics and ratios of each scenario that is in both reports."""
     console.print(
-        Text(f"A: {comparison.a.folder}  ({_providers(comparison.a.header.agents)}; {comparison.a.header.date})"),
+        Text(f"A: {comparison.a.folder}  ({_providers(comparison.a.header)}; {comparison.a.header.date})"),
         soft_wrap=True,
     )
     console.print(
-        Text(f"B: {comparison.b.folder}  ({_providers(comparison.b.header.agents)}; {comparison.b.header.date})"),
+        Text(f"B: {comparison.b.folder}  ({_providers(comparison.b.header)}; {comparison.b.header.date})"),
         soft_wrap=True,
     )
-    if comparison.rounds_note:
-        console.print(Text(comparison.rounds_note), soft_wrap=True)
+    for note in filter(None, (comparison.rounds_note, comparison.peer_note)):
+        console.print(Text(printable(note)), soft_wrap=True)
     rows = [
         [
             Text(printable(pair.name)),
@@ -183,9 +192,10 @@ def print_comparison(console: Console, comparison: Comparison) -> None:
             console.print(Text(f"only in {letter}: {', '.join(side.only)}"), soft_wrap=True)
 
 
-def _providers(agents: Mapping[str, str]) -> str:
-    """Return the distinct ``class:provider`` prefixes of the agents."""
-    return escape(", ".join(sorted({agent.rpartition(":")[0] for agent in agents.values()})) or "agents unknown")
+def _providers(header: Header) -> str:
+    """Return the peer, or the distinct ``class:provider`` prefixes of the agents."""
+    prefixes = sorted({agent.rpartition(":")[0] for agent in header.agents.values()})
+    return escape(header.peer or ", ".join(prefixes) or "agents unknown")
 
 
 def _metric_cells(metric: Metric) -> list[Text]:

@@ -34,6 +34,10 @@ FAULT = "fault"
 """The injection begins."""
 INJECTED = "injected"
 """The fault is confirmed. Detail: ``nodes``, ``message`` and ``facts``."""
+BREAKS_RING = "breaks_ring"
+"""A fact: whether the fault takes its nodes out of Corosync's ring, so that fencing them is right."""
+RESTARTS = "restarts"
+"""A fact: the pairs of a node and a service that the fault itself restarts."""
 HEALING = "healing"
 """Healing begins."""
 HEALED = "healed"
@@ -41,6 +45,8 @@ RECOVERED = "recovered"
 """Every instance is active and healthy again."""
 GAVE_UP = "gave-up"
 """The recovery timed out. ``message`` lists what was still unhealthy."""
+REBOOTED = "rebooted"
+"""Detail: the ``nodes`` that have booted again since the fault, or are off."""
 FINAL = "final"
 """The load has stopped and the final reads begin."""
 END = "end"
@@ -49,7 +55,7 @@ EVENT = "event"
 AUDIT = "audit"
 """The result of an audit. Detail: ``name``, ``value`` (a verdict) and ``message``."""
 STATUS = "status"
-"""A sample of ``quorate status``. Detail: ``healthy``, ``summary``, and ``problems`` with one line per root cause."""
+"""A sample of ``quorate status``. Detail: ``began``, ``healthy``, ``summary``, and ``problems``, its root causes."""
 SET_ASIDE = "set-aside"
 """A node was rebuilt. Detail: ``workload``, and its ``elements`` that the kept copy of the old data has."""
 MISSED = "missed"
@@ -132,6 +138,12 @@ class History:
     def all(self, name: str) -> tuple[Mark, ...]:
         """Every mark of that name."""
         return tuple(mark for mark in self.marks if mark.name == name)
+
+    @property
+    def rebooted(self) -> tuple[str, ...] | None:
+        """The nodes that were rebooted, or None if that was not recorded."""
+        mark = self.mark(REBOOTED)
+        return tuple(mark.detail["nodes"]) if mark else None
 
     @property
     def end(self) -> float:

@@ -121,7 +121,7 @@ _HTTP = b"GET / HTTP/1.0\r\n\r\n"
 _AMQP = b"AMQP\0\0\t\1"
 # Debian's units run uWSGI under the name of their Python version.
 _UWSGI = ("uwsgi", "uwsgi_python3", "uwsgi_python311", "uwsgi_python313", "uwsgi-core")
-_COMMAND_LENGTH = 15
+COMMAND_LENGTH = 15
 """The kernel truncates /proc/PID/comm to this length."""
 
 
@@ -142,7 +142,7 @@ _FIRST_PROFILES = _first_profiles()
 def _built_in(name: str) -> Service:
     agent = registry.load(name)
     defaults = {parameter.name: parameter.default or "" for parameter in agent.parameters}
-    program = PurePath(defaults.get("binary", "")).name[:_COMMAND_LENGTH]
+    program = PurePath(defaults.get("binary", "")).name[:COMMAND_LENGTH]
     return Service(
         name,
         commands=agent.process_names or (_UWSGI if agent.runs_under_uwsgi() else (program,)),

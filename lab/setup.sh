@@ -18,10 +18,10 @@ readonly NODE_LIBRARIES=(python3-cryptography python3-keystoneauth1 python3-pika
 readonly PACKAGES=(pacemaker-cli-utils crmsh python3-venv openssh-client mariadb-server-core mariadb-client-core
     iproute2 "${NODE_LIBRARIES[@]}")
 # A minimal Debian 13 has no e2fsprogs, which formats the data disks, and Ubuntu does not have Debian's keyring.
-readonly LAB_PACKAGES=("${PACKAGES[@]}" debootstrap debian-archive-keyring ca-certificates debhelper curl e2fsprogs)
+readonly LAB_PACKAGES=("${PACKAGES[@]}" debootstrap debian-archive-keyring ca-certificates debhelper curl e2fsprogs nftables)
 # The programs in those packages, for a host without apt.
 readonly PROGRAMS=(crm_simulate crm python3 ssh ip mariadb mariadb-install-db)
-readonly LAB_PROGRAMS=("${PROGRAMS[@]}" debootstrap dpkg-deb dh curl mkfs.ext4)
+readonly LAB_PROGRAMS=("${PROGRAMS[@]}" debootstrap dpkg-deb dh curl mkfs.ext4 nft)
 readonly UNWANTED_SERVICES=(haproxy memcached pcsd pcsd-ruby pacemaker corosync prometheus ssh)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)

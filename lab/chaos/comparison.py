@@ -11,16 +11,15 @@ from quorate.lab import faults
 from quorate.lab.chaos.scenario import MIRRORED, Scenario, failover
 from quorate.lab.chaos.sick import SLOW_LIMIT
 from quorate.lab.faults.base import Fault
-from quorate.lab.faults.disk import HungDisk
+from quorate.lab.faults.composed.aliases import service_fault, sickness
 from quorate.lab.faults.power import PowerAction, PowerFault
 from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import NodesAt
-from quorate.lab.faults.sick import BrokenCable, Cable, HungNode, Part, Severity, Slow
 from quorate.lab.faults.unready import READ_LOCK
 
 _WRITER_NODE = NodesAt(Role.WRITER)
-_SLOW_NODE = Slow(role=Role.WRITER, part=Part.NODE, severity=Severity.MODERATE)
+_SLOW_NODE = sickness("slow-node", Role.WRITER)
 _EVERYTHING = ("sql-set", MIRRORED, "nova-api")
 """Without ``sql-proxy``, whose clients stand for services on the nodes, and would lose their power too."""
 
@@ -44,12 +43,12 @@ COMPARISON = (
     # An audited scenario first repairs what the total outage of the previous round has damaged.
     failover(_scenario("database-crash", Signal(SignalName.KILL, "galera", _WRITER_NODE), audit=True)),
     failover(_scenario("locking-backup", READ_LOCK, hold=45)),
-    failover(_scenario("hung-disk", HungDisk("galera", _WRITER_NODE), hold=45)),
+    failover(_scenario("hung-disk", service_fault("hung-disk-galera", Role.WRITER), hold=45)),
     failover(_scenario("broker-crash", Signal(SignalName.KILL, "rabbitmq", _WRITER_NODE), (MIRRORED,))),
     failover(_scenario("power-off", PowerFault(PowerAction.POWER_OFF, _WRITER_NODE), (MIRRORED,), hold=60)),
-    failover(_scenario("hung-node", HungNode(role=Role.HOLDER), hold=60)),
+    failover(_scenario("hung-node", sickness("hung-node", Role.HOLDER), hold=60)),
     failover(_scenario("slow-node", _SLOW_NODE, hold=60), limit=SLOW_LIMIT),
-    failover(_scenario("public-cable", BrokenCable(role=Role.HOLDER, cable=Cable.PUBLIC), hold=45)),
+    failover(_scenario("public-cable", sickness("public-cable", Role.HOLDER), hold=45)),
     # Only an audited scenario restores a lost AMQP user, without which the lost messages could not be counted.
     _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, hold=5, audit=True),
 )

@@ -47,12 +47,18 @@ def parse_ticks(stat: str) -> Ticks:
     return Ticks(sum(numbers) - idle - iowait, sum(numbers))
 
 
-def cpu_utilization(seconds: float) -> float:
-    """Sleep for *seconds* and return the utilization of all CPUs (0 to 1) during that time."""
-    before = ticks()
-    time.sleep(seconds)
-    after = ticks()
-    return (after.busy - before.busy) / max(after.total - before.total, 1)
+class Meter:
+    """Measures from the moment of its creation."""
+
+    def __init__(self) -> None:
+        self._began = time.monotonic()
+        self._before = ticks()
+
+    def utilization(self, min_seconds: float) -> float:
+        """Wait until it has measured for *min_seconds*, and return the utilization of all CPUs (0 to 1)."""
+        time.sleep(max(0.0, self._began + min_seconds - time.monotonic()))
+        after = ticks()
+        return (after.busy - self._before.busy) / max(after.total - self._before.total, 1)
 
 
 def saturation(before: Ticks, after: Ticks, other_work: int) -> str:

@@ -5,10 +5,11 @@ from __future__ import annotations
 from quorate.lab.audits.restraint import Restraint
 from quorate.lab.chaos.scenario import CLIENTS, LIGHT, Scenario
 from quorate.lab.faults.base import Fault
-from quorate.lab.faults.harmless import AllNodesSlow, BusyHost, HangDuringStandby, Stalls
+from quorate.lab.faults.composed.aliases import SLOW_NODES, STOPPED_SENTINEL
+from quorate.lab.faults.harmless import BusyHost, HangDuringStandby, Stalls
 from quorate.lab.faults.incidents import SLOW_SST
 from quorate.lab.faults.operations import RollingRestart
-from quorate.lab.faults.unready import LONG_ALTER, STOPPED_SENTINEL
+from quorate.lab.faults.unready import LONG_ALTER
 
 _RECOVERY = 300.0
 
@@ -30,7 +31,7 @@ HARMLESS = (
     _scenario(Stalls()),
     _scenario(STOPPED_SENTINEL, hold=30, restarts="sentinel"),
     _scenario(LONG_ALTER, hold=30),
-    _scenario(AllNodesSlow(), hold=45),
+    _scenario(SLOW_NODES, hold=45),
     _scenario(SLOW_SST, hold=45, restarts="galera"),
     _scenario(HangDuringStandby(), hold=20, allows_stops=True),
     _scenario(RollingRestart(), restarts="*"),

@@ -8,10 +8,9 @@ from quorate.lab.chaos.scenario import Scenario, failover
 from quorate.lab.checkers.during_fault import GivesVerdict, NamesCause
 from quorate.lab.faults import unready
 from quorate.lab.faults.base import Fault
-from quorate.lab.faults.disk import HungDisk
+from quorate.lab.faults.composed.aliases import service_fault
 from quorate.lab.faults.incidents import Incident
 from quorate.lab.faults.roles import Role
-from quorate.lab.faults.selection import NodesAt
 
 _WRITES = ("sql-proxy", "nova-api")
 _QUEUES = ("queue-mirrored", "queue-quorum")
@@ -48,8 +47,8 @@ HEALTH = (
     _scenario(unready.LOCKED_CHECK_ACCOUNT, _WRITES, "account 'haproxy' gets error 4151", everywhere=True),
     _scenario(unready.RETURNING_WRITER, ("sql-proxy",), everywhere=True),
     _scenario(unready.READ_ONLY_WITHOUT_RESTART, _WRITES, r"galera on \S+: .*read.only", everywhere=True),
-    _scenario(HungDisk("galera", NodesAt(Role.WRITER)), _WRITES, r"galera on \S+: .*\bdisk"),
-    _scenario(HungDisk("rabbitmq", NodesAt(3)), _QUEUES, r"rabbitmq on \S+: .*\bdisk"),
+    _scenario(service_fault("hung-disk-galera", Role.WRITER), _WRITES, r"galera on \S+: .*\bdisk"),
+    _scenario(service_fault("hung-disk-rabbitmq", "3"), _QUEUES, r"rabbitmq on \S+: .*\bdisk"),
     _scenario(unready.HUNG_PROXY, _WRITES, r"haproxy on \S+: "),
     _scenario(unready.CRASHED_VHOST, _QUEUES, r"rabbitmq on \S+: .*virtual host.* down"),
     _scenario(unready.API_WITHOUT_DATABASE, ("nova-api",), r"nova-api on \S+: ", everywhere=True),

@@ -125,8 +125,6 @@ class Recorder:
         self._running: set[_Running] = set()
         self._follower = workload if isinstance(workload, Follower) else None
         self._last_error = ""
-        self.last_error_at = -math.inf
-        """The monotonic time at which the most recent unsuccessful operation ended."""
         self.ops: list[Op] = []
         """The operations completed so far. Append-only, so other threads may read it during the run."""
 
@@ -244,7 +242,6 @@ class Recorder:
         self.ops.append(op)
         if outcome != OK:
             self._last_error = error
-            self.last_error_at = time.monotonic()
         if self._follower is not None:
             with self._lock:
                 self._follower.ended(op)

@@ -7,24 +7,23 @@ never returns, or a restart of Docker.
 from __future__ import annotations
 
 import random
-import threading
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from quorate.admin.node.status.command import collect as collect_status
 from quorate.admin.workstation.cluster import pause_after_query
 from quorate.admin.workstation.progress import Progress
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
 from quorate.lab.audits.restraint import Snapshot, snapshot
-from quorate.lab.chaos import cpu_load
+from quorate.lab.chaos import cpu_load, keepalived
 from quorate.lab.chaos.known_failures import KNOWN_FAILURES
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.scenario import FAILOVER_LIMIT, Scenario, adapt_to_topology
+from quorate.lab.chaos.status_sampler import StatusSampler
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Checker, Verdict, run_checker, worst
@@ -33,24 +32,25 @@ from quorate.lab.checkers.false_green import FalseGreen
 from quorate.lab.checkers.recovery import Fencing, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.cluster import health
+from quorate.lab.cluster.power import BootState
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.cluster.users import ensure_amqp_user
 from quorate.lab.faults.base import Injected, NotInjected, Prepared
+from quorate.lab.faults.operations import Maintenance
 from quorate.lab.faults.roles import gather_on_first_node
 from quorate.lab.history import OK, History, HistoryLog, read_history
 from quorate.lab.interrupt import Interrupted, Interrupts, interrupts
 from quorate.lab.logs import events, run_logs
 from quorate.lab.services import service
-from quorate.lab.workloads.base import Hosted, LoadProfile, Workload
+from quorate.lab.workloads.base import Hosted, LoadProfile, Pooled, Workload
 from quorate.lab.workloads.endpoints import Resolver, resolver
 from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed, Problem, Unavailable, with_notes
 
 CIB_BEFORE = "cib-before.xml"
 """The file in a scenario's directory that holds the CIB from before the fault."""
-STATUS_INTERVAL = 3.0
-"""Seconds from the end of one sample of ``quorate status`` to the start of the next."""
 WARM_UP = 180.0
 """Timeout in seconds for every workload to reach its required successes before the fault.
 
@@ -137,6 +137,7 @@ class _Run:
     injection_confirmed: bool = False
     hit_nodes: tuple[str, ...] = ()
     before_fault: Mapping[str, Snapshot] = field(default_factory=dict)
+    boots: Mapping[str, BootState] = field(default_factory=dict)
 
     def execute(self, loads: Sequence[Workload]) -> None:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
@@ -169,6 +170,8 @@ class _Run:
 
     def _prepare(self, workload: Workload, hosts: ExitStack) -> Recorder:
         workload.prepare(self.cluster)
+        if isinstance(workload, Pooled):
+            hosts.callback(workload.close)
         profile = self.scenario.profiles.get(workload.name)
         if isinstance(workload, Hosted):
             return Recorder(self.log, workload, hosts.enter_context(workload.hosts(self.cluster)), profile)
@@ -189,10 +192,14 @@ class _Run:
             with self.progress.step("load before the fault"):
                 for recorder in self.recorders:
                     recorder.start()
+                since_start = cpu_load.Meter()
                 self._warm_up()
-                self._measure_baseline()
-            with self._monitoring_host_cpu():
-                self._inject_and_recover()
+                self._measure_baseline(since_start)
+            judged = [recorder for recorder in self.recorders if recorder.workload.name != STOCK_RPC]
+            sampler = StatusSampler(self.cluster, self.log, self.progress, judged, self.scenario.deadline)
+            sampling = sampler.running() if _judges_status(self.scenario, self.cluster) else nullcontext()
+            with self._monitoring_host_cpu(), sampling:
+                self._inject_and_recover(sampler)
                 with self.progress.step("load after the recovery"):
                     time.sleep(self.scenario.steady_load)
                     self._wait_for_good_requests()
@@ -205,6 +212,7 @@ class _Run:
             with ThreadPoolExecutor(max(1, len(self.recorders))) as pool:
                 list(pool.map(lambda recorder: recorder.stop(), self.recorders))
         if self.injection_started:
+            self._record_reboots()
             self._verify(FINAL_READ_TIMEOUT if failure is None else UNHEALTHY_FINAL_READ_TIMEOUT)
         if failure is not None:
             raise failure
@@ -285,13 +293,14 @@ class _Run:
                 self._halve_rates(f"{cold[0].workload.name} is still warming up after {waited:.0f} s")
             time.sleep(0.2)
 
-    def _measure_baseline(self) -> None:
+    def _measure_baseline(self, meter: cpu_load.Meter) -> None:
         """Run the load without a fault, lowering the rates until enough CPU is free for a recovery."""
-        seconds = max(self.scenario.steady_load, _MIN_CPU_SAMPLE)
-        while (utilization := cpu_load.cpu_utilization(seconds)) > MAX_CPU:
+        time.sleep(self.scenario.steady_load)
+        while (utilization := meter.utilization(_MIN_CPU_SAMPLE)) > MAX_CPU:
             slowed_down = self._halve_rates(f"CPU utilization is {utilization:.0%}")
-            if not slowed_down:
+            if not slowed_down or self.halvings == MAX_HALVINGS:
                 return
+            meter = cpu_load.Meter()
 
     def _halve_rates(self, reason: str) -> bool:
         """Halve each rate, down to its minimum. Return False if :data:`MAX_HALVINGS` was already reached."""
@@ -303,12 +312,15 @@ class _Run:
         self.progress.detail(f"halving the request rates: {reason}")
         return True
 
-    def _inject_and_recover(self) -> None:
+    def _inject_and_recover(self, sampler: StatusSampler) -> None:
         scenario = self.scenario
         rng = random.Random(self.seed)
+        self.boots = call_each(self.cluster.power.state, self.cluster.nodes)
         if scenario.restraint:
             self.before_fault = {node: snapshot(self.cluster, node) for node in self.cluster.nodes}
         with self.progress.step(f"fault: {scenario.fault.description}"), ExitStack() as fault:
+            if scenario.peer:
+                fault.enter_context(Maintenance().inject(self.cluster, rng))
             self.log.mark(history.FAULT, fault=scenario.fault.name, halvings=self.halvings)
             self.injection_started = True
             try:
@@ -321,7 +333,7 @@ class _Run:
                     self.hit_nodes = injected.nodes
                 self.progress.detail(injected.message)
                 self.interrupts.check()
-                self._hold()
+                self._hold(sampler)
                 if scenario.hold:
                     self.log.mark(history.HEALING)
             finally:
@@ -334,39 +346,17 @@ class _Run:
         with self.progress.step("waiting for the cluster to recover"):
             self._wait_for_recovery(scenario.recovery, injected)
 
-    def _hold(self) -> None:
-        """Wait until the fault is to be healed, and sample the status meanwhile if the scenario asks for that."""
-        ended = threading.Event()
-        if self.scenario.samples_status:
-            # In a thread, so that a status that hangs does not prolong the fault.
-            threading.Thread(target=self._sample_status, args=(ended,), name="status", daemon=True).start()
+    def _hold(self, sampler: StatusSampler) -> None:
+        """Wait until the fault is to be healed."""
+        sampler.is_continuous = self.scenario.samples_status
         try:
             time.sleep(self.scenario.hold)
         finally:
-            ended.set()
+            sampler.is_continuous = False
 
-    def _sample_status(self, ended: threading.Event) -> None:
-        """Record samples until *ended* is set. A later one could show the healed cluster, and is dropped."""
-        while not ended.is_set():
-            try:
-                # An old backup must not pass for the status having noticed the fault.
-                report = replace(collect_status(self.cluster.remote), shortages=())
-            except Exception as error:
-                self.log.mark(history.HARNESS_ERROR, message=f"cannot sample the status: {with_notes(error)}")
-            else:
-                if ended.is_set():
-                    return
-                roots = (row for row in report.problems if not row.affected_by)
-                problems = [f"{row.verdict.name}: {row.resource} on {row.node}: {row.cause}" for row in roots]
-                self.log.mark(
-                    history.STATUS,
-                    healthy=not report.verdict,
-                    verdict=report.verdict.name,
-                    summary=report.summary,
-                    problems=problems,
-                )
-                self.progress.detail(report.summary)
-            wait_for_next_sample(ended, self.recorders, self.scenario.quiet_status_interval)
+    def _record_reboots(self) -> None:
+        after = call_each(self.cluster.power.state, self.cluster.nodes)
+        self.log.mark(history.REBOOTED, nodes=[node for node, state in after.items() if state != self.boots[node]])
 
     def _wait_for_recovery(self, timeout: float, injected: Injected) -> None:
         """Wait up to *timeout* seconds for the cluster to be healthy. Raises :class:`Failed`.
@@ -398,19 +388,6 @@ class _Run:
             return self.cluster.health().has_pending_actions
         except Failed:
             return False
-
-
-def wait_for_next_sample(ended: threading.Event, recorders: Sequence[Recorder], quiet_interval: float) -> None:
-    """Wait for STATUS_INTERVAL, or for *quiet_interval* seconds if no request has failed for that long.
-
-    Frequent samples take almost half of two slow cores, at a raised priority. :class:`FalseGreen` needs them only
-    while requests fail. Returns at once when *ended* is set.
-    """
-    began = time.monotonic()
-    while not ended.wait(STATUS_INTERVAL):
-        since = time.monotonic() - quiet_interval
-        if began <= since or any(recorder.last_error_at > since for recorder in recorders):
-            return
 
 
 def required_successes(profile: LoadProfile) -> int:
@@ -462,6 +439,9 @@ def _run(
     folder.mkdir(parents=True, exist_ok=True)
     with progress.step("waiting for the cluster to be healthy"):
         health.wait_serving(cluster)
+        if scenario.peer:
+            keepalived.take_over(cluster)
+            health.wait_serving(cluster)
         if scenario.gathers_roles:
             gather_on_first_node(cluster)
         if isinstance(scenario.fault, Prepared):
@@ -502,10 +482,9 @@ def _run(
             _collect_evidence(cluster, log, folder, log_offsets=log_offsets, began=began, progress=progress)
         log.mark(history.END)
     recorded = read_history(path)
-    verdicts = tuple(run_checker(checker, recorded) for checker in checkers(scenario, loads))
+    verdicts = tuple(run_checker(checker, recorded) for checker in checkers(scenario, loads, cluster))
     # A signal during log collection did not abort this scenario, but it must still end the suite.
     interrupted = bool(caught.received)
-    is_own_lab = cluster.disposable and bool(cluster.topology.services)
     return Outcome(
         scenario=scenario,
         seed=seed,
@@ -514,7 +493,7 @@ def _run(
         verdicts=verdicts,
         error=error,
         interrupted=interrupted,
-        is_own_lab=is_own_lab,
+        is_own_lab=_is_own_lab(scenario, cluster),
     )
 
 
@@ -558,12 +537,24 @@ def _collect_evidence(
             log.mark(history.HARNESS_ERROR, message=error)
 
 
-def checkers(scenario: Scenario, loads: Sequence[Workload]) -> tuple[Checker, ...]:
+def _is_own_lab(scenario: Scenario, cluster: ClusterUnderTest) -> bool:
+    return cluster.disposable and bool(cluster.topology.services) and not scenario.peer
+
+
+def _judges_status(scenario: Scenario, cluster: ClusterUnderTest) -> bool:
+    """Return whether the run samples ``quorate status``. Other agents than ours give it nothing to show."""
+    return scenario.samples_status or _is_own_lab(scenario, cluster)
+
+
+def checkers(scenario: Scenario, loads: Sequence[Workload], cluster: ClusterUnderTest) -> tuple[Checker, ...]:
     """Return the checkers for a run: cluster-wide ones, then consistency and availability per workload."""
+    if scenario.peer:
+        loads = [workload for workload in loads if service(workload.service, cluster.topology).is_http]
+    judged = tuple(workload.name for workload in loads if workload.name != STOCK_RPC)
     return (
         Recovery(limit=scenario.max_recovery),
         *([Fencing()] if scenario.requires_fencing else []),
-        *([FalseGreen()] if scenario.samples_status else []),
+        *([FalseGreen(judged, scenario.per_node, scenario.deadline)] if _judges_status(scenario, cluster) else []),
         *scenario.checkers,
         *([Audits()] if scenario.audit else []),
         *(checker for workload in loads for checker in workload.checkers()),

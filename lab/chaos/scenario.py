@@ -13,10 +13,11 @@ from quorate.lab.checkers.base import VALID, Checker
 from quorate.lab.checkers.failover import DEADLINE
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault, unavailable_reason
-from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
+from quorate.lab.faults.composed.fault import ComposedFault
 from quorate.lab.layout import has_hypervisor
 from quorate.lab.workloads import PER_NODE
 from quorate.lab.workloads.base import LoadProfile
+from quorate.lab.workloads.heartbeats import Heartbeats
 from quorate.lab.workloads.rpc import RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet, SqlSet
 
@@ -28,7 +29,7 @@ FAILOVER_LIMIT = 15.0
 """The default limit in seconds for the failover time after a fault of one node: ten, and a margin for a busy host."""
 RELAPSE_TIME = 25.0
 """Seconds for which such a fault lasts beyond its limit and a request's deadline, so that a relapse shows."""
-CLIENTS = ("ping-keystone", "nova-api", ProxiedSqlSet.name, RPC)
+CLIENTS = ("ping-keystone", "nova-api", ProxiedSqlSet.name, Heartbeats.name, RPC)
 """The API, SQL and RPC clients of every fault of one node. They take the same way as users and services."""
 LIGHT = {"ping-keystone": LoadProfile(rate=4.0, min_rate=1.0)}
 _Limit = TypeVar("_Limit", int, float)
@@ -54,11 +55,11 @@ class Scenario:
         max_recovery: The most seconds from the healing to full health, or None. Unlike *recovery*, it ends no wait.
         fails_over: Whether every workload must be good again while the fault lasts. See :func:`failover`.
         requires_fencing: Whether the cluster must fence the affected nodes.
-        samples_status: Whether to check ``quorate status`` against the clients' results until the fault is healed.
-        quiet_status_interval: Seconds between those samples while no request fails, if longer than usual.
+        samples_status: Whether to sample ``quorate status`` throughout the fault, and not only while clients fail.
         checkers: Further checkers, beside those that the other attributes and the workloads imply.
         restraint: What the cluster must not stop or evict. It is checked with the audits.
         gathers_roles: Whether the first node is made the writer and the holder beforehand. It leads the queues anyway.
+        peer: The name of the peer that stands in for Quorate, if any. Only the APIs are judged then.
     """
 
     name: str
@@ -78,20 +79,20 @@ class Scenario:
     everywhere: bool = False
     requires_fencing: bool = False
     samples_status: bool = False
-    quiet_status_interval: float = 0.0
     checkers: tuple[Checker, ...] = ()
     max_failed: int | None = None
     max_recovery: float | None = None
     fails_over: bool = False
     restraint: Restraint | None = None
     gathers_roles: bool = False
+    peer: str = ""
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         """Return why *cluster* cannot run this scenario, or an empty string."""
         if any(name in SERVER_WORKLOADS for name in self.workloads) and not has_hypervisor(cluster.topology):
             return f"the {cluster.kind} cannot boot servers: that needs the services of --profile cloud"
-        if isinstance(self.fault, HungDisk | SlowDisk) and self.hold >= MAX_SECONDS:
-            return f"the disk recovers by itself after {MAX_SECONDS:g} s, which could pass for a failover"
+        if isinstance(self.fault, ComposedFault) and self.hold >= self.fault.max_seconds:
+            return f"the fault ends by itself after {self.fault.max_seconds:g} s, which could pass for a failover"
         return unavailable_reason(self.fault, cluster)
 
 
@@ -123,7 +124,8 @@ def with_limits(
         scenario = replace(scenario, deadline=deadline)
     own = scenario.max_failover
     if scenario.fails_over and own is not None and (max_failover, deadline) != (None, None):
-        if max_failover is not None and (own >= FAILOVER_LIMIT or max_failover < own):
+        is_default = own >= FAILOVER_LIMIT or isinstance(scenario.fault, ComposedFault)
+        if max_failover is not None and (is_default or max_failover < own):
             own = max_failover
         scenario = failover(scenario, limit=own, clients=())
     return replace(

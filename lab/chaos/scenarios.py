@@ -14,6 +14,7 @@ from itertools import combinations
 from quorate.cib.formats.yaml_source import suggest
 from quorate.cib.topology.model import Topology
 from quorate.lab import faults
+from quorate.lab.chaos import composed
 from quorate.lab.chaos.comparison import COMPARISON
 from quorate.lab.chaos.harmless import HARMLESS
 from quorate.lab.chaos.health import HEALTH
@@ -23,10 +24,10 @@ from quorate.lab.chaos.smoke import SMOKE
 from quorate.lab.checkers.base import VALID
 from quorate.lab.faults import incidents, partitions
 from quorate.lab.faults.base import Fault
+from quorate.lab.faults.composed.aliases import sickness
+from quorate.lab.faults.composed.fault import ComposedFault
 from quorate.lab.faults.daemons import KillDaemon
-from quorate.lab.faults.disk import DiskFull, SlowDisk
 from quorate.lab.faults.lossy_node import LossyNode
-from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.operations import Ban, Move
 from quorate.lab.faults.power import PowerAction, PowerFault
@@ -34,8 +35,8 @@ from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.schedule import Schedule, Step
 from quorate.lab.faults.selection import NodesAt
-from quorate.lab.faults.sick import HungNode
 from quorate.lab.services import BASE_SERVICES, SERVICES
+from quorate.lab.workloads.heartbeats import Heartbeats
 from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lib.errors import Problem
 
@@ -105,7 +106,9 @@ def _hits_one_node(fault: Fault) -> bool:
         return fault.shape in (partitions.ISOLATE, partitions.HALVES, partitions.INBOUND, partitions.OUTBOUND)
     if isinstance(fault, incidents.Incident):
         return not fault.is_shared and (fault.crash is None or fault.crash.is_one_node)
-    if isinstance(fault, KillDaemon | Move | DiskFull | SlowDisk | OomKill | LossyNode | HungNode):
+    if isinstance(fault, ComposedFault):
+        return fault.hits_one_node
+    if isinstance(fault, KillDaemon | Move | LossyNode):
         return True
     which = getattr(fault, "which", None)
     return which is not None and which.is_one_node
@@ -210,8 +213,8 @@ SCENARIOS: tuple[Scenario, ...] = (
 
 
 def _with_servers(fault: Fault, hold: float = _NO_HOLD, *, graceful: bool = False) -> Scenario:
-    """The servers are the only clients, because they use the APIs, SQL and RPC, and the cloud needs both cores."""
-    workloads = ("servers-strict" if graceful else "servers",)
+    """The servers replace the usual clients, because they use the APIs, SQL and RPC, and need both cores."""
+    workloads = ("servers-strict",) if graceful else ("servers", Heartbeats.name)
     scenario = _for_fault(fault, workloads, hold, _CLOUD_RECOVERY)
     return replace(scenario, name=f"servers-{fault.name}", workloads=workloads, steady_load=10.0)
 
@@ -222,7 +225,7 @@ CLOUD = (
     _with_servers(faults.find("kill-galera")),
     _with_servers(faults.find("kill-ndb-sql")),
     _with_servers(faults.find("pull-plug"), _BOOT_HOLD),
-    replace(_with_servers(HungNode(role=Role.HOLDER), _BOOT_HOLD), name="servers-hung-node"),
+    replace(_with_servers(sickness("hung-node", Role.HOLDER), _BOOT_HOLD), name="servers-hung-node"),
     _with_servers(faults.find("rolling-restart"), graceful=True),
 )
 """The scenarios that boot servers. They need the profile ``cloud``."""
@@ -444,12 +447,14 @@ def groups(topology: Topology | None) -> dict[str, Group]:
 
 
 def find(name: str, topology: Topology | None = None) -> Scenario:
-    """Return the scenario called *name*. Raises :class:`Problem` if there is none."""
+    """Return the scenario called *name*, which may be a composed name. Raises :class:`Problem` if there is none."""
     candidates = [scenario for group in groups(topology).values() for scenario in group.scenarios]
     for scenario in candidates:
         if scenario.name == name:
             return scenario
-    known = [*GROUPS, *(scenario.name for scenario in candidates)]
+    if by_parts := composed.find(name):
+        return by_parts
+    known = [*GROUPS, *composed.SERIES, *(scenario.name for scenario in candidates)]
     raise Problem(f"there is no scenario {name!r}: `quorate chaos list [GROUP]` shows them{suggest(name, known)}")
 
 

@@ -9,22 +9,21 @@ from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault
-from quorate.lab.faults.disk import HungDisk, SlowDisk
+from quorate.lab.faults.composed.effect import Action
+from quorate.lab.faults.composed.fault import ComposedFault
 from quorate.lab.faults.incidents import Incident
-from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.power import PowerAction, PowerFault
 from quorate.lab.faults.process import Signal
 from quorate.lab.faults.schedule import Schedule, Step
 
 NAME = "random"
-DESCRIPTION = "overlapping faults from a seeded schedule, for --duration; also checks `quorate status`"
+DESCRIPTION = "overlapping faults from a seeded schedule, for --duration"
 SECOND_FAULT_SHARE = 0.7
 # All in seconds. The second fault of a pair hits the first one's detection or recovery.
 SECOND_FAULT_DELAY = (2, 30)
 PAUSE = (60, 120)
 RECOVERY_TIMEOUT = 400.0
-QUIET_STATUS_INTERVAL = 15.0
 
 
 def is_eligible(fault: Fault) -> bool:
@@ -33,14 +32,17 @@ def is_eligible(fault: Fault) -> bool:
         return fault.kind in (PowerAction.POWER_OFF, PowerAction.PAUSE, PowerAction.RESET) and not fault.apart
     if isinstance(fault, Incident):
         return fault.ends_with_boot
-    return isinstance(fault, (Signal, Partition, HungDisk, SlowDisk, OomKill))
+    if isinstance(fault, ComposedFault):
+        return not any(part.effect.survives_reboot for part in fault.parts)
+    return isinstance(fault, (Signal, Partition))
 
 
 def _conflict(first: Fault, second: Fault) -> bool:
     """Return whether healing one fault would heal the other too. All partitions share their firewall rules."""
     if isinstance(first, Partition):
         return isinstance(second, Partition)
-    return isinstance(first, (Incident, SlowDisk)) and first == second
+    is_throttle = isinstance(first, ComposedFault) and first.has_action(Action.STARVE)
+    return (is_throttle or isinstance(first, Incident)) and first == second
 
 
 def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[Step, ...]:
@@ -75,12 +77,4 @@ def random_scenario(cluster: ClusterUnderTest, seed: int, duration: float, notif
     for step in steps:
         notify(str(step))
     fault = Schedule(NAME, steps, notify)
-    return Scenario(
-        NAME,
-        f"{len(steps)} random faults",
-        fault,
-        hold=duration,
-        recovery=RECOVERY_TIMEOUT,
-        samples_status=True,
-        quiet_status_interval=QUIET_STATUS_INTERVAL,
-    )
+    return Scenario(NAME, f"{len(steps)} random faults", fault, hold=duration, recovery=RECOVERY_TIMEOUT)

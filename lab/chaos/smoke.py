@@ -17,6 +17,7 @@ from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import NodesAt
 from quorate.lab.services import BASE_SERVICES
 from quorate.lab.workloads.base import LoadProfile
+from quorate.lab.workloads.heartbeats import Heartbeats
 from quorate.lab.workloads.rpc import RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 
@@ -45,7 +46,7 @@ def _scenario(name: str, fault: Fault, writes: tuple[str, ...], hold: float = 0.
         profiles=_PROFILES,
         steady_load=1.0,
     )
-    return failover(scenario, clients=(*_API_READS, ProxiedSqlSet.name, RPC))
+    return failover(scenario, clients=(*_API_READS, ProxiedSqlSet.name, Heartbeats.name, RPC))
 
 
 def _kill(service: str) -> Scenario:

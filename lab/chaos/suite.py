@@ -14,12 +14,13 @@ from quorate.lab.chaos.scenario import ALL_WORKLOADS, Scenario
 from quorate.lab.checkers.audits import Audits
 from quorate.lab.checkers.base import VALID
 from quorate.lab.cluster.under_test import ClusterUnderTest
+from quorate.lab.faults.composed.fault import ComposedFault
+from quorate.lab.faults.composed.vocabulary import WHOLE_NODE
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.harmless import HangDuringStandby
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.operations import RollingRestart, Standby
 from quorate.lab.faults.power import PowerFault
-from quorate.lab.faults.sick import BrokenCable, HungNode, Part, Slow
 from quorate.lab.faults.unfenced import UnfencedHang
 from quorate.lib.errors import Problem
 
@@ -84,9 +85,9 @@ def _affects_whole_node(scenario: Scenario) -> bool:
     """The workloads alone do not tell, because the smoke group and the drill choose their own."""
     if isinstance(scenario.fault, Partition):
         return not scenario.fault.spares_corosync
-    if isinstance(scenario.fault, Slow):
-        return scenario.fault.part == Part.NODE
-    whole_node = PowerFault | KillDaemon | Standby | BrokenCable | HungNode | UnfencedHang | HangDuringStandby
+    if isinstance(scenario.fault, ComposedFault):
+        return any(part.effect in WHOLE_NODE or part.effect.disturbs_corosync for part in scenario.fault.parts)
+    whole_node = PowerFault | KillDaemon | Standby | UnfencedHang | HangDuringStandby
     return isinstance(scenario.fault, whole_node) or scenario.workloads == ALL_WORKLOADS
 
 

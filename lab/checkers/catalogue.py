@@ -15,6 +15,8 @@ from quorate.lab.history import FAIL, INFO, OK, History, Op
 CREATE = "create"
 DELETE = "delete"
 LIST = "list"
+NOT_FOUND = "not found"
+"""The result of a delete whose object did not exist."""
 
 
 @dataclass(frozen=True)
@@ -32,6 +34,7 @@ class CatalogueChecker:
         resurrected: Listed after it was deleted or observed to be absent.
         unexpected: Listed although its create failed or had not started.
         duplicated: Appears twice in one list.
+        repeated: Not found by a delete, although only existing objects are deleted. The delete has run twice.
     """
 
     workload: str
@@ -51,8 +54,12 @@ class CatalogueChecker:
                 "resurrected": "deleted objects reappeared",
                 "unexpected": "listed objects were never created",
                 "duplicated": "objects are listed twice",
+                "repeated": "deletes did not find their object",
             }
         )
+        for op in ops:
+            if op.result == NOT_FOUND:
+                violations.add("repeated", f"{op.value} was not found", op)
         created = deleted = recovered = unread = stale = 0
         lists: list[Op] = []
         for kind in self.kinds:

@@ -6,7 +6,13 @@ import re
 from dataclasses import dataclass
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
-from quorate.lab.history import FAULT, STATUS, History
+from quorate.lab.history import FAULT, HEALING, STATUS, History, Mark
+
+
+def _samples(history: History) -> list[Mark]:
+    """A sample that ends after the healing has begun could show the healed cluster."""
+    healing = history.mark(HEALING)
+    return [sample for sample in history.all(STATUS) if healing is None or sample.t < healing.t]
 
 
 @dataclass(frozen=True)
@@ -21,7 +27,7 @@ class NamesCause:
 
     def check(self, history: History) -> Verdict:
         fault = history.mark(FAULT)
-        samples = history.all(STATUS)
+        samples = _samples(history)
         if fault is None or not samples:
             return Verdict(self.name, UNKNOWN, "the status was not sampled")
         shown = [(mark.t, problem) for mark in samples for problem in mark.detail["problems"]]
@@ -49,7 +55,7 @@ class GivesVerdict:
     name: str = "verdict of the status"
 
     def check(self, history: History) -> Verdict:
-        samples = history.all(STATUS)
+        samples = _samples(history)
         if not samples:
             return Verdict(self.name, UNKNOWN, "the status was not sampled")
         if unknown := tuple(mark.detail["summary"] for mark in samples if mark.detail["verdict"] == "UNKNOWN"):

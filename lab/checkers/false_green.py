@@ -1,75 +1,76 @@
-"""Check that ``quorate status`` was not OK while clients kept failing."""
+"""Check that ``quorate status`` was not OK while a client kept failing."""
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import groupby
-from operator import itemgetter
+from operator import attrgetter
 
-from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, quote
-from quorate.lab.history import OK, STATUS, History, Op
+from quorate.lab.checkers.base import VALID, Verdict, quote, too_slow
+from quorate.lab.checkers.failover import DEADLINE, Grade, Request, judged_requests
+from quorate.lab.history import STATUS, History
 
-_MAX_SILENCE = 15.0
-"""Seconds without any request after which a run of failures ends, because the node has lost its traffic."""
+WINDOW = 10.0
+"""Seconds for which a client may fail before the status must show it."""
+_BAD_SHARE = 0.1
+_MARGIN = 5.0
+"""Seconds before and after the window in which a request must be bad too. Otherwise the failure was shorter."""
 
 
 @dataclass(frozen=True)
 class FalseGreen:
-    """Invalid if a workload's requests to one node, or to all, only failed for over *limit* seconds of OK samples.
+    """Invalid if a sample is OK although a tenth of one client's requests has been bad for :data:`WINDOW`.
 
-    The OK periods add up as long as the failures continue, so that another fault in between hides nothing.
-    A connection that a node refuses is retried on another one, so only requests that reached an instance count.
+    The clients on the affected node count too, unless that node was rebooted, which has ended them.
+
+    Attributes:
+        workloads: The workloads whose clients are judged.
+        per_node, deadline: See :func:`quorate.lab.checkers.failover.judged_requests`.
     """
 
-    limit: float = 15.0
+    workloads: tuple[str, ...]
+    per_node: frozenset[str] = frozenset()
+    deadline: float = DEADLINE
     name: str = "status"
 
     def check(self, history: History) -> Verdict:
         samples = history.all(STATUS)
+        healthy = [sample for sample in samples if sample.detail["healthy"]]
+        metrics = {"samples": len(samples), "healthy samples": len(healthy)}
+        for client, requests in self._clients(history) if healthy else ():
+            for sample in healthy:
+                began = sample.detail["began"]
+                window = _between(requests, began - WINDOW, began)
+                bad = _bad(window)
+                had_begun = _bad(_between(requests, began - WINDOW - _MARGIN, began - WINDOW))
+                went_on = _bad(_between(requests, sample.t, sample.t + _MARGIN))
+                if bad and len(bad) >= _BAD_SHARE * len(window) and had_begun and went_on:
+                    message = (
+                        f"the status was OK while {len(bad)} of the {len(window)} requests of {client} "
+                        f"in the last {WINDOW:g} s were bad"
+                    )
+                    offending = quote([request.op for request in bad if request.op])
+                    return Verdict(self.name, *too_slow(history, message), metrics, offending)
         if not samples:
-            return Verdict(self.name, UNKNOWN, "the status was not sampled")
-        runs = (list(run) for healthy, run in groupby(samples, lambda mark: mark.detail["healthy"]) if healthy)
-        periods = [(run[0].t, run[-1].t) for run in runs]
-        edges = [samples[0].t, *(t for period in periods for t in period), samples[-1].t]
-        metrics = {
-            "samples": len(samples),
-            "healthy samples": sum(mark.detail["healthy"] for mark in samples),
-            "longest period not OK (s)": round(max(b - a for a, b in zip(edges[::2], edges[1::2], strict=True))),
-        }
-        seconds, failures = max(
-            (
-                (_overlap(failures, periods), failures)
-                for workload in history.workloads
-                for failures in _failure_runs([op for op in history.of(workload) if not op.final])
-            ),
-            key=itemgetter(0),
-            default=(0.0, []),
-        )
-        metrics["longest failure while OK (s)"] = round(seconds)
-        if seconds > self.limit:
-            nodes = ", ".join(sorted({op.node or "no node" for op in failures}))
-            message = f"the status was OK while {failures[0].workload} failed at {nodes} for {seconds:.0f} s"
-            return Verdict(self.name, INVALID, message, metrics=metrics, offending=quote(failures))
+            return Verdict(self.name, VALID, "no client failed for long enough to sample the status", metrics)
         return Verdict(self.name, VALID, f"no false OK in {len(samples)} samples", metrics)
 
+    def _clients(self, history: History) -> Iterator[tuple[str, list[Request]]]:
+        """Yield the title and the requests of each client."""
+        for workload in self.workloads:
+            by_machine = judged_requests(
+                history, workload, deadline=self.deadline, per_node=workload in self.per_node, everywhere=True
+            )
+            for machine, requests in by_machine.items():
+                if machine not in (history.rebooted or ()):
+                    yield f"{workload} on {machine}" if machine else workload, requests
 
-def _overlap(failures: Sequence[Op], periods: Sequence[tuple[float, float]]) -> float:
-    """Return for how many seconds the run of *failures* coincides with the *periods*."""
-    return sum(max(0.0, min(ended, failures[-1].began) - max(began, failures[0].began)) for began, ended in periods)
+
+def _between(requests: Sequence[Request], start: float, end: float) -> Sequence[Request]:
+    first, last = (bisect_left(requests, edge, key=attrgetter("start")) for edge in (start, end))
+    return requests[first:last]
 
 
-def _failure_runs(ops: Sequence[Op]) -> Iterator[list[Op]]:
-    """Yield each run of consecutive failures, for every node and for all nodes together."""
-    ordered = sorted(ops, key=lambda op: op.began)
-    by_node = [[op for op in ordered if op.node == node] for node in sorted({op.node for op in ordered} - {""})]
-    for series in (*by_node, ordered):
-        run: list[Op] = []
-        for op in series:
-            if run and (op.outcome == OK or op.began - run[-1].ended > _MAX_SILENCE):
-                yield run
-                run = []
-            if op.outcome != OK:
-                run.append(op)
-        if run:
-            yield run
+def _bad(requests: Sequence[Request]) -> list[Request]:
+    return [request for request in requests if request.grade == Grade.BAD]

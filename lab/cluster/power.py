@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol
 
+from quorate.lab.guard.mechanism import Mechanism
 from quorate.lab.services import Service
 
 RUNNING = "running"
@@ -91,39 +92,14 @@ class Machines(Protocol):
     def slow_disk(self, node: str, service: Service, writes: int, seconds: float) -> AbstractContextManager[None]:
         """Allow only *writes* per second to the disk of *service* during the block. It ends like :meth:`hang_disk`."""
 
-    def missing_throttle_reason(self, node: str) -> str:
-        """Return why :meth:`slow_disk` cannot work on the running *node*, or an empty string."""
+    def hold(self, node: str, mechanism: Mechanism, seconds: float) -> AbstractContextManager[None]:
+        """Cause the fault of *mechanism* on *node* during the block, and check that it took effect and is gone.
 
-    def exhaust_memory(self, node: str, pids: Collection[int]) -> None:
-        """Deny new memory to the processes *pids* of *node*, and return when the OOM killer has ended one."""
-
-    def missing_memory_limit_reason(self, node: str) -> str:
-        """Return why :meth:`exhaust_memory` cannot work on the running *node*, or an empty string."""
-
-    def hang(self, node: str, *, seconds: float) -> AbstractContextManager[None]:
-        """Stop every process of *node* except Corosync during the block. It ends like :meth:`hang_disk`."""
-
-    def break_cable(
-        self, node: str, address: str, *, keeps_carrier: bool, seconds: float
-    ) -> AbstractContextManager[None]:
-        """Let nothing pass to or from the interface on which *node* has its own *address*, during the block.
-
-        That survives a reboot. It ends by itself after *seconds*, and when this program dies.
+        It ends by itself after *seconds*, and when this program dies. Raises NoEffect after the block.
         """
 
-    def missing_host_access_reason(self, node: str) -> str:
-        """Return why :meth:`hang` and :meth:`break_cable` cannot work on the running *node*, or an empty string."""
-
-    def limit_cpu(
-        self, node: str, commands: Collection[str], *, share: float, seconds: float
-    ) -> AbstractContextManager[None]:
-        """Give the processes called *commands* a *share* of one core together. It ends like :meth:`hang_disk`.
-
-        Without *commands*, that applies to every process of *node* except Corosync, including new ones.
-        """
-
-    def missing_cpu_limit_reason(self, node: str) -> str:
-        """Return why :meth:`limit_cpu` cannot work on the running *node*, or an empty string."""
+    def missing_mechanism_reason(self, node: str, mechanism: Mechanism) -> str:
+        """Return why :meth:`hold` cannot work with *mechanism* on the running *node*, or an empty string."""
 
     def keep_off(self, node: str, *, unplugged: bool = False) -> None:
         """Keep fencing from powering *node* on, until :meth:`release` or for 30 minutes.

@@ -8,7 +8,6 @@ A lab also works without disks, but then those faults are unavailable.
 from __future__ import annotations
 
 import contextlib
-import errno
 import fcntl
 import os
 import shutil
@@ -23,7 +22,9 @@ import docker.errors
 from docker.models.containers import Container
 
 from quorate.lab.docker import engine
-from quorate.lab.docker.fault_guard import FITHAW
+from quorate.lab.guard.container import Container as HostContainer
+from quorate.lab.guard.disks import FreezeDisk, thaw
+from quorate.lab.guard.requester import guarded
 from quorate.lab.layout import Layout, state_dir
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.errors import Failed
@@ -104,11 +105,28 @@ class Disk:
         """Let writes continue, if the disk is mounted and frozen. Raises Failed."""
         if self.mounted:
             with self.opened() as descriptor:
-                try:
-                    fcntl.ioctl(descriptor, FITHAW, 0)
-                except OSError as error:
-                    if error.errno != errno.EINVAL:  # it is not frozen
-                        raise
+                thaw(descriptor)
+
+    @contextlib.contextmanager
+    def frozen(self, container: HostContainer, seconds: float) -> Iterator[None]:
+        """Freeze the disk during the block, but for at most *seconds*, and only until *container* is killed.
+
+        Raises Failed if it is not the lab's own mounted disk, or is frozen already.
+        """
+        with contextlib.ExitStack() as freeze:
+            with self.opened() as descriptor:
+                freeze.enter_context(guarded(container, FreezeDisk(descriptor), seconds, pass_fds=(descriptor,)))
+            try:
+                yield
+            finally:
+                # The guard may have been killed.
+                self.thaw()
+
+    def device(self) -> str:
+        """Return the number of the disk's device, as ``MAJOR:MINOR``. Raises Failed if it is not mounted."""
+        with self.opened() as descriptor:
+            number = os.fstat(descriptor).st_dev
+        return f"{os.major(number)}:{os.minor(number)}"
 
     @contextlib.contextmanager
     def opened(self) -> Iterator[int]:

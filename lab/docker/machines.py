@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager, suppress
 from typing import TYPE_CHECKING
 
@@ -11,9 +11,13 @@ import docker
 import docker.errors
 
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING, BootState
-from quorate.lab.docker import containers, disks, engine, fence_gateway, limits, other_work
+from quorate.lab.docker import containers, disks, engine, fence_gateway, other_work
 from quorate.lab.docker import exec as docker_exec
 from quorate.lab.docker.archive import regular_files
+from quorate.lab.guard.container import Container as HostContainer
+from quorate.lab.guard.disks import ThrottleDisk
+from quorate.lab.guard.mechanism import Mechanism
+from quorate.lab.guard.requester import guarded
 from quorate.lab.layout import GATEWAY, Layout
 from quorate.lab.services import Service
 from quorate.lib.errors import Failed
@@ -29,10 +33,6 @@ _OUTLET_LIFETIME = 1800
 """Seconds after which fencing can power a node on again, if this program has died."""
 _KILLED = 137
 """The exit code after SIGKILL."""
-_NO_THROTTLE = "a slow disk requires root, a local Docker engine, and the cgroup controller blkio or io"
-_NO_HOST_ACCESS = "this requires root and a local Docker engine"
-_NO_CPU_LIMIT = "a CPU limit requires root, a local Docker engine, and with cgroup version 2 nodes that boot systemd"
-_NO_MEMORY_LIMIT = "an OOM kill requires root, a local Docker engine, and the memory controller of cgroup version 1"
 
 
 class DockerMachines:
@@ -163,60 +163,23 @@ class DockerMachines:
         return next(filter(None, (disks.missing_reason(container, disk) for disk in wanted)), "")
 
     def hang_disk(self, node: str, service: Service, seconds: float) -> AbstractContextManager[None]:
-        init, _ = self._identify(node)
-        return limits.frozen(self.disk(node, service), init, seconds)
+        return self.disk(node, service).frozen(self._on_host(node), seconds)
 
     def slow_disk(self, node: str, service: Service, writes: int, seconds: float) -> AbstractContextManager[None]:
-        init, container_id = self._identify(node)
-        if not (file := limits.throttle_file(init, container_id)):
-            raise Failed(_NO_THROTTLE)
-        return limits.throttled(self.disk(node, service), init, file, writes, seconds)
+        return self.hold(node, ThrottleDisk(self.disk(node, service).device(), writes), seconds)
 
-    def missing_throttle_reason(self, node: str) -> str:
-        return "" if limits.throttle_file(*self._identify(node)) else _NO_THROTTLE
+    def hold(self, node: str, mechanism: Mechanism, seconds: float) -> AbstractContextManager[None]:
+        return guarded(self._on_host(node), mechanism, seconds)
 
-    def exhaust_memory(self, node: str, pids: Collection[int]) -> None:
-        if not (cgroup := limits.memory_cgroup(*self._identify(node))):
-            raise Failed(_NO_MEMORY_LIMIT)
-        limits.exhaust_memory(cgroup, pids)
+    def missing_mechanism_reason(self, node: str, mechanism: Mechanism) -> str:
+        return mechanism.unavailable_reason(self._on_host(node))
 
-    def missing_memory_limit_reason(self, node: str) -> str:
-        return "" if limits.memory_cgroup(*self._identify(node)) else _NO_MEMORY_LIMIT
-
-    def hang(self, node: str, *, seconds: float) -> AbstractContextManager[None]:
-        return self._guarded(node, seconds, "hang")
-
-    def break_cable(
-        self, node: str, address: str, *, keeps_carrier: bool, seconds: float
-    ) -> AbstractContextManager[None]:
-        return self._guarded(node, seconds, "cable", address, "drop" if keeps_carrier else "pull")
-
-    def _guarded(self, node: str, seconds: float, kind: str, *arguments: str) -> AbstractContextManager[None]:
-        init, container_id = self._identify(node)
-        if not (cgroup := limits.process_cgroup(init, container_id)):
-            raise Failed(_NO_HOST_ACCESS)
-        return limits.guarded(init, seconds, kind, str(cgroup), *arguments)
-
-    def missing_host_access_reason(self, node: str) -> str:
-        return "" if limits.process_cgroup(*self._identify(node)) else _NO_HOST_ACCESS
-
-    def limit_cpu(
-        self, node: str, commands: Collection[str], *, share: float, seconds: float
-    ) -> AbstractContextManager[None]:
-        init, container_id = self._identify(node)
-        if not (cgroup := limits.cpu_cgroup(init, container_id)):
-            raise Failed(_NO_CPU_LIMIT)
-        return limits.guarded(init, seconds, "cpu", str(cgroup), str(share), *commands)
-
-    def missing_cpu_limit_reason(self, node: str) -> str:
-        return "" if limits.cpu_cgroup(*self._identify(node)) else _NO_CPU_LIMIT
-
-    def _identify(self, node: str) -> tuple[int, str]:
-        """Return the host's pid of the first process of *node*, and its container's id. Raises Failed if it is off."""
+    def _on_host(self, node: str) -> HostContainer:
+        """Return the container of *node* as the host sees it. Raises Failed if it is off."""
         container = self.container(node)
         if not (pid := int(container.attrs["State"]["Pid"])):
             raise Failed(f"node {node} is powered off")
-        return pid, str(container.id)
+        return HostContainer(pid, str(container.id))
 
     def keep_off(self, node: str, *, unplugged: bool = False) -> None:
         self._set_outlet(node, fence_gateway.UNPLUGGED if unplugged else fence_gateway.HELD)

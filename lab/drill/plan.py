@@ -20,14 +20,15 @@ from quorate.lab.drill import discovery
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.faults import partitions
 from quorate.lab.faults.base import Fault
+from quorate.lab.faults.composed.fault import ComposedFault
 from quorate.lab.faults.daemons import KillDaemon
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart, Standby
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.faults.process import Processes, Signal, SignalName
-from quorate.lab.faults.sick import BrokerAlarm, LockedTable
 from quorate.lab.services import BASE_SERVICES, service
 from quorate.lab.workloads.base import LoadProfile
+from quorate.lab.workloads.heartbeats import Heartbeats
 from quorate.lab.workloads.rpc import RPC, STOCK_RPC
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lab.workloads.sql_set import SqlSet
@@ -50,7 +51,7 @@ def permissions(fault: Fault) -> frozenset[str] | None:
         return frozenset(() if fault.which.is_one_node else (OUTAGE,))
     if isinstance(fault, PowerFault | KillDaemon):
         return frozenset((POWER,))
-    if isinstance(fault, BrokerAlarm | LockedTable):
+    if isinstance(fault, ComposedFault) and not fault.needs_machines:
         # An alarm blocks the publishers on all brokers, and a blocked applier the writes on all members.
         return frozenset((OUTAGE,))
     if isinstance(fault, Partition):
@@ -184,7 +185,7 @@ def _refusal(fault: Fault, needed: frozenset[str] | None) -> str:
 
 def _has_workload(cluster: RealCluster, name: str) -> bool:
     target = workloads.make(name).service
-    if name in (*SERVER_WORKLOADS, STOCK_RPC):
+    if name in (*SERVER_WORKLOADS, STOCK_RPC, Heartbeats.name):
         return False
     if name == RPC:
         return target in cluster.services and bool(cluster.rpc_projects)

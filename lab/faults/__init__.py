@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from quorate.lab.faults.base import Fault
+from quorate.lab.faults.composed.aliases import SERVICE_FAULTS, service_fault
 from quorate.lab.faults.daemons import KillDaemon
-from quorate.lab.faults.disk import DiskFull, HungDisk, SlowDisk
 from quorate.lab.faults.firewall import COROSYNC, Port
-from quorate.lab.faults.memory import OomKill
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Ban, Maintenance, Move, Refresh, Restart, RollingRestart, Standby
 from quorate.lab.faults.partitions import BRIDGE, HALVES, INBOUND, ISOLATE, OUTBOUND, TOTAL
@@ -63,9 +62,7 @@ FAULTS: tuple[Fault, ...] = (
     Partition(BRIDGE, _GALERA_REPLICATION),
     Partition(ISOLATE, COROSYNC),
     Loss(0.1),
-    DiskFull("rabbitmq"),
-    DiskFull("galera"),
-    *(kind(name) for kind in (HungDisk, SlowDisk, OomKill) for name in ("rabbitmq", "galera")),
+    *map(service_fault, SERVICE_FAULTS),
     READ_LOCK,
     READ_ONLY,
     KillDaemon("corosync"),

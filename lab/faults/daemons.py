@@ -15,6 +15,7 @@ from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.faults.process import Processes, SignalName, timestamp_facts
 from quorate.lab.faults.selection import ONE_RANDOM_NODE
 from quorate.lab.healing import healed_by
+from quorate.lab.services import COMMAND_LENGTH
 from quorate.lib.errors import Failed
 
 if TYPE_CHECKING:
@@ -31,8 +32,6 @@ PACEMAKER = (
     "pacemaker-controld",
 )
 DAEMONS = (_COROSYNC, *PACEMAKER)
-_COMMAND_LENGTH = 15
-"""The kernel truncates command names to this many characters."""
 
 
 @dataclass(frozen=True)
@@ -60,13 +59,13 @@ class KillDaemon:
         if self.dc:
             node = cluster.health().dc
         owner = cluster.process_owner(_COROSYNC if self.daemon == _COROSYNC else "pacemaker")
-        processes = Processes("", (self.daemon[:_COMMAND_LENGTH],), owner=owner)
+        processes = Processes("", (self.daemon[:COMMAND_LENGTH],), owner=owner)
         before = cluster.power.state(node)
         if before.status != RUNNING:
             raise NotInjected(f"cannot kill {self.daemon}: node {node} is {before.status}")
         with healed_by(
             partial(helpers.power_on_if_off, cluster, node),
-            partial(helpers.retry_while_powered, cluster, node, partial(_reset_if_cluster_stack_down, cluster, node)),
+            partial(helpers.retry_while_powered, cluster, node, partial(reset_if_cluster_stack_down, cluster, node)),
         ):
             try:
                 # The daemon is respawned immediately. Do not kill the new process.
@@ -86,7 +85,7 @@ class KillDaemon:
             yield Injected((node,), message, {"pid": pid, **facts})
 
 
-def _reset_if_cluster_stack_down(cluster: ClusterUnderTest, node: str) -> None:
+def reset_if_cluster_stack_down(cluster: ClusterUnderTest, node: str) -> None:
     """Reset a node that has lost Corosync or Pacemaker but was not fenced, as an operator would."""
     # systemd restarts a failed Pacemaker, but leaves it inactive after a fatal error (exit status 100).
     unit_state = (

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Injected, NotInjected
+from quorate.lab.faults.composed.effect import MAX_SECONDS
 from quorate.lab.faults.operations import Standby, await_state
-from quorate.lab.faults.sick import MAX_SECONDS
+from quorate.lab.guard.processes import StopProcesses
 from quorate.lab.interrupt import is_interrupted
 
 _BUSY_PROCESSES = 4
-_CPU_SHARE = 0.2
 _STALL_SECONDS = 2.0
 _SECONDS_BETWEEN_STALLS = 5.0
 
@@ -47,26 +47,6 @@ class BusyHost:
 
 
 @dataclass(frozen=True)
-class AllNodesSlow:
-    """No node is slower than its peers."""
-
-    name = "slow-nodes"
-    description = f"on every node, everything but Corosync gets {_CPU_SHARE * 100:g} % of a core"
-    needs_machines = True
-
-    def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
-        return cluster.require_machines().missing_cpu_limit_reason(cluster.any_node())
-
-    @contextmanager
-    def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
-        machines = cluster.require_machines()
-        with ExitStack() as limits:
-            for node in cluster.nodes:
-                limits.enter_context(machines.limit_cpu(node, (), share=_CPU_SHARE, seconds=MAX_SECONDS))
-            yield Injected(cluster.nodes, self.description)
-
-
-@dataclass(frozen=True)
 class Stalls:
     """All stalls happen during the injection."""
 
@@ -75,14 +55,14 @@ class Stalls:
     needs_machines = True
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
-        return cluster.require_machines().missing_host_access_reason(cluster.any_node())
+        return cluster.require_machines().missing_mechanism_reason(cluster.any_node(), StopProcesses())
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
         for node in sorted(2 * cluster.nodes):
             if is_interrupted():
                 break
-            with cluster.require_machines().hang(node, seconds=_STALL_SECONDS):
+            with cluster.require_machines().hold(node, StopProcesses(), _STALL_SECONDS):
                 time.sleep(_STALL_SECONDS)
             time.sleep(_SECONDS_BETWEEN_STALLS)
         yield Injected(cluster.nodes, self.description)
@@ -99,7 +79,7 @@ class HangDuringStandby:
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         if len(cluster.nodes) < 3:
             return "requires three nodes"
-        return cluster.require_machines().missing_host_access_reason(cluster.any_node())
+        return cluster.require_machines().missing_mechanism_reason(cluster.any_node(), StopProcesses())
 
     @contextmanager
     def inject(self, cluster: ClusterUnderTest, rng: random.Random) -> Iterator[Injected]:
@@ -110,5 +90,5 @@ class HangDuringStandby:
                 lambda: all(instance.node != idle for instance in cluster.health().instances),
             )
             hung = rng.choice([node for node in cluster.nodes if node != idle])
-            with cluster.require_machines().hang(hung, seconds=MAX_SECONDS):
+            with cluster.require_machines().hold(hung, StopProcesses(), MAX_SECONDS):
                 yield Injected((idle, hung), f"{idle} is in standby, and {hung} hangs")

@@ -14,6 +14,7 @@ from quorate.lib.errors import Failed
 from quorate.lib.probes.haproxy import MAJORITY
 
 if TYPE_CHECKING:
+    from quorate.cib.topology.model import Topology
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _MOVE_TIMEOUT = 60.0
@@ -66,8 +67,8 @@ def vacate_one_node(cluster: ClusterUnderTest) -> None:
     if not candidates:
         return
     node = min(candidates, key=lambda candidate: candidate == taken[Role.HOLDER])
-    for resource, address in _virtual_ips(cluster):
-        if node in _holders(cluster, address):
+    for resource, address in virtual_ips(cluster.topology):
+        if node in holders(cluster, address):
             _move(cluster, resource, address, destination=writer)
 
 
@@ -82,8 +83,8 @@ def gather_on_first_node(cluster: ClusterUnderTest) -> None:
     if (writer := cluster.writer()) != first:
         _drain_writer(cluster, writer)
     _close_sessions_of_former_writers(cluster)
-    for resource, address in _virtual_ips(cluster):
-        if _holders(cluster, address) != [first]:
+    for resource, address in virtual_ips(cluster.topology):
+        if holders(cluster, address) != [first]:
             _move(cluster, resource, address, destination=first)
 
 
@@ -116,17 +117,17 @@ def _has_ndb(cluster: ClusterUnderTest) -> bool:
     return any(service.name == "ndb-sql" for service in cluster.topology.services)
 
 
-def _virtual_ips(cluster: ClusterUnderTest) -> Iterator[tuple[str, str]]:
+def virtual_ips(topology: Topology) -> Iterator[tuple[str, str]]:
     """Yield the resource's id and the address. A round-robin address would only return to its own node."""
-    for resource in cluster.topology.resources:
+    for resource in topology.resources:
         address = dict(resource.primitives[0].parameters).get("ip", "")
-        if address in dict(cluster.topology.frontend.addresses).values() and not resource.fails_back:
+        if address in dict(topology.frontend.addresses).values() and not resource.fails_back:
             yield resource.name, address
 
 
 def _move(cluster: ClusterUnderTest, resource: str, address: str, *, destination: str) -> None:
     def problems() -> tuple[str, ...]:
-        return () if _holders(cluster, address) == [destination] else (f"{resource} has not moved to {destination}",)
+        return () if holders(cluster, address) == [destination] else (f"{resource} has not moved to {destination}",)
 
     command = ["crm_resource", "--resource", resource]
     with healed_by(lambda: cluster.exec(destination, [*command, "--clear"])):
@@ -142,13 +143,13 @@ def _taken_roles(cluster: ClusterUnderTest) -> Mapping[Role, str]:
 def _holder(cluster: ClusterUnderTest) -> str:
     if not cluster.client_address:
         return cluster.writer()
-    holders = _holders(cluster, cluster.client_address)
-    if len(holders) != 1:
-        raise Failed(f"{len(holders)} nodes have the address {cluster.client_address}, instead of one")
-    return holders[0]
+    nodes = holders(cluster, cluster.client_address)
+    if len(nodes) != 1:
+        raise Failed(f"{len(nodes)} nodes have the address {cluster.client_address}, instead of one")
+    return nodes[0]
 
 
-def _holders(cluster: ClusterUnderTest, address: str) -> list[str]:
+def holders(cluster: ClusterUnderTest, address: str) -> list[str]:
     argv = ["ip", "-oneline", "address", "show", "to", address]
     outputs = call_each(lambda node: cluster.exec(node, argv, timeout=20).out, cluster.nodes)
     return [node for node, output in outputs.items() if output.strip()]

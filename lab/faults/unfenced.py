@@ -15,12 +15,12 @@ from quorate.lab.checkers.failover import DEADLINE
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import Injected
+from quorate.lab.faults.composed.aliases import sickness
 from quorate.lab.faults.roles import Role, node_in_role
-from quorate.lab.faults.sick import HungNode
 from quorate.lab.healing import healed_by
 from quorate.lab.services import service
 
-_HANG = HungNode(role=Role.HOLDER)
+_HANG = sickness("hung-node", Role.HOLDER)
 _SECONDS_BETWEEN_CLIENTS = 3.0
 
 

@@ -185,19 +185,6 @@ API_WITHOUT_DATABASE = Incident(
     expectation=f"{_await_weight('nova-api', zero=False)}\n{_not_restarted('nova-api')}",
 )
 
-# -- A sentinel is silent ----------------------------------------------------------------------------------------------
-
-STOPPED_SENTINEL = Incident(
-    name="stopped-sentinel",
-    description="SIGSTOP to the sentinel on the node of the active database server",
-    service="galera",
-    position=Role.WRITER,
-    cause="cut -d ' ' -f 1 /run/quorate/sentinel.pid >/run/chaos.pid; pkill -STOP --pidfile /run/chaos.pid",
-    # Pacemaker may have replaced it.
-    correction="pkill -CONT --pidfile /run/chaos.pid || true",
-    ends_with_boot=True,
-)
-
 # -- A node has no spare CPU time --------------------------------------------------------------------------------------
 
 BUSY_HOST = Incident(

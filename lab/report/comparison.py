@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import math
 import statistics
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 
+from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import worst
 from quorate.lab.report import formatting
 from quorate.lab.report.model import FILE, Entry, Header, Report, read_report
@@ -116,6 +117,10 @@ class Comparison:
     pairs: tuple[Pair, ...]
 
     @property
+    def peer_note(self) -> str:
+        return self.a.header.peer_note or self.b.header.peer_note
+
+    @property
     def rounds_note(self) -> str:
         """How the rounds were combined, or an empty string if each side has only one."""
         if self.a.rounds == self.b.rounds == 1:
@@ -134,6 +139,9 @@ def compare(a: Path, b: Path) -> Comparison:
     """
     left = _read_rounds(a)
     right = _read_rounds(b)
+    if peers := [report for report in (*left, *right) if report.header.peer]:
+        apis = {workload for report in peers for workload in report.workloads}
+        left, right = ([_restricted(report, apis) for report in rounds] for rounds in (left, right))
     in_a = _by_name(left)
     in_b = _by_name(right)
     return Comparison(
@@ -146,6 +154,26 @@ def compare(a: Path, b: Path) -> Comparison:
 def _read_rounds(folder: Path) -> list[Report]:
     files = sorted(folder.glob(FILE)) or sorted(folder.glob(f"*/{FILE}"))
     return [read_report(file.parent) for file in files] or [read_report(folder)]
+
+
+def _restricted(report: Report, workloads: Collection[str]) -> Report:
+    """Return *report* with only what it says about *workloads*. The recovery of a peer's lab is not the peer's work."""
+    checkers = {*workloads, *(Availability(workload).name for workload in workloads)}
+    entries = []
+    for entry in report.entries:
+        verdicts = tuple(verdict for verdict in entry.verdicts if verdict.checker in checkers)
+        entries.append(
+            replace(
+                entry,
+                value=worst([verdict.value for verdict in verdicts]),
+                verdicts=verdicts,
+                workloads=tuple(stats for stats in entry.workloads if stats.workload in workloads),
+                detected_s=None,
+                first_recovered_s=None,
+                all_recovered_s=None,
+            )
+        )
+    return replace(report, entries=tuple(entries))
 
 
 def _by_name(reports: Sequence[Report]) -> dict[str, list[Entry]]:
@@ -194,6 +222,7 @@ def _measurements(entry: Entry) -> Iterator[tuple[str, str, float | None]]:
     yield "bad requests per 1,000", COUNT, math.ceil(1000 * bad / judged) if judged else None
     yield "lost", COUNT, entry.lost
     yield "duplicated", COUNT, entry.duplicated
+    yield "rebooted nodes", COUNT, entry.reboots
     yield "detected", SECONDS, entry.detected_s
     yield "first recovered", SECONDS, entry.first_recovered_s
     yield "all recovered", SECONDS, entry.all_recovered_s

@@ -54,9 +54,12 @@ def conclusion(report: Report) -> str:
     if any(entry.lost is not None and entry.value != UNKNOWN for entry in entries):
         sentences.append(f"Of {checked} that were checked, it lost {sum(entry.lost or 0 for entry in entries):,}.")
     sentences += _failover_times(entries)
+    if with_reboots := [entry.name for entry in entries if entry.rebooted]:
+        reboots = count(sum(entry.reboots or 0 for entry in entries), "reboot")
+        sentences.append(f"It had {reboots} of a node, in {listed(with_reboots)}.")
     if report.skipped:
         sentences.append(f"This does not cover the {count(len(report.skipped), 'skipped scenario')}.")
-    return "\n".join(sentences)
+    return "\n".join(filter(None, [*sentences, report.header.peer_note]))
 
 
 def _failover_times(entries: Sequence[Entry]) -> Iterator[str]:
@@ -168,7 +171,7 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
 
 
 def _failed_fencing(entry: Entry) -> list[str]:
-    if entry.fault.startswith("pull-plug"):
+    if entry.fault.startswith(("pull-plug", "remove-machine")):
         return []  # that is part of the fault
     return [event.text for event in entry.events if event.kind == FAILED and event.text.startswith(FENCING)]
 

@@ -45,6 +45,7 @@ def header(cluster: ClusterUnderTest, outcomes: Sequence[Outcome]) -> Header:
         topology=cluster.topology.name,
         agents=next((by_resource for cib in cibs if (by_resource := agents(cib))), {}),
         seed=seed(outcomes),
+        peer=outcomes[0].scenario.peer if outcomes else "",
     )
 
 

@@ -18,6 +18,7 @@ _COLUMNS = (
     ("bad / requests", "--:"),
     ("all recovered (s)", "--:"),
     ("lost / duplicated", "--:"),
+    ("rebooted", "--:"),
 )
 _SPECIAL = re.compile(r"([\\`*_{}\[\]<>|~#&])")
 
@@ -37,7 +38,10 @@ def _header(header: Header) -> str:
         **header.machine.describe(),
         **header.versions,
     }
-    return "; ".join(f"{term} {_escape(value)}" for term, value in fields.items()) + "."
+    return (
+        "; ".join(f"{term} {_escape(value)}" for term, value in fields.items())
+        + f". {_escape(header.peer_note)}".rstrip()
+    )
 
 
 def _table(entries: Iterable[Entry]) -> Iterator[str]:
@@ -61,6 +65,7 @@ def _cells(entry: Entry) -> Iterator[str]:
     yield f"{sum(stats.bad for stats in entry.judged):,} / {requests:,}" if requests else NONE
     yield NONE if entry.all_recovered_s is None else f"{entry.all_recovered_s:.1f}"
     yield f"{_count(entry.lost)} / {_count(entry.duplicated)}"
+    yield _count(entry.reboots)
 
 
 def _count(value: int | None) -> str:

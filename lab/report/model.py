@@ -48,7 +48,7 @@ class Header:
     """The environment of a run.
 
     *date* is ISO 8601 in UTC. *commit* is empty outside a Git checkout. *versions* are those of the nodes' packages.
-    *agents* maps each service to its resource agent (``class:provider:type``).
+    *agents* maps each service to its resource agent (``class:provider:type``). *peer* stood in for Quorate, if set.
     """
 
     date: str
@@ -59,6 +59,17 @@ class Header:
     topology: str
     agents: Mapping[str, str]
     seed: int | None = None
+    peer: str = ""
+
+    @property
+    def peer_note(self) -> str:
+        """What a reader must know about the peer, or an empty string."""
+        if not self.peer:
+            return ""
+        return (
+            f"The peer is the lab with {self.peer} and HAProxy, set as Kolla-Ansible sets them. "
+            "It is not Kolla itself, so only the APIs are judged."
+        )
 
     @property
     def display_date(self) -> str:
@@ -150,6 +161,7 @@ class Entry:
         limit: The limit in seconds for the failover time and the return time, or None.
         deadline, per_node, everywhere: As in the scenario.
         known_failure: What is known about this failure, if it is a known one.
+        rebooted: The nodes that were rebooted, by the fault or by the cluster. None if that was not recorded.
     """
 
     name: str
@@ -177,6 +189,7 @@ class Entry:
     per_node: tuple[str, ...] = ()
     everywhere: bool = False
     known_failure: str = ""
+    rebooted: tuple[str, ...] | None = None
 
     def __post_init__(self) -> None:
         folder = PurePosixPath(self.folder)
@@ -221,6 +234,11 @@ class Entry:
     def lost(self) -> int | None:
         """Acknowledged items that were lost, summed over all checkers; None if no checker counts them."""
         return self._total("lost")
+
+    @property
+    def reboots(self) -> int | None:
+        """How many nodes were rebooted, or None if that was not recorded."""
+        return None if self.rebooted is None else len(self.rebooted)
 
     @property
     def written(self) -> int:

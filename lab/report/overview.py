@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 
@@ -25,6 +26,8 @@ _STRIP_GAP = 2.0
 _MIN_BAD_HEIGHT = 4.0
 """Pixels, so that one bad request among many is visible."""
 _MIN_BAR_WIDTH = 3.0
+_NAME_WIDTH = 32
+"""The characters of a scenario's name that fit before the strips."""
 _LEAD = 5.0
 """The seconds that are shown before the fault."""
 _MIN_SPAN = 30.0
@@ -94,8 +97,10 @@ def _row(entry: Entry, history: History | None, axis: Axis, top: float) -> tuple
 
 def _labels(entry: Entry, top: float) -> Iterator[Shape]:
     style = "side" if entry.value == VALID else "gap"
-    yield svg.text("scenario", entry.name, 0, top + 19)
-    yield svg.text(style, summary.verdict_of(entry), 0, top + 34)
+    lines = textwrap.wrap(entry.name, _NAME_WIDTH, max_lines=2, placeholder="\u2026")
+    for number, line in enumerate(lines):
+        yield svg.text("scenario", line, 0, top + 19 + 15 * number)
+    yield svg.text(style, summary.verdict_of(entry), 0, top + 19 + 15 * len(lines))
     if entry.slowest_failover:
         yield svg.text("scenario", formatting.failover(entry.failover_time), _RIGHT + 10, top + 19)
         yield svg.text("side", f"return {formatting.duration(entry.return_time)}", _RIGHT + 10, top + 34)

@@ -36,9 +36,9 @@ def headline(entries: Sequence[Entry]) -> str:
 
 def describe_fault(entry: Entry) -> str:
     """Describe the fault and how its injection was confirmed."""
-    description = _sentence(entry.description)
+    description = sentence(entry.description)
     return (
-        f"{description} {_sentence(entry.injected, capital=not entry.injected.startswith(entry.nodes))}"
+        f"{description} {sentence(entry.injected, capital=not entry.injected.startswith(entry.nodes))}"
         if entry.injected
         else f"{description} The injection was not confirmed."
     )
@@ -57,7 +57,7 @@ def describe_recovery(entry: Entry) -> str:
     ]
     if entry.all_recovered_s is None and "fault" in entry.marks:
         steps.append("no full recovery was observed")
-    return _sentence(", ".join(steps)) if steps else "The run ended before the fault."
+    return sentence(", ".join(steps)) if steps else "The run ended before the fault."
 
 
 def describe_clients(entry: Entry) -> list[tuple[str, str]]:
@@ -78,7 +78,7 @@ def describe_checks(entry: Entry) -> str:
     errors = [verdict for verdict in entry.verdicts if verdict.value != VALID]
     if errors:
         return " ".join(
-            f"{verdict.checker} is {verdict.value}: {_sentence(verdict.message, capital=False)}" for verdict in errors
+            f"{verdict.checker} is {verdict.value}: {sentence(verdict.message, capital=False)}" for verdict in errors
         )
     if entry.lost is None and entry.duplicated is None:
         return "All checks passed."
@@ -94,7 +94,7 @@ def _describe_bad_requests(stats: WorkloadStats) -> str:
     )
 
 
-def _sentence(text: str, *, capital: bool = True) -> str:
+def sentence(text: str, *, capital: bool = True) -> str:
     text = text.strip()
     if capital:
         text = text[:1].upper() + text[1:]

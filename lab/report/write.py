@@ -9,6 +9,7 @@ from pathlib import Path
 from types import TracebackType
 
 from quorate.lab.chaos.runner import Outcome
+from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.failover import fault_period
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.history import INJECTED, History, read_history
@@ -115,6 +116,8 @@ def build_entry(outcome: Outcome, folder: Path) -> Entry:
     detail = injected.detail if injected else {}
     detected_s, first_recovered_s, all_recovered_s = metrics.recovery(history)
     period = fault_period(history)
+    checked = {verdict.checker for verdict in outcome.verdicts}
+    judged = [name for name in history.workloads if not scenario.peer or Availability(name).name in checked]
     return Entry(
         name=scenario.name,
         description=scenario.description,
@@ -132,7 +135,7 @@ def build_entry(outcome: Outcome, folder: Path) -> Entry:
         first_recovered_s=first_recovered_s,
         all_recovered_s=all_recovered_s,
         verdicts=outcome.verdicts,
-        workloads=tuple(metrics.workload_stats(history, name, outcome.verdicts) for name in history.workloads),
+        workloads=tuple(metrics.workload_stats(history, name, outcome.verdicts) for name in judged),
         events=metrics.cluster_events(history),
         lab_rebuilt_reason=outcome.lab_rebuilt_reason,
         fault_at=period.start if period else None,
@@ -141,6 +144,7 @@ def build_entry(outcome: Outcome, folder: Path) -> Entry:
         per_node=tuple(sorted(scenario.per_node)),
         everywhere=scenario.everywhere,
         known_failure=outcome.known_failure,
+        rebooted=history.rebooted,
     )
 
 

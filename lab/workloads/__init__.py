@@ -8,6 +8,7 @@ from functools import partial
 from quorate.cib.topology.model import Topology
 from quorate.lab.workloads.base import Workload
 from quorate.lab.workloads.dashboard import Dashboard
+from quorate.lab.workloads.heartbeats import Heartbeats
 from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.ping import PING_WORKLOADS, declared_pings
@@ -29,6 +30,7 @@ WORKLOADS: tuple[Callable[[], Workload], ...] = (
     SqlSet,
     ProxiedSqlSet,
     SqlRegister,
+    Heartbeats,
     Servers,
     partial(Servers, strict=True),
     *PING_WORKLOADS,

@@ -119,6 +119,14 @@ class Hosted(Protocol):
         """Run the clients during the block, and provide where they take requests. Raises Failed."""
 
 
+@runtime_checkable
+class Pooled(Protocol):
+    """A workload whose sessions share their connections."""
+
+    def close(self) -> None:
+        """Close the connections after the run."""
+
+
 class Workload(Protocol):
     """One kind of traffic to one service. *pure* names the functions that have no effect when they fail."""
 

@@ -106,7 +106,6 @@ class Keystone:
 
     def revoke(self, http: Http, number: int, endpoint: Endpoint, timeout: float) -> None:
         headers = {"X-Auth-Token": self._auth, "X-Subject-Token": self._tokens[number]}
-        # 404 is indeterminate: HAProxy repeats a DELETE that was answered with 500, although it may have committed.
         http.request(endpoint, "DELETE", TOKENS, timeout, headers=headers).expect(204)
 
 

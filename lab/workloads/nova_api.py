@@ -10,10 +10,10 @@ from collections.abc import Generator, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.checkers.catalogue import CREATE, DELETE, LIST, CatalogueChecker
+from quorate.lab.checkers.catalogue import CREATE, DELETE, LIST, NOT_FOUND, CatalogueChecker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import OK
-from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected
+from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Uncertain
 from quorate.lab.workloads.http import Http, Reply, UnexpectedStatus
 from quorate.lab.workloads.identity import admin_token, demo_token
 from quorate.lib.errors import Failed
@@ -30,12 +30,8 @@ _SETTLED = 60.0
 """Seconds after which a request that failed or timed out is assumed to have no further effect."""
 _CYCLE = (CREATE, LIST, DELETE)
 _SETUP_TIMEOUT = 20.0
-LAG = 1.0
-"""Seconds by which a list may be out of date.
-
-While the preferred database node rejoins, API servers read from different Galera nodes, which apply a change at
-different times (46 ms apart was observed).
-"""
+_LAG_OF_REAL_CLUSTER = 1.0
+"""Seconds by which a list may be out of date without causal reads, because the APIs can use different Galera nodes."""
 
 
 @dataclass
@@ -78,6 +74,7 @@ class NovaApi:
     def __init__(self) -> None:
         self._nodes: tuple[str, ...] = ()
         self._prefix = ""
+        self._lag = 0.0
         self._catalogues = {
             "keypair": _Catalogue("keypair", "/v2.1/os-keypairs", re.compile(r"k\d+")),
             "flavor": _Catalogue("flavor", "/v2.1/flavors", re.compile(r"f\d+")),
@@ -95,11 +92,12 @@ class NovaApi:
         else:
             # Every user of the cloud would see the flavors.
             self._catalogues.pop("flavor", None)
+            self._lag = _LAG_OF_REAL_CLUSTER
         try:
             for kind in self._catalogues:
                 for name in self.list(http, kind, endpoint, _SETUP_TIMEOUT):
                     self.delete(http, kind, name, endpoint, _SETUP_TIMEOUT)
-        except (Refused, Rejected, UnexpectedStatus, OSError) as error:
+        except (Refused, Rejected, Uncertain, UnexpectedStatus, OSError) as error:
             raise Failed(f"{endpoint.node}: cannot delete the nova objects of an earlier run: {error}") from None
 
     def open(self) -> NovaSession:
@@ -139,7 +137,7 @@ class NovaApi:
                     catalogue.leftovers.append(name)
 
     def checkers(self) -> tuple[Checker, ...]:
-        return (CatalogueChecker(self.name, lag=LAG),)
+        return (CatalogueChecker(self.name, lag=self._lag),)
 
     # -- for the sessions --------------------------------------------------------------------------------
 
@@ -158,7 +156,8 @@ class NovaApi:
         reply = self._request(
             http, catalogue, endpoint, method="DELETE", path=f"{catalogue.path}/{name}", timeout=timeout
         )
-        # 404 is indeterminate: HAProxy repeats a DELETE that was answered with 500, although it may have committed.
+        if reply.status == 404:
+            raise Uncertain("status 404", NOT_FOUND)
         reply.expect(202, 204)
 
     def list(self, http: Http, kind: str, endpoint: Endpoint, timeout: float) -> list[str]:

@@ -13,11 +13,14 @@ from pymysql.constants import ER
 from quorate.admin.workstation.deploy.services.accounts import change_accounts, sql
 from quorate.admin.workstation.nodeconfig import durable
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK
+from quorate.agents import registry
 from quorate.cib.topology.model import NdbCommits
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.services import tls_context
 from quorate.lab.workloads.base import Refused, Rejected
 from quorate.lab.workloads.link import HANDSHAKE_TIMEOUT, connect, shut_down
+from quorate.lib.cluster.parallel import call_each
+from quorate.lib.scripts import read_script
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -27,6 +30,8 @@ else:
     _Connection = pymysql.connections.Connection
 
 PORT = 3306
+RELAY_PORT = 13307
+_START_RELAY = read_script(__name__, "start_relay.sh")
 NOT_READY = 1047
 """'WSREP has not yet prepared node for application use': the server is outside the Primary Component or not synced."""
 ROLLED_BACK = (ER.LOCK_DEADLOCK, ER.LOCK_WAIT_TIMEOUT)
@@ -62,10 +67,20 @@ def make_database(cluster: ClusterUnderTest, name: str, statements: str = "") ->
         for node in others:
             sql(cluster, node, user)
         return password
-    for node in others:
-        # Wait until this node has applied the statements above.
-        cluster.exec(node, ["mariadb"], stdin=f"{SYNC_READS};\nSELECT 1 FROM mysql.user LIMIT 1;\n", timeout=30)
+    await_replication = f"{SYNC_READS};\nSELECT 1 FROM mysql.user LIMIT 1;\n"
+    call_each(lambda node: cluster.exec(node, ["mariadb"], stdin=await_replication, timeout=30), others)
     return password
+
+
+def start_relays(cluster: ClusterUnderTest) -> int:
+    """Relay a port of each node to that node's HAProxy, and return the port. It closes after 30 minutes or a reboot."""
+    agent = registry.load("ndb-sql" if cluster.on_ndb else "galera")
+    ports = (str(RELAY_PORT), str(cluster.topology.frontend.proxy_port(agent, PORT)))
+    call_each(
+        lambda node: cluster.exec(node, ["sh", "-c", _START_RELAY, "relay", cluster.address(node), *ports], timeout=20),
+        cluster.nodes,
+    )
+    return RELAY_PORT
 
 
 class Connection(_Connection):

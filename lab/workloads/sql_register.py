@@ -1,6 +1,7 @@
 """Write registers on one node and read them on another. Reads must reflect every acknowledged write.
 
-Sessions set ``wsrep_sync_wait``, without which Galera allows stale reads.
+Like the services, the sessions in a lab depend on the server's default for causal reads. A real cluster may instead
+keep all clients on one server, so the sessions there ask for causal reads.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ class SqlRegister:
         self._database = _DATABASE
         self._password = ""
         self._commits = NdbCommits.DURABLE
+        self._init = ""
         self._nodes: tuple[str, ...] = ()
         self._next = dict.fromkeys(range(KEYS), 1)
         self._writing: set[int] = set()
@@ -49,12 +51,13 @@ class SqlRegister:
     def prepare(self, cluster: ClusterUnderTest) -> None:
         self._nodes = cluster.nodes
         self._commits = cluster.ndb_commits
+        self._init = "" if cluster.disposable else SYNC_READS
         table = "CREATE TABLE registers (k INT PRIMARY KEY, n BIGINT NOT NULL)"
         self._database = cluster.prefix + _DATABASE
         self._password = make_database(cluster, self._database, f"{table};\n")
 
     def open(self) -> SqlRegisterSession:
-        return SqlRegisterSession(ConnectionPool(self._database, self._password, self._commits, SYNC_READS))
+        return SqlRegisterSession(ConnectionPool(self._database, self._password, self._commits, self._init))
 
     def ops(self) -> Iterator[Call]:
         while True:

@@ -8,13 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import pymysql
 
-from quorate.agents import registry
 from quorate.cib.topology.model import NdbCommits
 from quorate.lab.checkers.sets import SetChecker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.workloads.base import Call, LoadProfile, NoConnection, Refused, Rejected
-from quorate.lab.workloads.sql import PORT, SYNC_READS, ConnectionPool, make_database
-from quorate.lib.scripts import read_script
+from quorate.lab.workloads.sql import RELAY_PORT, ConnectionPool, make_database, start_relays
 
 if TYPE_CHECKING:
     from quorate.lab.checkers.base import Checker
@@ -26,8 +24,6 @@ INSERT = "insert"
 READ = "read"
 
 PROXIED_TABLE = "chaos_proxy.numbers"
-_RELAY_PORT = 13307
-_START_RELAY = read_script(__name__, "start_relay.sh")
 _CHUNK = 5000
 """Rows per final read, so that it meets its deadline however long the run was."""
 
@@ -56,7 +52,7 @@ class SqlSet:
         self._password = make_database(cluster, self._database, "CREATE TABLE numbers (n BIGINT PRIMARY KEY);\n")
 
     def open(self) -> SqlSetSession:
-        return SqlSetSession(ConnectionPool(self._database, self._password, self._commits, SYNC_READS))
+        return SqlSetSession(ConnectionPool(self._database, self._password, self._commits))
 
     def ops(self) -> Iterator[Call]:
         for number in itertools.count():
@@ -75,8 +71,7 @@ class SqlSet:
 class ProxiedSqlSet(SqlSet):
     """Inserts as a service does: each through the HAProxy of one node, without trying another. Reads are direct.
 
-    The node of an insert is therefore the client's, not the database server's. :meth:`prepare` starts a relay on each
-    node, which ends after 30 minutes or with a reboot.
+    The node of an insert is therefore the client's, not the database server's.
     """
 
     name = "sql-proxy"
@@ -86,14 +81,11 @@ class ProxiedSqlSet(SqlSet):
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
         super().prepare(cluster)
-        service = "ndb-sql" if cluster.on_ndb else self.service
-        ports = (str(_RELAY_PORT), str(cluster.topology.frontend.proxy_port(registry.load(service), PORT)))
-        for node in cluster.nodes:
-            cluster.exec(node, ["sh", "-c", _START_RELAY, "relay", cluster.address(node), *ports], timeout=20)
+        start_relays(cluster)
 
     def open(self) -> SqlSetSession:
         return ProxiedSession(
-            ConnectionPool(self._database, self._password, self._commits, port=_RELAY_PORT), super().open()
+            ConnectionPool(self._database, self._password, self._commits, port=RELAY_PORT), super().open()
         )
 
 

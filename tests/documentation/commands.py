@@ -17,7 +17,8 @@ import click
 from quorate.admin.commands import COMMANDS, load_command
 from quorate.agents.registry import AGENTS
 from quorate.cli.main import quorate_command
-from quorate.lab.chaos import scenarios, schedule
+from quorate.lab.chaos import composed, scenarios, schedule
+from quorate.lib.errors import Problem
 from tests.bench.command import bench
 from tests.documentation.pages import ROOT
 from tests.record.summary import parts
@@ -82,16 +83,26 @@ def syntaxes() -> dict[str, Syntax]:
 
 @cache
 def scenario_names() -> set[str]:
-    """Return everything that ``quorate chaos run`` accepts."""
-    return {schedule.NAME, *scenarios.GROUPS, *(scenario.name for scenario in scenarios.select(list(scenarios.GROUPS)))}
+    """Return everything that ``quorate chaos run`` accepts, except composed names."""
+    return {
+        schedule.NAME,
+        *composed.SERIES,
+        *scenarios.GROUPS,
+        *(scenario.name for scenario in scenarios.select(list(scenarios.GROUPS))),
+    }
 
 
 def scenario_mistakes(names: list[str]) -> Iterator[str]:
     """Yield a message for each name that matches no scenario. A word in capitals matches anything."""
     for name in names:
         pattern = re.sub(r"[A-Z]+|\$.*|\.\.\.", "*", name)
-        if not any(fnmatchcase(known, pattern) for known in scenario_names()):
-            yield f"there is no scenario {name}"
+        if any(fnmatchcase(known, pattern) for known in scenario_names()):
+            continue
+        try:
+            if composed.find(name) is None:
+                yield f"there is no scenario {name}"
+        except Problem as problem:
+            yield str(problem)
 
 
 def _unknown(values: list[str], known: Collection[str], message: str) -> Iterator[str]:

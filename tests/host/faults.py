@@ -10,13 +10,13 @@ import random
 from quorate.lab import layout
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import open_lab
-from quorate.lab.faults.disk import SlowDisk
+from quorate.lab.faults.composed.aliases import service_fault
 
 
 def main() -> None:
     lab = open_lab(layout.DEFAULT_NAME, engine.connect())
     # The fault measures the write rate, and raises an error if the limit has no effect.
-    with SlowDisk("galera").inject(lab, random.Random(0)) as injected:
+    with service_fault("slow-disk-galera").inject(lab, random.Random(0)) as injected:
         print(injected)
 
     start_of_init = ["cut", "-d ", "-f22", "/proc/1/stat"]

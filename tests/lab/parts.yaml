@@ -210,6 +210,7 @@ heartbeat:
   - test_node_boot.py::test_lab_falls_back_to_direct_supervision
 
 address:
+  - test_composed_faults.py
   - test_floating_address.py
   - test_pulled_plug.py
   - test_sick.py
@@ -259,7 +260,7 @@ random:
   - test_random_faults.py
 
 random-single:
-  - test_random_faults.py::test_clients_fail_over_for_an_hour_of_faults_on_one_controller_at_a_time
+  - test_random_faults.py::test_drawn_faults_and_harmless_events_are_survived
 
 upgrade:
   - test_previous_release.py

@@ -14,7 +14,7 @@ from quorate.lab.docker import disks
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import firewall
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.faults.disk import DiskFull
+from quorate.lab.faults.composed.aliases import service_fault
 from quorate.lab.faults.firewall import Drops, Port, dropping
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.partitions import BRIDGE
@@ -122,7 +122,7 @@ def test_a_frozen_node_is_unfrozen(lab: Lab) -> None:
 
 
 def test_disk_full_fills_and_frees_the_disk(lab: Lab) -> None:
-    fault = DiskFull("rabbitmq")
+    fault = service_fault("disk-full-rabbitmq")
     if skip_reason := fault.unavailable_reason(lab):
         pytest.skip(skip_reason)
     with fault.inject(lab, random.Random(1)) as injected:

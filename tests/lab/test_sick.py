@@ -6,6 +6,7 @@ This uses the running lab, which must have lab/topologies/vip.yaml.
 from __future__ import annotations
 
 import re
+import socket
 import subprocess
 import sys
 import time
@@ -22,7 +23,7 @@ from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.faults.operations import await_state
-from quorate.lab.faults.sick import is_reachable
+from quorate.lab.guard.switch import DropPackets, PullCable
 from tests.support.lab.environment import NAME
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import wait_until
@@ -39,7 +40,10 @@ REQUESTER = """
 import time
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import open_lab
-with open_lab({lab!r}, engine.connect()).require_machines().{call}:
+from quorate.lab.guard.cgroups import LimitCpu
+from quorate.lab.guard.container import Program
+from quorate.lab.guard.processes import StopProcesses
+with open_lab({lab!r}, engine.connect()).require_machines().hold({node!r}, {mechanism}, 300):
     print("held", flush=True)
     time.sleep(300)
 """
@@ -53,6 +57,15 @@ def lab() -> Lab:
     opened.wait_healthy(400)
     health.wait_serving(opened)
     return opened
+
+
+def is_reachable(address: str) -> bool:
+    """Return whether the kernel at *address* refuses a connection to a closed port within half a second."""
+    try:
+        socket.create_connection((address, 9), 0.5).close()
+    except OSError as error:
+        return isinstance(error, ConnectionRefusedError)
+    return True
 
 
 def public_address(lab: Lab, node: str) -> str:
@@ -87,7 +100,7 @@ def has_carrier(lab: Lab) -> bool:
 def test_a_cable_stays_broken_across_a_power_cycle(lab: Lab, keeps_carrier: bool) -> None:
     address = public_address(lab, NODE)
     boot = lab.power.state(NODE).boot
-    with lab.require_machines().break_cable(NODE, address, keeps_carrier=keeps_carrier, seconds=900):
+    with lab.require_machines().hold(NODE, DropPackets(address) if keeps_carrier else PullCable(address), 900):
         assert not is_reachable(address)
         assert has_carrier(lab) == keeps_carrier
         try:
@@ -129,21 +142,21 @@ def cpu_share(lab: Lab, pid: str) -> float:
 
 
 @pytest.mark.parametrize(
-    ("call", "max_share"),
+    ("mechanism", "max_share"),
     [
-        pytest.param(f"hang({NODE!r}, seconds=300)", 0.0, id="hang"),
-        pytest.param(f"limit_cpu({NODE!r}, ['sha256sum'], share=0.05, seconds=300)", 0.08, id="slow-process"),
-        pytest.param(f"limit_cpu({NODE!r}, [], share=0.2, seconds=300)", 0.25, id="slow-node"),
+        pytest.param("StopProcesses()", 0.0, id="hang"),
+        pytest.param("LimitCpu(0.05, (Program(('sha256sum',)),))", 0.08, id="slow-process"),
+        pytest.param("LimitCpu(0.2)", 0.25, id="slow-node"),
     ],
 )
 def test_a_fault_takes_effect_and_ends_when_its_requester_is_killed(
-    lab: Lab, busy_pid: str, call: str, max_share: float
+    lab: Lab, busy_pid: str, mechanism: str, max_share: float
 ) -> None:
     def runs_freely() -> bool:
         return cpu_share(lab, busy_pid) > FREE_SHARE
 
     wait_until("the process is busy", runs_freely, 60)
-    argv = [sys.executable, "-c", REQUESTER.format(lab=lab.name, call=call)]
+    argv = [sys.executable, "-c", REQUESTER.format(lab=lab.name, node=NODE, mechanism=mechanism)]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as requester:
         try:
             assert requester.stdout

@@ -50,6 +50,33 @@ def test_unknown_scenario_is_rejected() -> None:
     assert "'kill-everything'" in usage_error("run", "kill-everything")
 
 
+def test_list_shows_the_effects_and_how_to_join_them() -> None:
+    output = CliRunner().invoke(quorate_command, ["chaos", "list", "effects"]).output
+    assert {"starve-node-5pct", "limit-ports", "-on-writer", "-3s-every-6s"} <= set(output.split())
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (["starve-node-500pct"], "must be from 0.1pct to 100pct"),
+        (["smoke", "--peer", "keepalived", "--topology", str(paths.DEFAULT_TOPOLOGY)], "needs virtual IPs"),
+    ],
+)
+def test_a_wrong_request_creates_no_report_directory(arguments: list[str], message: str, tmp_path: Path) -> None:
+    assert message in usage_error("run", *arguments, "--report", str(tmp_path / "out"))
+    assert not (tmp_path / "out").exists()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [(["smoke", "--count", "3"], "--count applies only to"), (["random-single", "--host", "n1"], "only in the lab")],
+)
+def test_a_series_and_its_count_are_refused_where_they_do_not_apply(arguments: list[str], message: str) -> None:
+    result = CliRunner().invoke(quorate_command, ["chaos", "run", *arguments], standalone_mode=False)
+    assert isinstance(result.exception, click.UsageError)
+    assert message in result.exception.message
+
+
 def test_report_directory_must_be_empty(tmp_path: Path) -> None:
     (tmp_path / "kept").write_text("kept")
     assert str(tmp_path) in usage_error("run", "kill-keystone", "--report", str(tmp_path))

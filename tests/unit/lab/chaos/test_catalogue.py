@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from quorate.lab import workloads
@@ -14,7 +16,7 @@ from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Maintenance, Refresh, Restart, RollingRestart
 from quorate.lab.faults.schedule import Schedule
 from quorate.lab.faults.selection import ONE_RANDOM_NODE, NodesAt
-from quorate.lab.faults.sick import Slow
+from quorate.lab.workloads.heartbeats import Heartbeats
 from quorate.lab.workloads.rpc import RPC, STOCK_RPC
 
 
@@ -32,7 +34,7 @@ def hits_one_controller(scenario: Scenario) -> bool:
 
 
 def shortcomings(scenario: Scenario) -> list[str]:
-    limit = SLOW_LIMIT if isinstance(scenario.fault, Slow) else FAILOVER_LIMIT
+    limit = SLOW_LIMIT if re.match("slow-(node|database|broker)", scenario.fault.name) else FAILOVER_LIMIT
     names = set(scenario.workloads)
     checkers = [runner.availability(scenario, name) for name in names - {STOCK_RPC}]
     services = {workloads.make(name).service for name in names}
@@ -41,6 +43,7 @@ def shortcomings(scenario: Scenario) -> list[str]:
         "a limit": all(checker.max_failover is not None and checker.max_failover <= limit for checker in checkers),
         "a failover before the healing": all(checker.fails_over for checker in checkers),
         "API, SQL and RPC clients": has_all_clients or bool(names & set(SERVER_WORKLOADS)),
+        "a cloud's commits": Heartbeats.name in names and Heartbeats.name not in scenario.profiles,
         "time for a relapse": not scenario.hold or scenario.hold >= limit + scenario.deadline + RELAPSE_TIME,
     }
     return [f"{scenario.name} lacks {what}" for what, holds in checks.items() if not holds]
@@ -64,7 +67,9 @@ def test_a_relapse_after_twenty_seconds_fits_into_the_hold() -> None:
     assert RELAPSE_TIME > 20
 
 
-@pytest.mark.parametrize("name", ["power-off", "pull-plug", "pause", "partition-inbound", "kill-pacemakerd"])
+@pytest.mark.parametrize(
+    "name", ["power-off", "pull-plug", "pause", "partition-inbound", "kill-pacemakerd", "stop-cache"]
+)
 def test_the_hold_grows_with_the_users_limits(name: str) -> None:
     scenario = with_limits(scenarios.find(name), max_failover=40, deadline=8)
     assert scenario.max_failover == 40

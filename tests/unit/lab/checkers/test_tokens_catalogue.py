@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, run_checker
-from quorate.lab.checkers.catalogue import CatalogueChecker
+from quorate.lab.checkers.catalogue import NOT_FOUND, CatalogueChecker
 from quorate.lab.checkers.tokens import TokenChecker
 from tests.support.histories import LOAD, HistoryBuilder
 from tests.support.verdicts import kinds
@@ -121,6 +121,11 @@ class TestCatalogue:
         verdict = self.check(self.list(self.base_history(), ["k1"], ()))
         assert verdict.value == INVALID
         assert verdict.metrics["lost"] == 1
+
+    def test_a_delete_that_ran_twice(self) -> None:
+        verdict = self.check(self.list(self.base_history().info("delete-keypair", "k1", NOT_FOUND), []))
+        assert verdict.value == INVALID
+        assert kinds(verdict) == {"repeated"}
 
     def test_lost_from_one_list_only(self) -> None:
         verdict = self.check(self.list(self.list(self.list(self.base_history(), ["k1"]), []), ["k1"]))

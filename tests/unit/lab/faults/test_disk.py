@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 from typing import cast
@@ -16,8 +17,12 @@ from typing import cast
 import docker
 import pytest
 
-from quorate.lab.docker import disks, limits
-from quorate.lab.faults.disk import _COUNT_SCRIPT
+from quorate.lab.docker import disks
+from quorate.lab.faults.composed.disks import COUNT_WRITES
+from quorate.lab.guard.cgroups import ExhaustMemory
+from quorate.lab.guard.container import CGROUPS, Container, Program
+from quorate.lab.guard.disks import ThrottleDisk
+from quorate.lab.guard.requester import guarded
 from quorate.lab.healing import retry
 from quorate.lab.services import service
 from quorate.lib.errors import Failed
@@ -127,7 +132,7 @@ def init() -> Iterator[subprocess.Popen[bytes]]:
 
 
 def count_writes(disk: disks.Disk, prefix: str = "") -> int:
-    argv = ["sh", "-c", f'{prefix} exec "$@"', "sh", sys.executable, "-IS", "-c", _COUNT_SCRIPT, str(disk.data)]
+    argv = ["sh", "-c", f'{prefix} exec "$@"', "sh", sys.executable, "-IS", "-c", COUNT_WRITES, str(disk.data)]
     return int(subprocess.check_output(argv, timeout=60))
 
 
@@ -137,8 +142,8 @@ def await_write(disk: disks.Disk) -> None:
 
 @pytest.mark.root
 def test_frozen_disk_blocks_writers_until_the_block_ends(disk: disks.Disk, init: subprocess.Popen[bytes]) -> None:
-    with limits.frozen(disk, init.pid, 60):
-        with pytest.raises(Failed, match="busy"), limits.frozen(disk, init.pid, 60):
+    with disk.frozen(Container(init.pid, ""), 60):
+        with pytest.raises(Failed, match="busy"), disk.frozen(Container(init.pid, ""), 60):
             pass
         assert count_writes(disk) == 0, "the failed second freeze must not thaw the disk"
     await_write(disk)
@@ -147,7 +152,7 @@ def test_frozen_disk_blocks_writers_until_the_block_ends(disk: disks.Disk, init:
 @pytest.mark.root
 @pytest.mark.parametrize("ending", ["time limit", "fencing", "lab down"])
 def test_frozen_disk_thaws_without_being_healed(disk: disks.Disk, init: subprocess.Popen[bytes], ending: str) -> None:
-    with limits.frozen(disk, init.pid, 0.2 if ending == "time limit" else 60):
+    with disk.frozen(Container(init.pid, ""), 0.2 if ending == "time limit" else 60):
         if ending == "fencing":
             # It stays a zombie, like an init process that waits for its children.
             init.kill()
@@ -158,47 +163,58 @@ def test_frozen_disk_thaws_without_being_healed(disk: disks.Disk, init: subproce
 
 @pytest.mark.root
 def test_unmounted_disk_is_never_frozen(disk: disks.Disk, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "_start_guard", lambda *_, **__: pytest.fail("this would freeze the host's disk"))
+    monkeypatch.setattr(disks, "guarded", lambda *_, **__: pytest.fail("this would freeze the host's disk"))
     disk.unmount()
-    with pytest.raises(Failed, match="is not the mounted disk"), limits.frozen(disk, os.getpid(), 1):
+    with pytest.raises(Failed, match="is not the mounted disk"), disk.frozen(Container(os.getpid(), ""), 1):
         pass
 
 
-@pytest.fixture
-def cgroup(request: pytest.FixtureRequest, init: subprocess.Popen[bytes]) -> Iterator[Path]:
-    """Stands in for a container's cgroup of a version 1 controller. *init* is in it."""
-    folder = limits.CGROUPS / request.param / f"quorate-unit-{os.getpid()}"
+@contextmanager
+def cgroup_of(init: subprocess.Popen[bytes], controller: str) -> Iterator[Path]:
+    """Stands in for a container's cgroup of a version 1 *controller*. *init* is in it."""
+    folder = CGROUPS / controller / f"quorate-unit-{os.getpid()}"
     try:
         folder.mkdir()
     except OSError as error:
         pytest.skip(f"cannot create a cgroup: {error}")
     (folder / "cgroup.procs").write_text(str(init.pid))
-    yield folder
-    init.kill()
-    init.wait()
-    subprocess.run(["sh", "-c", f"until rmdir {folder}; do sleep 0.1; done"], timeout=30, check=True)
+    try:
+        yield folder
+    finally:
+        init.kill()
+        init.wait()
+        subprocess.run(["sh", "-c", f"until rmdir {folder}; do sleep 0.1; done"], timeout=30, check=True)
+
+
+@pytest.fixture
+def cgroup(init: subprocess.Popen[bytes]) -> Iterator[Path]:
+    with cgroup_of(init, "blkio") as folder:
+        yield folder
 
 
 @pytest.mark.root
-@pytest.mark.parametrize("cgroup", ["blkio"], indirect=True)
 def test_throttle_limits_writes_during_the_block(disk: disks.Disk, init: subprocess.Popen[bytes], cgroup: Path) -> None:
-    assert limits.throttle_file(init.pid, "another-container") is None
-    file = limits.throttle_file(init.pid, cgroup.name)
-    assert file
-    with limits.throttled(disk, init.pid, file, 10, 60):
+    throttle = ThrottleDisk(disk.device(), 10)
+    assert throttle.unavailable_reason(Container(init.pid, "another-container"))
+    file = cgroup / "blkio.throttle.write_iops_device"
+    with guarded(Container(init.pid, cgroup.name), throttle, 60):
         assert file.read_text().split()[1] == "10"
         assert count_writes(disk, f"echo $$ >{cgroup}/cgroup.procs;") <= 20
     assert file.read_text() == ""
 
 
 @pytest.mark.root
-@pytest.mark.parametrize("cgroup", ["memory"], indirect=True)
-def test_oom_killer_ends_only_the_chosen_process(init: subprocess.Popen[bytes], cgroup: Path) -> None:
-    assert limits.memory_cgroup(init.pid, cgroup.name) == cgroup
+def test_oom_killer_ends_only_the_chosen_process(init: subprocess.Popen[bytes]) -> None:
     allocate = "import time\nfor _ in range(1200): b'x' * (1 << 22); time.sleep(0.05)"
-    with subprocess.Popen([sys.executable, "-IS", "-c", allocate]) as victim:
-        (cgroup / "cgroup.procs").write_text(str(victim.pid))
-        limits.exhaust_memory(cgroup, [victim.pid])
-    assert victim.returncode == -9
-    assert init.poll() is None
-    assert [each for each in cgroup.iterdir() if each.is_dir()] == []
+    with (
+        cgroup_of(init, "pids") as processes,
+        cgroup_of(init, "memory") as memory,
+        subprocess.Popen([sys.executable, "-IS", "-c", allocate]) as victim,
+    ):
+        for group in (processes, memory):
+            (group / "cgroup.procs").write_text(str(victim.pid))
+        program = Program((Path(f"/proc/{victim.pid}/comm").read_text().strip(),))
+        with guarded(Container(init.pid, memory.name), ExhaustMemory((program,)), 60):
+            assert victim.wait(30) == -9
+        assert init.poll() is None
+        assert [each for each in memory.iterdir() if each.is_dir()] == []

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.lab.chaos.health import HEALTH
 from quorate.lab.chaos.scenarios import SCENARIOS
-from quorate.lab.faults.disk import MAX_SECONDS, HungDisk, SlowDisk
+from quorate.lab.faults.composed.fault import ComposedFault
 from quorate.lab.faults.incidents import Incident, command_for
 from quorate.lab.faults.roles import Role
 from quorate.lib.system.host import Result
@@ -26,8 +26,8 @@ def test_scripts_of_the_health_group_are_valid_shell() -> None:
 
 
 def test_no_disk_recovers_before_its_scenario_heals_it() -> None:
-    holds = [each.hold for each in (*HEALTH, *SCENARIOS) if isinstance(each.fault, (HungDisk, SlowDisk))]
-    assert max(holds) < MAX_SECONDS
+    held = [each for each in (*HEALTH, *SCENARIOS) if isinstance(each.fault, ComposedFault)]
+    assert 0 < min(each.fault.max_seconds - each.hold for each in held) < 90
 
 
 @pytest.mark.parametrize(("ending", "finding"), [("true", ""), ("echo noise >&2; echo why >&2; false", "n2: why")])

@@ -102,7 +102,7 @@ def test_fault_facts_include_timestamps_by_node(monkeypatch: pytest.MonkeyPatch)
         }
         assert injected.message == "SIGKILL to galera, all exited: n1: 1 processes; n2: 2 processes"
 
-    monkeypatch.setattr(daemons, "_reset_if_cluster_stack_down", lambda lab, node: None)
+    monkeypatch.setattr(daemons, "reset_if_cluster_stack_down", lambda lab, node: None)
     with daemons.KillDaemon("pacemaker-execd").inject(local(), random.Random(1)) as injected:
         assert injected.facts == {"pid": 11, "sent": {"n1": 100.0}, "confirmed": {"n1": 100.5}}
 
@@ -113,7 +113,7 @@ def test_no_timestamps_if_the_node_goes_down_with_the_daemon(monkeypatch: pytest
         return Failed(f"{call.node} does not answer")
 
     cluster = fake_cluster(FakeRemote(default=go_down))
-    monkeypatch.setattr(daemons, "_reset_if_cluster_stack_down", lambda cluster, node: None)
+    monkeypatch.setattr(daemons, "reset_if_cluster_stack_down", lambda cluster, node: None)
     with daemons.KillDaemon("corosync").inject(cluster, random.Random(1)) as injected:
         assert injected.facts == {"pid": 0}
     assert cluster.power.state(injected.nodes[0]).status == "running"

@@ -20,7 +20,7 @@ def test_one_failed_client_among_good_ones_is_found(problem: str, monkeypatch: p
     answers = ["", problem, ""]
     monkeypatch.setattr(unfenced, "_new_client_problem", lambda cluster: answers.pop() if answers else "")
     monkeypatch.setattr(unfenced, "_SECONDS_BETWEEN_CLIENTS", 0.01)
-    monkeypatch.setattr(unfenced.HungNode, "inject", lambda *_: nullcontext(Injected(("n1",), "hangs")))
+    monkeypatch.setattr(type(unfenced._HANG), "inject", lambda *_: nullcontext(Injected(("n1",), "hangs")))
     machines = Mock()
     remote = FakeRemote(default="")
     with unfenced.UnfencedHang(limit=0).inject(fake_cluster(remote, machines=machines), random.Random()) as injected:

@@ -11,6 +11,8 @@ import pytest
 from rich.console import Console
 
 from quorate.cli import chaos_report
+from quorate.lab.chaos import keepalived
+from quorate.lab.checkers.availability import Availability
 from quorate.lab.report import write
 from quorate.lab.report.comparison import COUNT, LATENCY, SECONDS, Comparison, Metric, compare
 from quorate.lab.report.html import render_comparison
@@ -53,13 +55,29 @@ def test_metrics_have_both_values_and_a_ratio(comparison: Comparison) -> None:
     assert kill.metric("lost").a == 0
     assert kill.metric("lost").b == 12
     assert {metric.trend for metric in power.metrics} == {0}
-    assert [metric.name for metric in kill.metrics][8:14] == [
+    assert [metric.name for metric in kill.metrics][9:15] == [
         f"keystone: {name}"
         for name in ("failover time", "return time", "bad requests", "p95 before", "p95 during", "p99 during")
     ]
     times = [metric.a for metric in kill.metrics if metric.name.endswith(": failover time") and metric.a is not None]
     assert kill.failover_time.a == max(times)
     assert kill.metric("no such metric").a is None
+
+
+def test_only_the_apis_are_compared_with_the_keepalived_peer(tmp_path: Path) -> None:
+    ours, peer = tmp_path / "ours", tmp_path / "peer"
+    runs.save(ours, [runs.outcome(replace(KILL, verdicts=(runs.LOST,)), ours)])
+    outcome = runs.outcome(KILL, peer)
+    verdicts = (Availability("keystone").check(outcome.history),)
+    outcome = replace(outcome, scenario=keepalived.against_peer(outcome.scenario), verdicts=verdicts)
+    runs.save(peer, [outcome], replace(runs.HEADER, peer=keepalived.NAME))
+    result = compare(ours, peer)
+    (pair,) = result.pairs
+    assert {metric.name.partition(":")[0] for metric in pair.metrics if ":" in metric.name} == {"keystone"}
+    assert pair.failover_time.a == pair.metric("keystone: failover time").a
+    assert pair.metric("lost").a is None
+    assert "not Kolla itself" in render_comparison(result)
+    assert "not Kolla itself" in (peer / write.PAGE).read_text()
 
 
 def test_rounds_give_medians_but_never_hide_a_loss(tmp_path: Path) -> None:
