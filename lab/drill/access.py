@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+import os
+import re
 import socket
 import subprocess
 import threading
@@ -11,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import yaml
 
@@ -20,6 +24,9 @@ from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.system.host import Result
+
+if TYPE_CHECKING:
+    from openstack.config.cloud_region import CloudRegion
 
 _LOOPBACK = ("127.0.0.1", "::1", "localhost")
 _FORWARD_TIMEOUT = 30.0
@@ -113,40 +120,82 @@ class Cloud:
 
 
 def read_cloud(path: Path, name: str | None) -> Cloud:
-    """Read the cloud *name*, or the only one, from the ``clouds.yaml`` at *path*. Raises Problem."""
+    """Let openstacksdk read the cloud *name*, or the only one, from the ``clouds.yaml`` at *path*. Raises Problem."""
+    # openstacksdk is slow to import.
+    from keystoneauth1.exceptions import ClientException  # noqa: PLC0415
+    from openstack.config import loader  # noqa: PLC0415
+    from openstack.exceptions import SDKException  # noqa: PLC0415
+
+    names = _cloud_names(path)
+    candidates = (os.environ.get("OS_CLIENT_SECURE_FILE", ""), *loader.SECURE_FILES, str(path.parent / "secure.yaml"))
+    secure = next((file for file in candidates if os.access(file, os.R_OK)), os.devnull)
+    secure_names = _cloud_names(Path(secure))
+    if not names:
+        raise Problem(f"{path}: it has no entry under 'clouds'")
+    chosen = name or (names[0] if len(names) == 1 else "")
+    if chosen not in names + secure_names:
+        raise Problem(f"{path}: choose one of its clouds with --cloud: {', '.join(names)}")
+    place = f"{path} and {secure}: cloud {chosen}" if chosen in secure_names else f"{path}: cloud {chosen}"
     try:
-        clouds = yaml.safe_load(path.read_bytes())["clouds"]
-        chosen = name or (next(iter(clouds)) if len(clouds) == 1 else None)
-        if chosen not in clouds:
-            raise Problem(f"{path}: choose one of its clouds with --cloud: {', '.join(map(str, clouds))}")
-        entry = clouds[chosen]
-        auth = {key: str(value) for key, value in entry["auth"].items()}
-        login = Login(
-            _reference(auth, "user", "username"), auth["password"], _reference(auth, "project", "project_name")
-        )
-        suffix = "_endpoint_override"
-        urls = {key.removesuffix(suffix): str(url) for key, url in entry.items() if key.endswith(suffix)}
-        urls["identity"] = auth["auth_url"].rstrip("/").removesuffix("/v3") + "/v3"
-        return Cloud(
-            login=login,
-            urls=urls,
-            ca_file=entry.get("cacert", ""),
-            region=entry.get("region_name", ""),
-            interface=entry.get("interface", "public"),
-        )
+        # With the environment, OS_CLIENT_CONFIG_FILE would override *path*.
+        config = loader.OpenStackConfig(config_files=[str(path)], secure_files=[secure], load_envvars=False)
+        return _cloud_of(config.get_one(chosen), place)
+    except (SDKException, ClientException, TypeError) as error:
+        # A mapping that the message quotes could hold a password.
+        raise Problem(f"{place}: openstacksdk refuses it: {str(error).partition('{')[0].rstrip(': ')}") from None
+    except (AttributeError, LookupError, ValueError):
+        raise Problem(f"{place}: openstacksdk refuses it: a value has the wrong type, or a stray brace") from None
+
+
+def _cloud_names(path: Path) -> list[str]:
+    """Return the clouds in *path*. Raises Problem for an unreadable or malformed file, which openstacksdk skips."""
+    try:
+        document = (json.loads if path.suffix == ".json" else yaml.safe_load)(path.read_text())
+        return [str(name) for name in (document or {}).get("clouds", {}).keys()]  # noqa: SIM118 (refuses a list)
     except OSError as error:
         raise Problem(f"{path}: cannot be read: {error.strerror}") from None
-    except KeyError as error:
-        raise Problem(f"{path}: {error} is missing; the cloud needs a login with a password and a project") from None
-    except (yaml.YAMLError, AttributeError, TypeError) as error:
+    except (yaml.YAMLError, AttributeError, RecursionError, ValueError) as error:
         # The parser's message could quote a password.
         mark = getattr(error, "problem_mark", None)
         raise Problem(f"{path}{f':{mark.line + 1}' if mark else ''}: this is not a valid clouds.yaml") from None
 
 
+def _cloud_of(region: CloudRegion, place: str) -> Cloud:
+    """Raises Problem, which begins with *place*, for settings that the drill's clients cannot follow."""
+    auth = {key: str(value) for key, value in region.config["auth"].items()}
+    needs = "the drill needs a login with a password and a project"
+    if region.config["auth_type"] not in ("password", "v3password"):
+        raise Problem(f"{place}: auth_type is {region.config['auth_type']}; {needs}")
+    try:
+        user, project = _reference(auth, "user", "username"), _reference(auth, "project", "project_name")
+        login = Login(user, auth["password"], project)
+    except KeyError as error:
+        raise Problem(f"{place}: {error} is missing; {needs}") from None
+    overrides = (re.fullmatch(r"(.+)_endpoint(_override)?", key) for key in region.config)
+    kinds = (override[1].replace("_", "-") for override in overrides if override)
+    urls = {kind: url for kind in kinds if (url := region.get_endpoint(kind))}
+    urls["identity"] = auth["auth_url"].rstrip("/").removesuffix("/v3") + "/v3"
+    verify, client_certificate = region.get_requests_verify_args()
+    if any(url.startswith("https:") for url in urls.values()):
+        if not verify:
+            raise Problem(f"{place}: the drill always verifies TLS; replace verify or insecure with cacert")
+        if client_certificate:
+            raise Problem(f"{place}: the drill cannot present a client certificate; use a cloud without cert")
+    interface = region.get_interface("compute") or "public"
+    preferred_interface = interface if isinstance(interface, str) else interface[0]
+    return Cloud(
+        login=login,
+        urls=urls,
+        ca_file=verify if isinstance(verify, str) else "",
+        region=region.get_region_name("compute") or "",
+        interface=preferred_interface.removesuffix("URL"),
+    )
+
+
 def _reference(auth: Mapping[str, str], kind: str, name_key: str) -> dict[str, object]:
+    """Return the user or the project in the options *auth* of keystoneauth, as the Identity API takes it."""
     if f"{kind}_id" in auth:
         return {"id": auth[f"{kind}_id"]}
-    keys = ((field, f"{prefix}domain_{field}") for prefix in (f"{kind}_", "") for field in ("id", "name"))
+    keys = ((field, f"{prefix}_domain_{field}") for prefix in (kind, "default") for field in ("id", "name"))
     domain = next(({field: auth[key]} for field, key in keys if key in auth), {"id": "default"})
     return {"name": auth[name_key], "domain": domain}

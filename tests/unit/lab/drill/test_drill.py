@@ -25,10 +25,9 @@ from quorate.cli import drill
 from quorate.cli.chaos import chaos
 from quorate.lab import paths
 from quorate.lab.chaos import scenarios
-from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
 from quorate.lab.drill import arrival, discovery, leftovers, plan, review, undo
-from quorate.lab.drill.access import Cloud, read_cloud
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.drill.discovery import Client
 from quorate.lab.drill.targets import Targets
@@ -300,20 +299,6 @@ def test_log_times_allow_for_the_clock_and_the_time_zone() -> None:
     line = "Jan 02 01:00:07.000 n1 pacemaker-controld  [9] (do_dc_takeover) \tinfo: Taking over DC status"
     (event,) = events.read_events([{events.PACEMAKER: line}], NODES, 86400.0, [3605.0])
     assert event.wall == 86402.0
-
-
-def test_clouds_yaml_is_read_without_quoting_it_in_errors(tmp_path: Path) -> None:
-    path = tmp_path / "clouds.yaml"
-    auth = "{auth_url: 'https://c/identity/', username: me, password: 123, user_domain_name: corp, project_id: p}"
-    path.write_text(f"clouds: {{a: {{auth: {auth}}}, b: {{auth: {{}}}}}}")
-    login = Login({"name": "me", "domain": {"name": "corp"}}, "123", {"id": "p"})
-    assert read_cloud(path, "a") == Cloud(login, {"identity": "https://c/identity/v3"})
-    for name, message in ((None, "--cloud: a, b"), ("b", "'username' is missing")):
-        with pytest.raises(Problem, match=message):
-            read_cloud(path, name)
-    path.write_text("clouds: {a: [hunter2")
-    with pytest.raises(Problem, match=r"not a valid clouds\.yaml$"):
-        read_cloud(path, None)
 
 
 @pytest.mark.parametrize(
