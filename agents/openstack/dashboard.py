@@ -28,7 +28,9 @@ class Dashboard(HttpService):
     shortdesc = "Manages OpenStack's dashboard (horizon) in Apache"
     longdesc = (
         "Runs Horizon in Apache on every node. The monitor requests the login page, which checks both Apache and "
-        "Horizon. At depth 10 it also connects to the address in OPENSTACK_KEYSTONE_URL. Other "
+        "Horizon. At depth 10 it also connects to the address in OPENSTACK_KEYSTONE_URL. Horizon's settings are "
+        "not executed: the URL may be built from other settings with %, +, format() or an f-string. If it is not set, "
+        "or depends on other code such as os.environ, the check reports that Keystone is not checked. Other "
         "resources may share the same Apache. Sessions must be valid on all nodes: use signed cookies or a shared "
         "cache."
     )
@@ -41,13 +43,16 @@ class Dashboard(HttpService):
 
     def check_readiness(self, deadline: Deadline) -> None:
         from quorate.agents.openstack import horizon_settings
+        from quorate.lib.ocf.readiness import Unverified
 
         super().check_readiness(deadline)
         if self._keystone is None:
-            self._keystone = horizon_settings.keystone_address(self.host.files)
+            try:
+                self._keystone = horizon_settings.keystone_address(self.host.files)
+            except ValueError as error:
+                raise Unverified(f"Keystone is not checked: {error}") from None
         try:
-            if self._keystone[0]:
-                Connection(self.host, self._keystone, deadline).close()
+            Connection(self.host, self._keystone, deadline).close()
         except HealthCheckError as error:
             # A reload of Apache may correct the setting.
             self._keystone = None

@@ -1,59 +1,66 @@
-"""Choose a Host header that Horizon accepts. See https://docs.djangoproject.com/en/stable/ref/settings/#allowed-hosts."""
+"""Read Horizon's settings. See https://docs.openstack.org/horizon/latest/configuration/settings.html."""
 
 from __future__ import annotations
 
 import ast
 from urllib.parse import urlsplit
 
+from quorate.agents.openstack.python_settings import Settings
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from quorate.lib.system.host import Files
 
 DIRECTORY = "/etc/openstack-dashboard"
 
 
-def assignments(files: Files, setting: str) -> Iterator[tuple[str, ast.expr]]:
-    """Yield the path and expression of each top-level assignment to *setting*. The files are parsed, never executed."""
+def read(files: Files) -> Settings:
+    """Return what Horizon's files assign, in Horizon's order. The files are parsed, never executed."""
     try:
         snippets = sorted(name for name in files.listdir(f"{DIRECTORY}/local_settings.d") if name.endswith(".py"))
     except OSError:
         snippets = []
+    settings = Settings()
     for name in ("local_settings", "local_settings.py", *(f"local_settings.d/{snippet}" for snippet in snippets)):
+        path = f"{DIRECTORY}/{name}"
         try:
-            statements = ast.parse(files.read(f"{DIRECTORY}/{name}")).body
+            statements = ast.parse(files.read(path)).body
         except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
             continue
-        for statement in statements:
-            if isinstance(statement, ast.Assign) and getattr(statement.targets[0], "id", "") == setting:
-                yield f"{DIRECTORY}/{name}", statement.value
+        settings.apply(path, statements)
+    return settings
 
 
 def allowed_hosts(files: Files) -> list[str]:
-    """Return the string literals of the last assignment to ALLOWED_HOSTS."""
-    allowed = []
-    for _, expression in assignments(files, "ALLOWED_HOSTS"):
-        allowed = [value.lower() for value in _literals(expression) if isinstance(value, str)]
-    return allowed
+    """Return the patterns in ALLOWED_HOSTS, as far as they are known.
+
+    See https://docs.djangoproject.com/en/stable/ref/settings/#allowed-hosts.
+    """
+    value = read(files).values.get("ALLOWED_HOSTS")
+    patterns = value if isinstance(value, (list, tuple)) else [value]
+    return [pattern.lower() for pattern in patterns if isinstance(pattern, str)]
 
 
 def keystone_address(files: Files) -> tuple[str, int]:
-    """Return the host and port in OPENSTACK_KEYSTONE_URL. The host is "" unless the setting is a literal URL."""
-    text = ""
-    for _, expression in assignments(files, "OPENSTACK_KEYSTONE_URL"):
-        text = str(expression.value) if isinstance(expression, ast.Constant) else ""
+    """Return the host and port in OPENSTACK_KEYSTONE_URL.
+
+    Raises:
+        ValueError: The address is unknown. The message says why and what to do, and does not quote the URL.
+    """
+    name = "OPENSTACK_KEYSTONE_URL"
+    settings = read(files)
+    if name not in settings.values:
+        raise ValueError(f"no file in {DIRECTORY} sets {name}; set it")
+    text, path = settings.values[name], settings.paths[name]
+    if not isinstance(text, str):
+        raise ValueError(f"{name} is computed at run time in {path}; build it from strings")
     try:
         url = urlsplit(text)
-        return url.hostname or "", url.port or (443 if url.scheme == "https" else 80)
+        if url.hostname:
+            return url.hostname, url.port or (443 if url.scheme == "https" else 80)
     except ValueError:
-        return "", 0
-
-
-def _literals(expression: ast.AST) -> list[object]:
-    if isinstance(expression, (ast.List, ast.Tuple, ast.Starred, ast.BinOp)):
-        return [value for child in ast.iter_child_nodes(expression) for value in _literals(child)]
-    return [expression.value] if isinstance(expression, ast.Constant) else []
+        pass
+    raise ValueError(f"{name} is not a valid URL in {path}; correct it")
 
 
 def choose_host(allowed: list[str], server_names: list[str]) -> str:

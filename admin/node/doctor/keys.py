@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import ast
-import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -12,6 +10,7 @@ from quorate.admin.node.doctor.model import Check, Finding, Severity, disagreeme
 from quorate.admin.node.doctor.node import COROSYNC_CONF, HORIZON, Node
 from quorate.admin.node.doctor.resources import REMOTE
 from quorate.agents.openstack import horizon_settings, oslo_config
+from quorate.agents.openstack.python_settings import KeyFile
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files
@@ -96,23 +95,13 @@ def _record_repository(node: Node, name: str, path: str) -> None:
 
 def horizon_key(files: Files) -> tuple[str, bytes | None]:
     """Return the file with Horizon's SECRET_KEY, and the key: empty if there is none, or None if code computes it."""
-    assignments = list(horizon_settings.assignments(files, "SECRET_KEY"))
-    if not assignments:
+    settings = horizon_settings.read(files)
+    if "SECRET_KEY" not in settings.values:
         return HORIZON, b""
-    path, value = assignments[-1]
-    if isinstance(value, ast.Call) and ast.unparse(value.func).endswith("generate_or_read_from_file") and value.args:
-        store = _literal(value.args[0])
-        return (store, _read(files, store)) if store else (path, None)
-    text = _literal(value)
-    return path, None if text is None else text.encode()
-
-
-def _literal(value: ast.expr) -> str | None:
-    """Evaluate a string, or ``os.path.join`` of strings."""
-    if isinstance(value, ast.Call) and ast.unparse(value.func) == "os.path.join" and value.args:
-        parts = [part for part in map(_literal, value.args) if part is not None]
-        return posixpath.join(*parts) if len(parts) == len(value.args) else None
-    return value.value if isinstance(value, ast.Constant) and isinstance(value.value, str) else None
+    key = settings.values["SECRET_KEY"]
+    if isinstance(key, KeyFile):
+        return key.path, _read(files, key.path)
+    return settings.paths["SECRET_KEY"], key.encode() if isinstance(key, str) else None
 
 
 def _source(name: str, candidates: Sequence[str], facts: Mapping[str, Any]) -> tuple[str, str]:

@@ -127,6 +127,16 @@ def test_dashboard_needs_the_keystone_in_its_settings() -> None:
     assert assess(dashboard).state == READY
 
 
+@pytest.mark.parametrize("settings", ["", 'OPENSTACK_KEYSTONE_URL = os.environ["KEYSTONE"]'])
+def test_dashboard_says_when_it_cannot_check_keystone(settings: str) -> None:
+    host = FakeHost()
+    host.serve(("127.0.0.1", 80), HTTP_OK, closes=True)
+    host.files.put("/etc/openstack-dashboard/local_settings.py", settings)
+    verdict = assess(Dashboard(context(host, ACTION), Params(Dashboard.parameters, {})))
+    assert verdict.state == UNKNOWN
+    assert "OPENSTACK_KEYSTONE_URL" in verdict.reason
+
+
 def test_another_accounts_program_gets_no_request(nova: Nova) -> None:
     nova.host.listening[nova.port[1]] = [Listener(address="127.0.0.1", uid=1000, inode=1)]
     assert assess(nova.checked).state == NOT_READY

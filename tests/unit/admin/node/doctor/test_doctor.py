@@ -127,6 +127,7 @@ def test_a_standalone_database_needs_no_wsrep_settings(agent: str, faulty: bool)
     ("expression", "key"),
     [
         ("'literal'", b"literal"),
+        ("'%s-2' % SECRET_KEY", b"replaced-2"),
         ("secret_key.generate_or_read_from_file(os.path.join('/var', 'store'))", b"stored"),
         ("secret_key.generate_or_read_from_file('/var/absent')", b""),
         ("secret_key.generate_or_read_from_file(os.path.join(LOCAL_PATH, 'store'))", None),
