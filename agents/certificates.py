@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from quorate.agents.galera.layout import READ_TIMEOUT, server_options
+from quorate.agents.openstack import oslo_config
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.lib.ocf.agent import Agent
@@ -23,7 +24,6 @@ _HAPROXY = r"\s(?:crt|(?P<ca>ca-file))\s+'?(?P<path>/[^\s']+)"
 _ERLANG = r"\b(?P<ca>ca)?certfile\s*[=,]\s*\"?(?P<path>/[^\s\"]+)"
 _UWSGI = r"https-socket [^\s,]+,(?P<path>/[^\s,]+)"
 _APACHE = r"(?i)^\s*SSL(?P<ca>CA)?CertificateFile\s+\"?(?P<path>/[^\s\"]+)"
-_OSLO = r"^(?:cert|(?P<ca>cafile|ssl_ca_file))\s*=\s*(?P<path>/\S+)"
 _MYSQL = r"--ssl[-_](?:cert|(?P<ca>ca))=(?P<path>/\S+)"
 
 
@@ -52,7 +52,7 @@ def certificate_files(agent: Agent, galera: Mapping[str, str]) -> Iterator[tuple
     elif isinstance(agent, (ApiService, RpcService)):
         yield from ((path, False) for path in _listed(host, f"/etc/{agent.project}/ssl/public", (".crt",)))
         yield from _named_in(host, _UWSGI, f"/etc/default/{agent.default_file or agent.default_unit}")
-        yield from _named_in(host, _OSLO, *_listed(host, f"{params.text('config')}.d", (".conf",)))
+        yield from _oslo_files(host, params.text("config"))
 
 
 def haproxy_files(host: Host, config: str) -> Iterator[tuple[str, bool]]:
@@ -101,6 +101,19 @@ def _ndb_files(agent: Agent) -> Iterator[tuple[str, bool]]:
     yield from _matches(_MYSQL, params.get("options", ""))
 
 
+def _oslo_files(host: Host, config: str) -> Iterator[tuple[str, bool]]:
+    """Yield the certificates that the files in ``CONFIG.d`` name. Their values may refer to options in *config*."""
+    drop_ins = oslo_config.parse("\n".join(_text(host, path) for path in _listed(host, f"{config}.d", (".conf",))))
+    options = oslo_config.expand(oslo_config.parse(_text(host, config)) | drop_ins)
+    for section, name in drop_ins:
+        if name in ("cert", "cafile", "ssl_ca_file") and options[section, name].startswith("/"):
+            yield options[section, name], name != "cert"
+
+
+def _text(host: Host, path: str) -> str:
+    return host.files.read(path).decode(errors="replace") if host.files.exists(path) else ""
+
+
 def _listed(host: Host, directory: str, suffixes: tuple[str, ...]) -> list[str]:
     names = host.files.listdir(directory) if host.files.exists(directory) else []
     return [f"{directory}/{name}" for name in sorted(names) if name.endswith(suffixes)]
@@ -108,8 +121,7 @@ def _listed(host: Host, directory: str, suffixes: tuple[str, ...]) -> list[str]:
 
 def _named_in(host: Host, pattern: str, *configurations: str) -> Iterator[tuple[str, bool]]:
     for path in configurations:
-        text = host.files.read(path).decode(errors="replace") if host.files.exists(path) else ""
-        yield from _matches(pattern, re.sub(r"(?m)^\s*[#%].*", "", text))
+        yield from _matches(pattern, re.sub(r"(?m)^\s*[#%].*", "", _text(host, path)))
 
 
 def _matches(pattern: str, text: str) -> Iterator[tuple[str, bool]]:

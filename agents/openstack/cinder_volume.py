@@ -39,7 +39,7 @@ class CinderVolume(RpcService):
         if not (backends := _backends(options)):
             raise OcfError(ERR_ARGS, f"No enabled_backends in {self.params.text('config')}")
         for name, host in backends.items():
-            if not host and not options.get(("default", "host")):
+            if not host and not options.get(("DEFAULT", "host")):
                 reason = f"Back end {name} has no backend_host, so its volumes would be unusable after a failover"
                 raise OcfError(
                     ERR_ARGS, f"{reason}: set one name on all nodes, and run 'cinder-manage volume update_host'"
@@ -48,5 +48,5 @@ class CinderVolume(RpcService):
 
 def _backends(options: Options) -> dict[str, str]:
     """Return the ``backend_host`` of each enabled back end, or "" if it has none."""
-    names = filter(None, map(str.strip, options.get(("default", "enabled_backends"), "").split(",")))
+    names = filter(None, map(str.strip, options.get(("DEFAULT", "enabled_backends"), "").split(",")))
     return {name: options.get((name.lower(), "backend_host"), "") for name in names}

@@ -85,9 +85,9 @@ def parse_url(section: str, url: str) -> Connection | None:
 
 def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
     """Return the MySQL connections in *sections* of *text*, the content of an oslo.config file."""
-    options = oslo_config.parse(text)
+    options = oslo_config.expand(oslo_config.parse(text))
     # oslo.db still accepts this old name, and Barbican 15 knows no other.
-    options.setdefault(("database", "connection"), options.get(("default", "sql_connection"), ""))
+    options.setdefault(("database", "connection"), options.get(("DEFAULT", "sql_connection"), ""))
     parsed = [parse_url(section, options.get((section, "connection"), "")) for section in sections]
     return [connection for connection in parsed if connection]
 
@@ -110,6 +110,10 @@ def database_problem(host: Host, config: str, sections: tuple[str, ...], timeout
     except InvalidUrlError as error:
         return str(error) if deep else ""
     for connection in configured:
+        if "$" in connection.host:
+            if deep:
+                return f"{connection.label} cannot be checked: set the option that its host refers to in {config}"
+            continue
         address = _resolve(host, connection.host, timeout)
         if not address:
             problem = "has a host name that cannot be resolved"

@@ -22,7 +22,7 @@ DEFAULT_REPOSITORY = "/etc/keystone/fernet-keys"
 
 def repository(files: Files, config: str) -> str:
     """Return the directory of the keys in the file *config*, or "" if it selects other tokens. Raises OSError."""
-    options = oslo_config.parse(oslo_config.read(files, config))
+    options = oslo_config.load(files, config)
     if options.get(("token", "provider"), "fernet") != "fernet":
         return ""
     return options.get(("fernet_tokens", "key_repository"), DEFAULT_REPOSITORY).rstrip("/")

@@ -82,9 +82,12 @@ def known_secrets(host: Host, params: Params) -> list[str]:
     from quorate.lib.redact import find_secrets
 
     try:
-        lines = oslo_config.read(host.files, params.text("config")).splitlines()
+        text = oslo_config.read(host.files, params.text("config"))
     except OSError:
         return []
+    options = oslo_config.expand(oslo_config.parse(text))
+    # A parser's error quotes the line as it is written, and any other message has the expanded value.
+    lines = dict.fromkeys([*text.splitlines(), *(f"{name} = {value}" for (_, name), value in options.items())])
     secrets = [secret for line in lines if not line.lstrip().startswith("#") for _, secret in find_secrets(line)]
     return secrets + [unquote(secret) for secret in secrets]
 

@@ -136,13 +136,13 @@ class RpcService(StatelessService):
 
         path = self.params.text("config")
         try:
-            return oslo_config.expand(oslo_config.parse(oslo_config.read(self.host.files, path)))
+            return oslo_config.load(self.host.files, path)
         except OSError as error:
             raise OcfError(ERR_ARGS, f"Cannot read {path} (parameter config): {error.strerror or error}") from None
 
     def rpc_host(self, options: Options) -> str:
         """Return the name under which the daemon is known to its clients."""
-        return options.get(("default", "host")) or self.host.files.read("/proc/sys/kernel/hostname").decode().strip()
+        return options.get(("DEFAULT", "host")) or self.host.files.read("/proc/sys/kernel/hostname").decode().strip()
 
     def queues(self, options: Options) -> list[str]:
         """Return the queues that only this instance consumes from. On the bare topic, any node could answer."""

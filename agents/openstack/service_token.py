@@ -118,8 +118,8 @@ class ServiceToken:
         return ""
 
     def _read_options(self) -> dict[str, str]:
-        everything = oslo_config.expand(oslo_config.parse(oslo_config.read(self.host.files, self._config)))
-        section = everything.get((SECTION, "auth_section"), SECTION).lower()
+        everything = oslo_config.load(self.host.files, self._config)
+        section = oslo_config.section_name(everything.get((SECTION, "auth_section"), SECTION))
         return {name: value for (where, name), value in everything.items() if where in (SECTION, section) and value}
 
     def _log_in(self, deadline: Deadline) -> AccessInfo:

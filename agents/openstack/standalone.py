@@ -33,13 +33,13 @@ class Standalone(Server):
 
     def endpoint(self) -> Endpoint:
         try:
-            options = oslo_config.parse(oslo_config.read(self.host.files, self.params.text("config")))
+            options = oslo_config.load(self.host.files, self.params.text("config"))
         except OSError:
             options = {}
-        section = self.service.listen_section.lower()
+        section = oslo_config.section_name(self.service.listen_section)
         address, port = (options.get((section, name), "") for name in self.service.listen_options or ("", ""))
         valid = port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536
-        # A value such as $my_ip is left to be read from the listening socket. The health check detects TLS.
+        # A name, or $my_ip if that is not set, is left to be read from the listening socket. The check detects TLS.
         bind = numeric(address or ANY_IPV4)
         return Endpoint(
             bind=bind,

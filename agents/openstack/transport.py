@@ -54,7 +54,7 @@ class Reply(NamedTuple):
 
 def read_transport(options: Options) -> Transport:
     """Return the transport in a service's *options*. Raises ValueError with a reason that does not quote the URL."""
-    scheme, _, rest = options.get(("default", "transport_url"), "").partition("://")
+    scheme, _, rest = options.get(("DEFAULT", "transport_url"), "").partition("://")
     if scheme not in ("rabbit", "kombu"):
         raise ValueError("[DEFAULT] transport_url must be set to a rabbit:// URL")
     rest, _, query = rest.partition("?")

@@ -7,6 +7,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from quorate.agents.openstack import oslo_config
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.lib.errors import Failed
 
@@ -69,21 +70,9 @@ def _without_logins(url: str) -> str:
 
 
 def options(text: str) -> dict[str, str]:
-    """Parse an oslo.config file into ``[SECTION] NAME`` and value. The last value wins."""
-    values: dict[str, str] = {}
-    section = name = ""
-    for line in text.splitlines():
-        if match := re.match(r"\[(.+)\]", line):
-            section = match[1] if match[1] == "DEFAULT" else match[1].lower()
-            name = ""
-        elif match := re.match(r"([\w.-]+)\s*[=:](.*)", line):
-            name = f"[{section}] {match[1]}"
-            values[name] = match[2].strip().strip("\"'")
-        elif name and re.match(r"\s+\S", line):
-            values[name] += f" {line.strip()}"
-        else:
-            name = ""
-    return values
+    """Return the expanded options of an oslo.config file by ``[SECTION] NAME``."""
+    expanded = oslo_config.expand(oslo_config.parse(text))
+    return {f"[{section}] {name}": value for (section, name), value in expanded.items()}
 
 
 def effective(files: Mapping[str, str], configs: Collection[str] = ()) -> list[Setting]:
@@ -91,13 +80,20 @@ def effective(files: Mapping[str, str], configs: Collection[str] = ()) -> list[S
 
     *configs* are oslo.config files outside the usual directories. Raises Failed if a file of Horizon is not Python.
     """
-    settings = {}
+    written: dict[str, oslo_config.Options] = {}
+    origins = {}
     for path in sorted(files):
         main = re.sub(r"\.d/[^/]*\.conf$", "", path)
         if _OSLO_FILE.fullmatch(main) or main in configs:
-            for name, value in options(files[path]).items():
-                settings[main, name] = Setting(main.removeprefix("/etc/").partition("/")[0], path, name, value)
-    return [*settings.values(), *_horizon(files)]
+            own = oslo_config.parse(files[path])
+            written.setdefault(main, {}).update(own)
+            origins.update({(main, *key): path for key in own})
+    settings = []
+    for main, merged in written.items():
+        project = main.removeprefix("/etc/").partition("/")[0]
+        for (section, name), value in oslo_config.expand(merged).items():
+            settings.append(Setting(project, origins[main, section, name], f"[{section}] {name}", value))
+    return [*settings, *_horizon(files)]
 
 
 def _horizon(files: Mapping[str, str]) -> list[Setting]:

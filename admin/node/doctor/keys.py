@@ -67,7 +67,7 @@ def _service_keys(node: Node) -> Iterator[Finding]:
             yield Finding(path, f"other users can access {path}, so Erlang refuses to start", fix)
     for service in node.services("keystone"):
         if files.exists(service.get("config")):
-            options = oslo_config.parse(oslo_config.read(files, service.get("config")))
+            options = oslo_config.load(files, service.get("config"))
             for section, name in _REPOSITORIES.items():
                 path = options.get((section, "key_repository"), f"/etc/keystone/{name}").rstrip("/")
                 _record_repository(node, f"Keystone's {name}", path)

@@ -1,13 +1,14 @@
 #!/bin/sh
-# Usage: image_store options CONFIG FRAGMENT
+# Usage: image_store options CONFIG FRAGMENT 'NAME|NAME...'
 #        image_store create|open|remove FILE
-# Runs as Glance's user. `options` prints the settings of the stores, except those in Quorate's own FRAGMENT.
+# Runs as Glance's user. `options` prints the sections and the named options, except those in Quorate's own FRAGMENT.
 set -e
 case $1 in
     options)
         for file in "$2" "$2".d/*.conf; do
             if [ ! -e "$file" ] || [ "${file##*/}" = "$3" ]; then continue; fi
-            sed -nE '/^(\[|enabled_backends|default_store|filesystem_store_datadir)/p' "$file"
+            # An indented line continues the option before it.
+            awk -v names="$4" '!/^[ \t]/ { wanted = /^\[/ || $0 ~ "^(" names ")[ \t]*[=:]" } wanted' <"$file"
             echo
         done
         ;;

@@ -15,6 +15,8 @@ from quorate.lib.untrusted import printable
 SERVICE = "glance-api"
 ADVICE = "See 'Share the image store' in docs/guides/first-server.md"
 _DEFAULT_DIRECTORY = "/var/lib/glance/images"
+_STORE_OPTIONS = ("enabled_backends", "default_store", "filesystem_store_datadir", "filesystem_store_datadirs")
+_MAX_REFERENCE_DEPTH = 10
 
 
 def directories(options: oslo_config.Options) -> list[str]:
@@ -24,7 +26,7 @@ def directories(options: oslo_config.Options) -> list[str]:
     """
     single = f"glance_store:{options.get(('glance_store', 'default_store'), 'file')}"
     paths = []
-    for store in (options.get(("default", "enabled_backends")) or single).split(","):
+    for store in (options.get(("DEFAULT", "enabled_backends")) or single).split(","):
         section, _, kind = (part.strip().lower() for part in store.partition(":"))
         if kind in ("file", "filesystem"):
             one_of_several = options.get((section, "filesystem_store_datadirs"), "").partition(":")[0]
@@ -51,13 +53,27 @@ def problem(cluster: Cluster, site: Site) -> str:
             return 1, "no answer"
         return result.rc, result.last_line() if result.rc else result.out
 
-    failed, output = run(first, "options", service.parameters["config"], FRAGMENT)
-    if failed:
-        return f"Glance cannot read its configuration on {first} ({output})"
-    options = dict(oslo_config.parse(output))
-    for section, values in site.config.sections("openstack", "glance").items():
-        options.update({(section.lower(), name): value for name, value in values.items()})
+    rendered = {
+        (oslo_config.section_name(section), name): value
+        for section, values in site.config.sections("openstack", "glance").items()
+        for name, value in values.items()
+    }
+    # The files also hold passwords, so only the stores' options and those that they refer to leave the node.
+    names = set(_STORE_OPTIONS)
+    for _ in range(_MAX_REFERENCE_DEPTH):
+        failed, output = run(first, "options", service.parameters["config"], FRAGMENT, "|".join(sorted(names)))
+        if failed:
+            return f"Glance cannot read its configuration on {first} ({output})"
+        options = oslo_config.parse(output) | rendered
+        values = (value for (_, name), value in options.items() if name in names)
+        referenced = {name for value in values for name in oslo_config.references(value)}
+        if referenced <= names:
+            break
+        names |= referenced
+    unset = referenced - {name for _, name in options}
     for directory in directories(oslo_config.expand(options)):
+        if missing := unset & oslo_config.references(directory):
+            return f"Glance's image store {printable(directory)} refers to {min(missing)}, which is not set on {first}"
         path = f"{directory}/.quorate-{secrets.token_hex(8)}"
         shown = printable(directory)
         try:

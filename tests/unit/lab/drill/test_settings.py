@@ -143,3 +143,13 @@ def test_rpc_needs_a_proxy(servers: str, proxy: str, is_direct: bool) -> None:
 def test_the_brokers_are_found_behind_the_local_proxy() -> None:
     cluster = with_files({NOVA: "[DEFAULT]\ntransport_url = rabbit://u:p@127.0.0.1:5672/", HAPROXY: PROXY})
     assert [endpoint.node for endpoint in cluster.endpoints("rabbitmq")] == ["n1", "n3"]
+
+
+def test_a_reference_to_an_option_in_another_file_is_followed() -> None:
+    files = {NOVA: "[a]\nurl = http://${peer}:5000", f"{NOVA}.d/1.conf": "[DEFAULT]\npeer = n1"}
+    assert any(message.startswith(f"[a] url in {NOVA} on n2 leads only to n1") for message in messages(files))
+
+
+def test_the_brokers_address_may_be_a_reference() -> None:
+    cluster = with_files({NOVA: "[DEFAULT]\nmy_ip = 127.0.0.1\ntransport_url = rabbit://u:p@$my_ip/", HAPROXY: PROXY})
+    assert [endpoint.node for endpoint in cluster.endpoints("rabbitmq")] == ["n1", "n3"]

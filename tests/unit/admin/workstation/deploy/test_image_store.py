@@ -36,6 +36,16 @@ class Directories:
         ("n1 n2 n3", "", ""),
         ("n1 n2", "", "n1 and n3 do not share Glance's image store images"),
         ("", "glance_store: {default_store: rbd}", ""),
+        (
+            "",
+            "glance_store: {filesystem_store_datadir: $staging/a}",
+            "n1 and n2 do not share Glance's image store images/staging/a",
+        ),
+        (
+            "",
+            "glance_store: {filesystem_store_datadir: $absent/a}",
+            "Glance's image store $absent/a refers to absent, which is not set on n1",
+        ),
         ("", "glance_store: {filesystem_store_datadir: /proc}", "Glance cannot write to its image store /proc on n1"),
         (
             "n1 n2 n3",
@@ -46,7 +56,10 @@ class Directories:
 )
 def test_a_file_store_must_be_shared(tmp_path: Path, sharing: str, settings: str, expected: str) -> None:
     config = tmp_path / "glance-api.conf"
-    config.write_text("[glance_store]\n#default_store = swift\nfilesystem_store_datadir = images\n")
+    config.write_text(
+        "[DEFAULT]\nbase = images\nstaging = $base/staging\n"
+        "[glance_store]\n#default_store = swift\nfilesystem_store_datadir = images\n"
+    )
     for node in Directories.nodes:
         (tmp_path / node).mkdir()
         (tmp_path / node / "images").symlink_to(tmp_path if node in sharing else tmp_path / node)
