@@ -22,6 +22,7 @@ PROJECTS = sorted({*_OTHER_PROJECTS, *(agent.project for agent in SERVICE_AGENTS
 """The directories in /etc that have oslo.config files."""
 _OSLO_FILE = re.compile(rf"/etc/({'|'.join(PROJECTS)})/.*\.(conf|ini)")
 _HORIZON = "/etc/openstack-dashboard/local_settings"
+_ASSIGNMENTS = (ast.Assign, ast.AnnAssign, ast.AugAssign)
 _SECRET = re.compile(r"(password|passphrase|secret|key|token)s?$", re.IGNORECASE)
 _ADDRESS = re.compile(r"(host|hostname|server|address|addr|\bip|_ip|url|uri|node|endpoint)(e?s|_list)?$", re.IGNORECASE)
 # These say what a service is called, not where it connects. Horizon uses OPENSTACK_HOST only through other settings.
@@ -105,10 +106,16 @@ def _horizon(files: Mapping[str, str]) -> list[Setting]:
             module = ast.parse(files.get(path, ""))
         except (SyntaxError, ValueError, RecursionError):
             raise Failed(f"{path} is not valid Python, so Horizon's settings cannot be checked") from None
-        assignments = (node for node in ast.walk(module) if isinstance(node, ast.Assign))
+        assignments = (node for node in ast.walk(module) if isinstance(node, _ASSIGNMENTS))
         for assignment in sorted(assignments, key=lambda node: node.lineno):
-            name = ast.unparse(assignment.targets[0])
-            value = " ".join(_strings(assignment.value, settings))
+            if assignment.value is None:
+                continue
+            target = assignment.targets[0] if isinstance(assignment, ast.Assign) else assignment.target
+            name = ast.unparse(target)
+            strings = _strings(assignment.value, settings)
+            if isinstance(assignment, ast.AugAssign):
+                strings |= _strings(target, settings)
+            value = " ".join(strings)
             settings = {key: setting for key, setting in settings.items() if not key.startswith(f"{name}[")}
             settings[name] = Setting("dashboard", path, name, value)
     return [setting for name, setting in settings.items() if name[0].isupper()]

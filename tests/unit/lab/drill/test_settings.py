@@ -153,3 +153,16 @@ def test_a_reference_to_an_option_in_another_file_is_followed() -> None:
 def test_the_brokers_address_may_be_a_reference() -> None:
     cluster = with_files({NOVA: "[DEFAULT]\nmy_ip = 127.0.0.1\ntransport_url = rabbit://u:p@$my_ip/", HAPROXY: PROXY})
     assert [endpoint.node for endpoint in cluster.endpoints("rabbitmq")] == ["n1", "n3"]
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        'A_URL: str = f"http://{OPENSTACK_HOST}:5000"',
+        'A_URL = "http://{}:5000".format(OPENSTACK_HOST)',
+        'A_URL = "http://"\nA_URL += OPENSTACK_HOST\nA_URL += ":5000"',
+    ],
+)
+def test_a_url_of_horizon_may_be_built_from_its_host(code: str) -> None:
+    (message,) = messages({f"{HORIZON}.py": f'OPENSTACK_HOST = "n1"\n{code}'})
+    assert message.startswith("A_URL ")
