@@ -11,7 +11,7 @@ import posixpath
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from typing import Any
 
 UNKNOWN = object()
@@ -20,7 +20,7 @@ _STRING_METHODS = (
     *("format", "format_map", "join", "lower", "lstrip", "removeprefix", "removesuffix", "replace", "rstrip"),
     *("split", "strip", "upper"),
 )
-_CONVERSIONS = {ord("s"): str, ord("r"): repr, ord("a"): ascii}
+_CONVERSIONS: dict[int, Callable[[object], str]] = {ord("s"): str, ord("r"): repr, ord("a"): ascii}
 _EVALUATION_ERRORS = (ArithmeticError, AttributeError, LookupError, MemoryError, RecursionError, TypeError, ValueError)
 
 
@@ -193,7 +193,7 @@ def _add(left: Any, right: Any) -> object:
 
 def _call(call: ast.Call, names: dict[str, object]) -> object:
     arguments = _known(ast.List(call.args), names)
-    keywords = {}
+    keywords: dict[str, object] = {}
     for keyword in call.keywords:
         value = _known(keyword.value, names)
         keywords.update({keyword.arg: value} if keyword.arg else value)
