@@ -4,27 +4,38 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from importlib import import_module
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
 from quorate.lib.errors import Unavailable
 
 
-class LazyGroup(click.Group):
-    """A group with *lazy_commands*, which maps command names to ``module:attribute`` relative to ``quorate.cli``."""
+class LazyCommand(NamedTuple):
+    """The *location* is ``module:attribute``, relative to ``quorate.cli``. *summary* is its help's first sentence."""
 
-    def __init__(self, *args: Any, lazy_commands: Mapping[str, str], **kwargs: Any) -> None:
+    location: str
+    summary: str
+
+
+class LazyGroup(click.Group):
+    """A group that imports one of its *lazy_commands* only to run it, and not to list it."""
+
+    def __init__(self, *args: Any, lazy_commands: Mapping[str, LazyCommand], **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._lazy_commands = dict(lazy_commands)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted({*super().list_commands(ctx), *self._lazy_commands})
 
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        listed = [click.Command(name, help=lazy.summary) for name, lazy in self._lazy_commands.items()]
+        click.Group(commands=[*self.commands.values(), *listed]).format_commands(ctx, formatter)
+
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        location = self._lazy_commands.get(cmd_name)
-        if location is None:
+        if cmd_name not in self._lazy_commands:
             return super().get_command(ctx, cmd_name)
+        location = self._lazy_commands[cmd_name].location
         module, _, name = location.partition(":")
         try:
             command = getattr(import_module(f"quorate.cli.{module}"), name)
@@ -37,7 +48,7 @@ class LazyGroup(click.Group):
 
 
 def _needs_docker(name: str) -> click.Command:
-    """Return a command that only reports the missing package, so that ``--help`` can still list the others."""
+    """Return a command that only reports the missing package, so that shell completion can still list the others."""
 
     @click.command(name, add_help_option=False, context_settings={"ignore_unknown_options": True})
     @click.argument("arguments", nargs=-1)

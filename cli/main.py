@@ -8,7 +8,7 @@ import sys
 import click
 
 import quorate
-from quorate.cli.lazy import LazyGroup
+from quorate.cli.lazy import LazyCommand, LazyGroup
 from quorate.lib.errors import Problem, Unavailable, with_notes
 
 SBIN = "/usr/sbin"
@@ -26,21 +26,39 @@ Exit codes:
 
 
 COMMANDS = {
-    "agent": "agent:agent",
-    "backup": "deploy:backup",
-    "chaos": "chaos:chaos",
-    "cib": "cib.group:cib",
-    "collect": "collect:collect",
-    "config": "config:config",
-    "deploy": "deploy:deploy",
-    "doctor": "doctor:doctor",
-    "lab": "lab.cluster:lab",
-    "ndb": "ndb:ndb",
-    "rabbitmq": "rabbitmq:rabbitmq",
-    "restart": "deploy:restart",
-    "restore": "deploy:restore",
-    "rotate": "deploy:rotate",
-    "status": "status:status",
+    "agent": LazyCommand(
+        "agent:agent", "Package, list and describe the OCF resource agents, or run an action manually."
+    ),
+    "backup": LazyCommand(
+        "deploy:backup", "Write all databases and the site's secrets to the new file ARCHIVE, while the cluster serves."
+    ),
+    "chaos": LazyCommand(
+        "chaos:chaos",
+        "Inject faults into the lab or your own cluster under client load, and report availability and data loss.",
+    ),
+    "cib": LazyCommand("cib.group:cib", "Generate, check and apply the cluster configuration (CIB)."),
+    "collect": LazyCommand(
+        "collect:collect",
+        "Collect the logs, the CIB and the state of each named node for a bug report, with secrets redacted.",
+    ),
+    "config": LazyCommand("config:config", "Generate the nodes' configuration files."),
+    "deploy": LazyCommand("deploy:deploy", "Bring the machines in the file TOPOLOGY to the state that it describes."),
+    "doctor": LazyCommand("doctor:doctor", "Check nodes for configuration faults, and print the fix for each."),
+    "lab": LazyCommand("lab.cluster:lab", "Run a real cluster in Docker: three nodes, real services, real fencing."),
+    "ndb": LazyCommand("ndb:ndb", "Build MySQL Cluster (NDB), and prepare databases for it."),
+    "rabbitmq": LazyCommand("rabbitmq:rabbitmq", "Administer a RabbitMQ cluster."),
+    "restart": LazyCommand("deploy:restart", "Restart SERVICES, or reboot the machines, one node at a time."),
+    "restore": LazyCommand(
+        "deploy:restore", "Replace all databases by those in ARCHIVE, which `quorate backup` has written."
+    ),
+    "rotate": LazyCommand(
+        "deploy:rotate",
+        "Replace Fernet keys, the services' passwords or the nodes' certificates, while the cluster serves.",
+    ),
+    "status": LazyCommand(
+        "status:status",
+        "Show every resource by node: Pacemaker's state, whether it answers, and its replication state.",
+    ),
 }
 
 

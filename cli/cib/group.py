@@ -5,21 +5,50 @@ from __future__ import annotations
 import click
 
 from quorate.cib.topology.starter import cloud_starter, starter
-from quorate.cli.lazy import LazyGroup
+from quorate.cli.lazy import LazyCommand, LazyGroup
 
 COMMANDS = {
-    "generate": "cib.generate:generate_command",
-    "schema": "cib.generate:schema_command",
-    "verify": "cib.verify:verify_command",
-    "lint": "cib.lint:lint_command",
-    "prove": "cib.prove:prove_command",
-    "diff": "cib.plan:diff_command",
-    "drift": "cib.plan:drift_command",
-    "plan": "cib.plan:plan_command",
-    "apply": "cib.plan:apply_command",
-    "rollback": "cib.plan:rollback_command",
-    "import": "cib.migrate:import_command",
-    "migrate": "cib.migrate:migrate_command",
+    "generate": LazyCommand("cib.generate:generate_command", "Generate a CIB from the file TOPOLOGY."),
+    "schema": LazyCommand(
+        "cib.generate:schema_command",
+        "Print the JSON Schema of topology files, for completion and validation in editors.",
+    ),
+    "verify": LazyCommand(
+        "cib.verify:verify_command", "Validate a topology or CIB with Pacemaker's schema and crm_verify."
+    ),
+    "lint": LazyCommand(
+        "cib.lint:lint_command",
+        "Check CIB XML, crmsh text, a topology or the running cluster (live) for known misconfigurations.",
+    ),
+    "prove": LazyCommand(
+        "cib.prove:prove_command", "Simulate faults with Pacemaker's scheduler and check the availability invariants."
+    ),
+    "diff": LazyCommand(
+        "cib.plan:diff_command", "Show the semantic differences between the configurations OLD and NEW (default: live)."
+    ),
+    "drift": LazyCommand(
+        "cib.plan:drift_command",
+        "Show how the cluster has drifted from TOPOLOGY: '+' is in the cluster only, '-' in the topology only.",
+    ),
+    "plan": LazyCommand(
+        "cib.plan:plan_command",
+        "Show what loading NEW (a topology or CIB) would change, and which actions Pacemaker would take.",
+    ),
+    "apply": LazyCommand(
+        "cib.plan:apply_command",
+        "Apply PLAN (from `quorate cib plan --save`), wait for the cluster to settle, and verify the result.",
+    ),
+    "rollback": LazyCommand(
+        "cib.plan:rollback_command",
+        "Restore the configuration from BACKUP (written by `quorate cib apply`) and verify the result.",
+    ),
+    "import": LazyCommand(
+        "cib.migrate:import_command", "Describe an existing cluster as a topology, and list what cannot be imported."
+    ),
+    "migrate": LazyCommand(
+        "cib.migrate:migrate_command",
+        "Switch running resources to or from the ocf:quorate agents, without restarting them.",
+    ),
 }
 
 

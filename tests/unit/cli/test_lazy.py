@@ -30,6 +30,27 @@ def test_every_lazy_command_can_be_loaded(group: LazyGroup) -> None:
         assert command.get_short_help_str()
 
 
+@pytest.mark.parametrize("group", [main.quorate_command, cib], ids=lambda group: group.name)
+def test_listed_summaries_are_those_of_the_commands(group: LazyGroup) -> None:
+    context = click.Context(group)
+    listed, loaded = click.HelpFormatter(width=500), click.HelpFormatter(width=500)
+    group.format_commands(context, listed)
+    click.Group.format_commands(group, context, loaded)
+    assert listed.getvalue() == loaded.getvalue()
+
+
+@pytest.mark.parametrize("arguments", [["--help"], ["cib", "--help"]])
+def test_help_imports_no_command(arguments: list[str]) -> None:
+    code = (
+        "import sys; from quorate.cli.main import quorate_command as q;"
+        f"q.main({arguments}, standalone_mode=False);"
+        "sys.exit(str([m for m in ('docker', 'lxml', 'rich', 'yaml', 'quorate.admin') if m in sys.modules] or ''))"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert done.stderr.strip() == ""
+    assert "Commands:" in done.stdout
+
+
 def test_unknown_command_is_none() -> None:
     assert main.quorate_command.get_command(click.Context(main.quorate_command), "nothing") is None
 
