@@ -16,6 +16,8 @@ T = TypeVar("T")
 
 _MIN_DISTINCTIVE_LENGTH = 6
 """A shorter secret is redacted only beside its name: elsewhere the same text is probably an ordinary word."""
+_WORD = re.compile(r"[A-Za-z][a-z]{1,14}(?:-[a-z]{1,14})?")
+"""A secret of this form can also be a word of a message. Redacting that word would reveal the secret."""
 _IDENTIFIERS = ("id", "uname", "name", "type", "provider")
 
 
@@ -69,7 +71,10 @@ class Redactor:
                 self._replacements.append(_Replacement(old=value, prefix="()", new=redact(value)))
         # Redacting a password that is also a resource's name would both garble the report and reveal the password.
         identifiers = {element.get(name) for element in elements for name in _IDENTIFIERS} if secrets else set()
-        self._secrets = {secret for secret in secrets - identifiers if len(secret) >= _MIN_DISTINCTIVE_LENGTH}
+        distinctive = {secret for secret in secrets - identifiers if len(secret) >= _MIN_DISTINCTIVE_LENGTH}
+        words = set(filter(_WORD.fullmatch, distinctive))
+        self._secrets = distinctive - words
+        self._replacements += _values_with_words({value for _, value in pairs}, words)
 
     def redact(self, report: T) -> T:
         """Return *report* without secrets. It is a string, or any nesting of dataclasses and tuples."""
@@ -87,6 +92,16 @@ class Redactor:
         if is_dataclass(item) and not isinstance(item, type):
             return replace(item, **{f.name: self._redact(getattr(item, f.name)) for f in fields(item) if f.init})
         return item
+
+
+def _values_with_words(values: set[str], words: set[str]) -> Iterator[_Replacement]:
+    """Yield the replacements that redact the secret *words* where a report quotes one of the CIB's *values*."""
+    for value in sorted(values, key=lambda text: (-len(text), text)) if words else ():
+        present = {word for word in words if word in value}
+        if value in present:
+            yield _Replacement(old=value, prefix="""([='"])""", new=REDACTED)
+        elif present and redact_known(value, present) != value:
+            yield _Replacement(old=value, prefix="()", new=redact(value, present))
 
 
 def _embedded_secret_error(key: str, value: str) -> str | None:
