@@ -14,6 +14,7 @@ from quorate.cib.formats.yaml_source import Entry
 from quorate.cib.generate.model import Pairs
 
 BOOLEAN = ("true", "false", "yes", "no", "on", "off", "y", "n", "1", "0")
+_TRUE = ("true", "yes", "on", "y", "1")
 
 
 @dataclass(frozen=True)
@@ -62,10 +63,27 @@ class _Boolean(Kind):
         if text not in BOOLEAN:
             raise entry.type_error(self.description)
         # Normalize, so that 'yes' and 'true' generate the same CIB.
-        return "true" if text in ("true", "yes", "on", "y", "1") else "false"
+        return "true" if text in _TRUE else "false"
 
     def schema(self) -> dict[str, object]:
         return {"enum": [True, False, 0, 1, *BOOLEAN], "description": self.description}
+
+
+@dataclass(frozen=True)
+class _FixedFlag(_Boolean):
+    """A boolean that may be stated, but only with the value in *pattern*, for the *reason* given."""
+
+    reason: str
+
+    def check(self, entry: Entry) -> str:
+        if super().check(entry) != self.pattern:
+            raise entry.place.problem(f"must be {self.pattern}, because {self.reason}")
+        return self.pattern
+
+    def schema(self) -> dict[str, object]:
+        spellings = _TRUE if self.pattern == "true" else [text for text in BOOLEAN if text not in _TRUE]
+        value = self.pattern == "true"
+        return {"enum": [value, int(value), *spellings], "description": self.description}
 
 
 TIME = _Time("a duration such as 20s, 500ms or 2min", "")
@@ -146,7 +164,7 @@ RESOURCE_META: Mapping[str, Kind] = {
 }
 DEVICE_META: Mapping[str, Kind] = {**RESOURCE_META, "provides": one_of("unfencing")}
 
-# What a topology may set on the clone of an entry of "services".
+# What a topology may choose for every clone.
 CLONE_META: Mapping[str, Kind] = {
     **RESOURCE_META,
     "clone-max": COUNT,
@@ -154,6 +172,13 @@ CLONE_META: Mapping[str, Kind] = {
     "clone-node-max": COUNT,
     "notify": FLAG,
     "ordered": FLAG,
+}
+
+# What a topology may set on the clone of an entry of "services".
+SERVICE_META: Mapping[str, Kind] = {
+    **CLONE_META,
+    "globally-unique": _FixedFlag("false", "false", "the instances of a service are identical"),
+    "interleave": _FixedFlag("true", "true", "otherwise a restart on one node restarts the dependent services on all"),
 }
 
 # What a topology may set on a clone that it defines under "resources".
@@ -210,8 +235,45 @@ SENTINEL_RESOURCE_DEFAULTS: Mapping[str, str] = {
 }
 
 
+_NOT_IN_TOPOLOGY = "is a Pacemaker {label} that a topology cannot set; set it with crmsh or pcs"
+_REFUSALS: Mapping[str, Mapping[str, str]] = {
+    "meta attribute": {
+        **dict.fromkeys(
+            ANY_CLONE_META.keys() - RESOURCE_META.keys(),
+            "applies only to a clone; set it in a service's 'meta', or under a resource's 'clone'",
+        ),
+        **dict.fromkeys(
+            ("promotable", "promoted-max", "promoted-node-max", "master-max", "master-node-max"),
+            "applies only to a promotable clone; give a resource the key 'promotable', with 'promoted-max' and "
+            "'promoted-node-max' under it",
+        ),
+        "provides": "applies only to a fencing device",
+        **dict.fromkeys(
+            (
+                "allow-migrate",
+                "container-attribute-target",
+                "remote-addr",
+                "remote-allow-migrate",
+                "remote-connect-timeout",
+                "remote-node",
+                "remote-port",
+                "restart-type",
+            ),
+            _NOT_IN_TOPOLOGY,
+        ),
+    },
+    "cluster option": dict.fromkeys(("node-pending-timeout", "remove-after-stop"), _NOT_IN_TOPOLOGY),
+    "operation attribute": dict.fromkeys(("interval", "interval-origin", "role"), _NOT_IN_TOPOLOGY),
+}
+"""Why an option that Pacemaker knows is refused where it is not allowed. It would be wrong to call it unknown."""
+
+
 def read_options(entry: Entry | None, kinds: Kinds, label: str = "meta attribute") -> Pairs:
     """Validate a mapping of options and return them sorted by name. Error messages call an option *label*."""
+    refusals = _REFUSALS.get(label, {})
+    for name, item in (entry.mapping() if entry else {}).items():
+        if name not in kinds and name in refusals:
+            raise item.place.problem(refusals[name].format(label=label))
     items = entry.mapping(kinds, label) if entry else {}
     return tuple((name, kinds[name].check(item)) for name, item in sorted(items.items()))
 

@@ -48,7 +48,7 @@ _REMOVED_SECTIONS = {
 }
 
 RESOURCE_META = _options_record(options.RESOURCE_META, "meta attribute")
-CLONE_META = _options_record(options.CLONE_META, "meta attribute")
+SERVICE_META = _options_record(options.SERVICE_META, "meta attribute")
 ANY_CLONE_META = _options_record(options.ANY_CLONE_META, "meta attribute")
 PROMOTABLE_META = _options_record(options.PROMOTABLE_META, "meta attribute")
 OPERATION = _options_record(options.OPERATION, "operation attribute")
@@ -140,7 +140,7 @@ SERVICE = Record(
         "operations": Key(
             Table(_options_record({**options.OPERATION, "interval": options.TIME}, "operation attribute"))
         ),
-        "meta": Key(CLONE_META, "Meta attributes of the clone."),
+        "meta": Key(SERVICE_META, "Meta attributes of the clone."),
         **_PLACEMENT,
     },
     removed=_REMOVED_FROM_RESOURCES,

@@ -39,7 +39,7 @@ fail count on every node: 3 s of CPU instead of 24 s for 1300 remote nodes.
 def read_nodes(entry: Entry) -> tuple[Node, ...]:
     """Return the cluster nodes. There must be at least one, and names and addresses must be unique."""
     nodes: list[Node] = []
-    lines: dict[str, int] = {}
+    taken: dict[str, tuple[str, int]] = {}
     for element in entry.sequence("a list of nodes"):
         items = keys.NODE.read(element)
         roles, attributes = _read_node_properties(items)
@@ -56,9 +56,12 @@ def read_nodes(entry: Entry) -> tuple[Node, ...]:
         for key, value in (("name", node.name), ("address", node.address), ("ring1-address", ring1)):
             if not value:
                 continue
-            if value in lines:
-                raise items[key].place.problem(f"duplicate node {key} {value!r}, first given on line {lines[value]}")
-            lines[value] = items[key].place.line
+            if value.lower() in taken:
+                first, line = taken[value.lower()]
+                raise items[key].place.problem(
+                    f"duplicate node {key} {value!r}, first given on line {line}{_case_hint(value, first)}"
+                )
+            taken[value.lower()] = value, items[key].place.line
         if nodes and is_ipv6(node.address) != is_ipv6(nodes[0].address):
             raise items["address"].place.problem("cluster nodes must be all IPv4 or all IPv6, as Corosync requires")
         nodes.append(node)
@@ -70,7 +73,7 @@ def read_nodes(entry: Entry) -> tuple[Node, ...]:
 def read_remotes(entry: Entry, nodes: tuple[Node, ...]) -> tuple[Remote, ...]:
     """Return the remote nodes, with ranges expanded. Names and addresses must be unique, including among *nodes*."""
     remotes: list[Remote] = []
-    taken = {value for node in nodes for value in (node.name, node.address)}
+    taken = {value.lower(): value for node in nodes for value in (node.name, node.address)}
     for element in entry.sequence("a list of remote nodes"):
         items = keys.REMOTE.read(element)
         names = [_remote_name(items["name"], name) for name in expand(items["name"])]
@@ -81,10 +84,9 @@ def read_remotes(entry: Entry, nodes: tuple[Node, ...]) -> tuple[Remote, ...]:
         meta = options.merge(dict(REMOTE_META), options.read_options(items.get("meta"), options.RESOURCE_META))
         for name, address in zip(names, addresses, strict=True):
             for key, value in (("name", name), ("address", address)):
-                if value in taken:
-                    raise items[key].place.problem(f"duplicate node {key} {value!r}")
-                if value:
-                    taken.add(value)
+                if first := taken.get(value.lower()):
+                    raise items[key].place.problem(f"duplicate node {key} {value!r}{_case_hint(value, first)}")
+            taken |= {value.lower(): value for value in (name, address)}
             remote = Remote(
                 name=name,
                 address=address,
@@ -100,18 +102,23 @@ def read_remotes(entry: Entry, nodes: tuple[Node, ...]) -> tuple[Remote, ...]:
     return tuple(remotes)
 
 
+def _case_hint(name: str, first: str) -> str:
+    return "" if name == first else f": it differs from {first!r} only in case, which Pacemaker and DNS ignore"
+
+
 def expand(entry: Entry) -> Iterator[str]:
     """Expand the ranges in ``compute[001-300]`` or ``r[1-2,5]n[01-40]``. The last range varies fastest."""
     text = entry.string("a name")
     pieces = _RANGE.split(text)
-    ranges = [_expand_range(entry, piece) for piece in pieces[1::2]]
     if any(bracket in piece for piece in pieces[::2] for bracket in "[]"):
         raise entry.place.problem(f"{text!r} has an unmatched bracket")
+    ranges = []
     size = 1
-    for numbers in ranges:
-        size *= len(numbers)
-    if size > MAX_REMOTES:
-        raise entry.place.problem(f"{text!r} expands to {size} values; the limit is {MAX_REMOTES}")
+    for piece in pieces[1::2]:
+        ranges.append(_expand_range(entry, piece))
+        size *= len(ranges[-1])
+        if size > MAX_REMOTES:
+            raise entry.place.problem(f"{text!r} expands to {size} values or more; the limit is {MAX_REMOTES}")
     for combination in product(*ranges):
         segments = [pieces[0]]
         for number, rest in zip(combination, pieces[2::2], strict=True):
@@ -129,7 +136,7 @@ def _expand_range(entry: Entry, text: str) -> list[str]:
         last = match[2] or match[1]
         if int(last) < int(first):
             raise entry.place.problem(f"the range [{text}] must be ascending")
-        if int(last) - int(first) >= MAX_REMOTES:
+        if len(numbers) + int(last) - int(first) >= MAX_REMOTES:
             raise entry.place.problem(f"[{text}] has more than {MAX_REMOTES} numbers")
         # Keep the zero padding of the first number.
         numbers += [str(number).zfill(len(first)) for number in range(int(first), int(last) + 1)]

@@ -218,7 +218,7 @@ def _read_operation(agent: type[Agent], action: Action, entry: Entry | None, int
 def _read_meta(agent: type[Agent], entry: Entry | None, defaults: Collection[str]) -> Pairs:
     # Precedence: the service's meta, cluster.resource-defaults, the agent's declaration, Quorate's defaults.
     advised = {key: value for key, value in agent.meta if key not in defaults}
-    return options.merge(advised, options.read_options(entry, options.CLONE_META))
+    return options.merge(advised, options.read_options(entry, options.SERVICE_META))
 
 
 def _start_order(items: dict[str, Entry], agents: Mapping[str, type[Agent]]) -> dict[str, tuple[str, ...]]:
