@@ -11,6 +11,7 @@ from pathlib import Path
 
 from lxml import etree
 
+from quorate.cib.formats.pasted import pasted_text_hint
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.formats.schemas import newest_schema
 from quorate.cib.formats.source_line import set_source_line
@@ -40,8 +41,12 @@ def read_crm(text: str, name: str) -> etree._Element:
     except Unavailable as error:
         raise Unavailable(f"{name}: {error}") from None
     if "error" in answer:
-        raise Problem(f"{name}:{answer['line']}: crmsh reports: {' '.join(answer['error'].split())}")
-    root = parse_xml(answer["cib"], remove_blank_text=True, remove_comments=True)
+        cause = " ".join(answer["error"].split())
+        raise Problem(f"{name}:{answer['line']}: crmsh reports: {cause}{pasted_text_hint(text)}")
+    try:
+        root = parse_xml(answer["cib"], remove_blank_text=True, remove_comments=True)
+    except etree.XMLSyntaxError as error:
+        raise Problem(f"{name}: {error.msg}") from None
     _restore_source_lines(root, answer["lines"])
     # crmsh 4.4 gives this element an id, which the schema forbids (fix_node_ids in its cibconfig.py).
     for podman in root.iter("podman"):

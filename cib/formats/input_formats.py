@@ -10,11 +10,14 @@ import re
 import zlib
 from collections.abc import Callable, Mapping
 from pathlib import Path
+from typing import BinaryIO
 
 from quorate.lib.errors import Problem
 
-MAX_DECOMPRESSED_MIB = 256
-"""Far more than any CIB, so that only a decompression bomb reaches it."""
+MAX_INPUT_MIB = 64
+"""The limit for a CIB, topology or plan, also after decompression. A CIB with 1300 remote nodes has a few MiB."""
+MAX_DUMP_MIB = 256
+"""The limit for a decompressed SQL dump."""
 
 _DECOMPRESSORS: Mapping[bytes, Callable[[io.BytesIO], io.BufferedIOBase]] = {
     b"BZh": bz2.BZ2File,
@@ -23,22 +26,37 @@ _DECOMPRESSORS: Mapping[bytes, Callable[[io.BytesIO], io.BufferedIOBase]] = {
 }
 _PCS_HEADINGS = (
     "Cluster Name|Corosync Nodes|Pacemaker Nodes|Resources?|Clone|Group|Bundle|Master|Stonith Devices|"
-    "Cluster Properties|(Location|Order|Ordering|Colocation|Ticket)( Set)? Constraints"
+    "Cluster Properties"
 )
+_PCS_SUBHEADINGS = (
+    "(Location|Order|Ordering|Colocation|Ticket)( Set)? Constraints|Resource Sets|Fencing Levels|Node Attributes|"
+    "Node Utilization|Meta Attrs|(Resources|Operations) Defaults"
+)
+_STATUS_HEADINGS = "Node List|Full [Ll]ist of [Rr]esources|Active Resources|Clone Set|Resource Group|Daemon Status"
 _UNSUPPORTED = (
-    (rf"^ ?({_PCS_HEADINGS}):", "`pcs config` output", "pcs cluster cib"),
+    (rf"^( ?({_PCS_HEADINGS})| *({_PCS_SUBHEADINGS})):", "`pcs config` output", "pcs cluster cib"),
     (r"^(Cluster Summary|Cluster name|Current DC|Last updated):", "cluster status output", "cibadmin --query"),
+    (rf"^ *(\* )?({_STATUS_HEADINGS}):", "cluster status output", "cibadmin --query"),
     (r"^(\$ )?(sudo )?(/\S+/)?pcs [a-z-]", "a list of pcs commands", "pcs cluster cib"),
     (r"^(\$ )?(sudo )?crm (-\w+ )*configure\b", "a list of crm commands", "cibadmin --query"),
 )
 
 
 def read_bytes(path: str | Path) -> bytes:
-    """Read a file. Raises :class:`Problem` if it is missing or unreadable."""
+    """Read a file. Raises :class:`Problem` if it is missing, unreadable or larger than :data:`MAX_INPUT_MIB`."""
     try:
-        return Path(path).read_bytes()
+        with Path(path).open("rb") as stream:
+            return read_stream(stream, str(path))
     except OSError as error:
         raise Problem(f"{path}: cannot be read: {error.strerror or error}") from None
+
+
+def read_stream(stream: BinaryIO, name: str) -> bytes:
+    """Read *stream* to its end. Raises :class:`Problem`, prefixed with *name*, beyond :data:`MAX_INPUT_MIB`."""
+    data = stream.read((MAX_INPUT_MIB << 20) + 1)
+    if len(data) > MAX_INPUT_MIB << 20:
+        raise Problem(f"{name}: is larger than {MAX_INPUT_MIB} MiB")
+    return data
 
 
 def is_compressed(data: bytes) -> bool:
@@ -49,7 +67,7 @@ def is_compressed(data: bytes) -> bool:
 def decode(data: bytes, name: str) -> str:
     """Return *data* as text, decompressed if necessary. Raises :class:`Problem`, prefixed with *name*."""
     if is_compressed(data):
-        data = decompress(data, name)
+        data = decompress(data, name, MAX_INPUT_MIB)
     try:
         return data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
@@ -57,14 +75,14 @@ def decode(data: bytes, name: str) -> str:
         raise Problem(f"{name}:{line}: is not UTF-8 text (byte 0x{data[error.start]:02x})") from None
 
 
-def decompress(data: bytes, name: str) -> bytes:
+def decompress(data: bytes, name: str, max_mib: int = MAX_DUMP_MIB) -> bytes:
     """Decompress *data*, for which :func:`is_compressed` is true. Raises :class:`Problem`, prefixed with *name*."""
     decompressor = next(candidate for magic, candidate in _DECOMPRESSORS.items() if data.startswith(magic))
     try:
         with decompressor(io.BytesIO(data)) as stream:
-            content = stream.read(MAX_DECOMPRESSED_MIB << 20)
+            content = stream.read(max_mib << 20)
             if stream.read(1):
-                raise Problem(f"{name}: is larger than {MAX_DECOMPRESSED_MIB} MiB when decompressed")
+                raise Problem(f"{name}: is larger than {max_mib} MiB when decompressed")
     except (OSError, EOFError, lzma.LZMAError, zlib.error) as error:
         raise Problem(f"{name}: cannot be decompressed: {error}") from None
     return content

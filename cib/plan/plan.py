@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
-from pathlib import Path
 from typing import Any
 
 from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.formats.files import write_atomically
+from quorate.cib.formats.input_formats import read_bytes
 from quorate.cib.formats.secret import Redactor
 from quorate.cib.plan.diff import Change, Side, annotate_leftovers, differences
 from quorate.cib.plan.history_workarounds import (
@@ -117,11 +117,10 @@ def save(plan: Plan, file: str) -> None:
 
 def load(file: str) -> Plan:
     """Read a plan from *file*. Raises Problem if it is unreadable or invalid."""
+    content = read_bytes(file)
     try:
-        data = json.loads(Path(file).read_text(encoding="utf-8"))
-    except OSError as error:
-        raise Problem(f"{file}: cannot be read: {error.strerror or error}") from None
-    except ValueError:
+        data = json.loads(content)
+    except (ValueError, RecursionError):
         raise Problem(f"{file}: is not a plan (not JSON); create one with `quorate cib plan --save`") from None
     if not isinstance(data, dict) or "format" not in data or "configuration" not in data:
         raise Problem(f"{file}: is not a plan; create one with `quorate cib plan --save`")

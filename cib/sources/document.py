@@ -9,9 +9,10 @@ from dataclasses import dataclass
 from lxml import etree
 
 from quorate.cib.crmsh.reader import read_crm
-from quorate.cib.formats.input_formats import decode, reject_tool_output
+from quorate.cib.formats.input_formats import decode, read_stream, reject_tool_output
+from quorate.cib.formats.pasted import pasted_text_hint
 from quorate.cib.formats.safe_xml import parse_xml
-from quorate.cib.formats.schemas import matching_schema
+from quorate.cib.formats.schemas import matching_schema, schema_error
 from quorate.cib.formats.source_line import set_source_line
 from quorate.cib.formats.yaml_source import read_text
 from quorate.cib.generate.xml import new_cib, render_cib
@@ -23,6 +24,11 @@ from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Problem
 
 LIVE = "live"
+MAX_XML_ELEMENTS = 500_000
+MAX_XML_ATTRIBUTES = 2_000_000
+"""Each element and attribute takes over 100 bytes of memory, however short it is in the file."""
+
+_FIRST_STATEMENT = re.compile(r"^[^\S\n]*([^\s#].{0,80})", re.MULTILINE)
 _CRMSH_COMMAND = re.compile(
     r"(node|primitive|monitor|group|clone|ms|master|bundle|location|coll?ocation|order|property|(rsc|op)_defaults"
     r"|rsc_template|rsc_ticket|fencing[_-]topology|tag|alert|role|user|acl_target|acl_group|xml)(\s|$)",
@@ -75,6 +81,10 @@ def parse_document(text: str, name: str) -> Document:
             raise Problem(f"{name}: contains no configuration")
         # crmsh text does not name its schema, and may come from a cluster of any age.
         root.set("validate-with", matching_schema(root))
+        # crmsh takes a pasted character for a name, which only the schema then rejects.
+        if (hint := pasted_text_hint(text)) and (violation := schema_error(root)):
+            element, message = violation
+            raise Problem(f"{name}:{element.sourceline or 1}: does not conform to the CIB schema: {message}{hint}")
     return Document(name, root)
 
 
@@ -105,29 +115,41 @@ def document_of_text(text: str, name: str) -> Document:
 
 def is_topology(text: str) -> bool:
     """Return whether *text* looks like a topology, that is, starts with neither XML nor a crmsh command."""
-    for line in text.lstrip("\ufeff").splitlines():
-        stripped = line.strip()
-        if not stripped or stripped.startswith("#"):
-            continue
-        if stripped.startswith("<"):
-            return False
-        return _CRMSH_COMMAND.match(stripped) is None
-    return True
+    statement = _first_statement(text)
+    return not statement.startswith("<") and _CRMSH_COMMAND.match(statement) is None
+
+
+def _first_statement(text: str) -> str:
+    """Return the beginning of the first line that is neither empty nor a comment."""
+    match = _FIRST_STATEMENT.search(text.lstrip("\ufeff"))
+    return match[1] if match else ""
 
 
 def read_source(source: str, cluster: Gateway | None = None) -> str:
     """Read a file, standard input (``-``) or the CIB of the running *cluster* (``live``).
 
-    Compressed input is decompressed. Raises :class:`Problem` for unreadable input and for pcs reports and scripts.
+    Compressed input is decompressed. Raises :class:`Problem` for unreadable or too large input, and for pcs reports
+    and scripts.
     """
     if source == LIVE:
         if cluster is None:
             raise Problem(f"'{LIVE}' cannot be used here; for a file with that name, write ./{LIVE}")
         return query(cluster)
-    text = decode(sys.stdin.buffer.read(), source_name(source)) if source == "-" else read_text(source)
-    if is_topology(text):
-        reject_tool_output(text, source_name(source))
+    name = source_name(source)
+    text = decode(read_stream(sys.stdin.buffer, name), name) if source == "-" else read_text(source)
+    if _first_statement(text).startswith("<"):
+        _check_xml_size(text, name)
+    else:
+        reject_tool_output(text, name)
     return text
+
+
+def _check_xml_size(text: str, name: str) -> None:
+    # Counted before parsing, which would take the memory. A comment counts as an element.
+    if text.count("<") - text.count("</") > MAX_XML_ELEMENTS:
+        raise Problem(f"{name}: is too large: it has more than {MAX_XML_ELEMENTS} XML elements")
+    if text.count("=") > MAX_XML_ATTRIBUTES:
+        raise Problem(f"{name}: is too large: it has more than {MAX_XML_ATTRIBUTES} XML attributes")
 
 
 def source_name(source: str) -> str:
@@ -142,7 +164,7 @@ def _parse_cib_xml(data: str, original: str, name: str) -> etree._Element:
         root = parse_xml("\n" * skipped + _without_declaration(data))
     except etree.XMLSyntaxError as error:
         line = error.lineno or 1
-        raise Problem(f"{name}:{line}: not well-formed XML: {error.msg}") from None
+        raise Problem(f"{name}:{line}: not well-formed XML: {error.msg}{pasted_text_hint(original)}") from None
     if root.tag == "configuration":
         return new_cib(root)
     if root.tag != "cib":

@@ -37,7 +37,7 @@ def test_compression_is_recognised_by_content(write: Write, module: ModuleType) 
 
 
 def test_decompression_is_limited(write: Write, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(input_formats, "MAX_DECOMPRESSED_MIB", 1)
+    monkeypatch.setattr(input_formats, "MAX_INPUT_MIB", 1)
     assert "larger than 1 MiB" in run_cib("lint", write(gzip.compress(b" " * 2_000_000))).output
 
 
@@ -54,6 +54,12 @@ def test_pcs_text_names_the_export_command(command: list[str], name: str) -> Non
     [
         ("#!/bin/sh\nset -e\nsudo pcs -f cib.xml resource create a Dummy", "pcs cluster cib"),
         ("[root@a ~]# pcs constraint\nLocation Constraints:\n", "pcs cluster cib"),
+        ("Location Constraints:\n  resource 'vip' prefers node 'a' with score 5\n", "pcs cluster cib"),
+        ("Colocation Set Constraints:\n  Set Constraint:\n", "pcs cluster cib"),
+        ("Group: web\n  Resource: vip (class=ocf provider=heartbeat type=IPaddr2)\n", "pcs cluster cib"),
+        ("Node Attributes:\n a: rack=1\n", "pcs cluster cib"),
+        ("Node List:\n  * Online: [ a b ]\n", "cibadmin --query"),
+        ("  * Clone Set: db-clone [db]:\n", "cibadmin --query"),
         ("Cluster Summary:\n  * Stack: corosync", "cibadmin --query"),
         ("crm configure primitive a Dummy", "cibadmin --query"),
     ],
