@@ -13,8 +13,9 @@ from quorate.cib.query.placement import locations_of, rule_attributes
 from quorate.cib.query.resources import PROMOTED_ROLES, ResourceKind, TopLevelResource, base_id
 from quorate.cib.query.status import FAILURE_ATTRIBUTE, recorded_resources
 from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attributes
-from quorate.cib.scheduler.result import Simulation
+from quorate.cib.scheduler.result import ActiveInstance, Simulation
 from quorate.cib.scheduler.runner import settle, steady_state
+from quorate.cib.scheduler.time_limit import TimeLimit
 from quorate.lib.errors import Failed, Inconclusive
 
 
@@ -26,12 +27,12 @@ class Baseline:
     recorded: bool
 
 
-def find_baseline(cib: CibView, timeout: float) -> Baseline:
+def find_baseline(cib: CibView, timeout: float, time_limit: TimeLimit) -> Baseline:
     """Return the recorded state if it shows a complete, healthy cluster, or else the result of starting all nodes.
 
     Stickiness and promotion make placement depend on history, so only the recorded state predicts a running cluster.
-    *timeout* is in seconds per crm_simulate run. Raises Failed if the scheduler rejects the CIB, and Inconclusive if a
-    demotion is pending in the recorded state.
+    *timeout* is in seconds per crm_simulate run. Raises Failed if the scheduler rejects the CIB, TimeLimitReached, and
+    Inconclusive if a demotion is pending in the recorded state.
     """
     transient = _transient_names(cib)
     if (
@@ -43,12 +44,12 @@ def find_baseline(cib: CibView, timeout: float) -> Baseline:
         and not transient & unmodelled_attributes(cib)
     ):
         with suppress(Failed):
-            transitions = settle(cib.root, timeout=timeout)
+            transitions = settle(cib.root, timeout=timeout, time_limit=time_limit)
             state = transitions[-1]
             if state.settled and state.quorum and not state.offline and not any(item.failed for item in state.active):
                 _require_no_pending_demotion(transitions[0])
                 return Baseline(state, recorded=True)
-    return Baseline(steady_state(cib.root, timeout=timeout), recorded=False)
+    return Baseline(steady_state(cib.root, timeout=timeout, time_limit=time_limit), recorded=False)
 
 
 def _require_no_pending_demotion(first: Simulation) -> None:
@@ -81,13 +82,16 @@ def coverage_gaps(cib: CibView, invariants: Invariants, state: Simulation) -> It
     unmodelled = unmodelled_attributes(cib)
     transient = _transient_names(cib)
     services = [service for service in cib.top_level.values() if not service.has_fence_device]
+    by_owner: dict[str, list[ActiveInstance]] = {}
+    for item in state.active:
+        by_owner.setdefault(item.owner, []).append(item)
     for service in services:
         if invariants.min_active(service.id, service.primitives) == 0:
             continue
         locations = [location for name in (service.id, *service.primitives) for location in locations_of(cib, name)]
         read = unmodelled & {name for location in locations for name in rule_attributes(cib, location)}
         cause = f"its location rules read {', '.join(sorted(read))}, which cannot be simulated"
-        if missing := _missing_role(cib, service, state):
+        if missing := _missing_role(cib, service, state, by_owner.get(service.id, [])):
             yield f"{missing} in the simulation; {cause if read else 'check its constraints'}"
         elif read & transient:
             yield f"{service.id} depends on run-time state: {cause}"
@@ -95,8 +99,9 @@ def coverage_gaps(cib: CibView, invariants: Invariants, state: Simulation) -> It
         yield "every service has target-role=Stopped"
 
 
-def _missing_role(cib: CibView, service: TopLevelResource, state: Simulation) -> str | None:
-    active = [item for item in state.active if item.owner == service.id]
+def _missing_role(
+    cib: CibView, service: TopLevelResource, state: Simulation, active: list[ActiveInstance]
+) -> str | None:
     enabled = [name for name in service.primitives if not is_disabled(cib, name)]
     if stopped := [name for name in enabled if not state.where(name)]:
         return f"{', '.join(stopped)} never ran"

@@ -284,8 +284,9 @@ class InvariantChecker:
                     yield Violation(UNIQUE, subject=step.resource, node=step.node, message=message, phase=index)
 
     def _excess_instances(self, state: Simulation) -> Iterator[tuple[str, str]]:
+        working = healthy(state)
         for name, service in self._cib.top_level.items():
-            active = [item for item in healthy(state) if item.resource in service.primitives]
+            active = [item for resource in service.primitives for item in state.instances(resource) if item in working]
             for resource in service.primitives:
                 nodes = sorted(item.node for item in active if item.resource == resource)
                 if service.is_singleton and len(nodes) > 1:
@@ -304,12 +305,12 @@ class InvariantChecker:
         for name, service in self._cib.top_level.items():
             if service.has_fence_device:
                 continue
-            missing = sorted(
-                {item.node for item in self._baseline if item.resource in service.primitives}
-                - {item.node for item in now if item.resource in service.primitives}
-            )
-            anonymous_clone = service.is_clone and not service.unique
             if counts[name] < self.counts[name]:
+                missing = sorted(
+                    {item.node for item in self._baseline if item.resource in service.primitives}
+                    - {item.node for item in now if item.resource in service.primitives}
+                )
+                anonymous_clone = service.is_clone and not service.unique
                 location = f"; missing on {', '.join(missing)}" if anonymous_clone and missing else ""
                 node = missing[0] if anonymous_clone and missing else ""
                 message = f"{name} has {counts[name]} active after healing; expected {self.counts[name]}{location}"

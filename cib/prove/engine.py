@@ -5,8 +5,7 @@ from __future__ import annotations
 import fnmatch
 import os
 import random
-import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from itertools import takewhile
@@ -38,6 +37,7 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.scheduler.agent_attributes import agent_attributes
 from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
+from quorate.cib.scheduler.time_limit import UNLIMITED, TimeLimit, TimeLimitReached
 from quorate.lib.errors import Failed, Inconclusive, Problem
 
 SEQUENCE_LENGTH = 3
@@ -55,7 +55,7 @@ class Options:
         samples: The number of random event sequences, generated from *seed*.
         jobs: Parallel simulations; 0 means one per CPU.
         limit: The number of simulations after which no more are started.
-        time_limit: Seconds after which no further case is started.
+        time_limit: When to end all simulations, including those that are running.
         timeout: Seconds allowed for one crm_simulate run.
         only: A glob pattern that selects cases by name, such as ``loss of *``.
         symmetry: Simulate only one node of each class of interchangeable nodes.
@@ -66,7 +66,7 @@ class Options:
     seed: int = 1
     jobs: int = 0
     limit: int | None = None
-    time_limit: float | None = None
+    time_limit: TimeLimit = UNLIMITED
     timeout: float = 60.0
     only: str = "*"
     symmetry: bool = True
@@ -91,7 +91,7 @@ def prove(
     Raises:
         Problem: The CIB has no nodes, lacks a resource named in *invariants*, or is rejected by the scheduler; or
             ``options.only`` matches no case.
-        Inconclusive: The cluster does not settle even without faults.
+        Inconclusive: The cluster does not settle even without faults, or not within the time limit.
         Unavailable: crm_simulate is not installed.
     """
     return Redactor([root]).redact(_Prover(root, invariants, options, name=name, progress=progress).prove())
@@ -119,15 +119,18 @@ class _Prover:
         self._options = options
         self._name = name
         self._progress = progress
-        self._started_at = time.monotonic()
         try:
-            baseline = find_baseline(self._cib, options.timeout)
+            baseline = find_baseline(self._cib, options.timeout, options.time_limit)
+        except TimeLimitReached as reached:
+            raise Inconclusive(
+                f"{name}: not proven: {reached} before the cluster was simulated without faults; raise --time-limit"
+            ) from None
         except Failed as failure:
             raise Problem(f"{name}: {failure}") from None
         self._baseline = baseline.state
         self._recorded = baseline.recorded
         self._gaps = tuple(coverage_gaps(self._cib, invariants, self._baseline))
-        self._scheduler = Scheduler(options.limit, options.timeout)
+        self._scheduler = Scheduler(options.limit, options.timeout, options.time_limit)
         self._simulator = FaultSimulator(self._cib, invariants, self._scheduler)
         self._checker = InvariantChecker(self._cib, invariants, self._baseline)
         self._start = State(self._baseline, self._baseline.after)
@@ -143,7 +146,6 @@ class _Prover:
             classes = symmetry.classes(self._cib, self._baseline)
         selected, skipped = self._cases(classes)
         results = self._run_all(selected)
-        unknown = [f"{result.case}: {result.reason}" for result in results if not result.phases]
         return Proof(
             name=self._name,
             invariants=self._invariants,
@@ -156,11 +158,11 @@ class _Prover:
                 results,
                 self._checker.check_baseline(),
                 lambda case: self.run(case, 1),
-                Explainer(self._cib, self._invariants, self._start, self._options.timeout),
+                Explainer(self._cib, self._invariants, self._start, self._options.timeout, self._options.time_limit),
             ),
             assumptions=self._assumptions(),
             not_checked=tuple(skipped),
-            unknown=(*self._gaps, *unknown),
+            unknown=(*self._gaps, *_unknown_reasons(results)),
             disabled=tuple(service.id for service in self._cib.services if is_disabled(self._cib, service.id)),
             simulations=self._scheduler.simulations,
         )
@@ -225,12 +227,11 @@ class _Prover:
 
     def run(self, case: Case, weight: int) -> Result:
         """Inject the events of *case*, heal them and check the invariants."""
-        if self._is_out_of_time():
-            return Result(case, weight, UNKNOWN, f"the time limit of {self._options.time_limit:g} s was reached")
         phases: list[Phase] = []
         state = self._start
         try:
             for event in case.events:
+                self._options.time_limit.remaining()  # Preparing an event can be slow, and its result can be cached.
                 new_phases, state = self._simulator.inject(state, event)
                 phases += new_phases
             healed, _ = self._simulator.heal(state)
@@ -247,7 +248,7 @@ class _Prover:
             if not candidates:
                 break
             events.append(rng.choice(rng.choice(candidates)))
-            if len(events) < SEQUENCE_LENGTH and not self._is_out_of_time():
+            if len(events) < SEQUENCE_LENGTH:
                 try:
                     _, state = self._simulator.inject(state, events[-1])
                 except Failed as failure:
@@ -261,10 +262,6 @@ class _Prover:
         lost: list[Event] = [NodeLoss((node,)) for node in up] if len(up) > 1 else []
         failed: list[Event] = [event for event in cases.failures(self._cib, state.last) if event.node in up]
         return [events for events in (lost, failed) if events]
-
-    def _is_out_of_time(self) -> bool:
-        limit = self._options.time_limit
-        return limit is not None and time.monotonic() - self._started_at > limit
 
     def _result(self, case: Case, weight: int, phases: tuple[Phase, ...]) -> Result:
         judged = tuple(takewhile(lambda phase: phase.settled or phase.may_retry_forever, phases))
@@ -336,6 +333,16 @@ class _Prover:
         return tuple(assumptions)
 
 
+def _unknown_reasons(results: Iterable[Result]) -> Iterator[str]:
+    """Yield one line for each reason why cases could not be simulated. A limit can leave thousands of them."""
+    by_reason: dict[str, list[Case]] = {}
+    for result in results:
+        if not result.phases:
+            by_reason.setdefault(result.reason, []).append(result.case)
+    for reason, (first, *others) in by_reason.items():
+        yield f"{first} and {len(others)} more: {reason}" if others else f"{first}: {reason}"
+
+
 def _placement(active: Iterable[ActiveInstance]) -> Placement:
     """Return the sorted nodes on which each primitive is active."""
     hosts: dict[str, set[str]] = {}
@@ -347,4 +354,5 @@ def _placement(active: Iterable[ActiveInstance]) -> Placement:
 def _actions(phase: Phase) -> tuple[PlannedAction, ...]:
     actions = [action for transition in phase.transitions for action in transition.actions]
     # Every transition repeats the actions that are still blocked.
-    return tuple(action for number, action in enumerate(actions) if not (action.blocked and action in actions[:number]))
+    first_index = {action: index for index, action in reversed(list(enumerate(actions)))}
+    return tuple(action for index, action in enumerate(actions) if not action.blocked or first_index[action] == index)

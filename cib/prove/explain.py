@@ -30,6 +30,7 @@ from quorate.cib.query.placement import resource_edges
 from quorate.cib.query.resources import base_id
 from quorate.cib.query.values import INFINITY, as_score, boolean, format_score
 from quorate.cib.scheduler.runner import simulate
+from quorate.cib.scheduler.time_limit import TimeLimit
 from quorate.lib.errors import Failed
 
 _FINAL_SCORE_FUNCTIONS = ("pcmk__primitive_assign", "native_color", "pcmk__native_allocate")
@@ -39,12 +40,15 @@ _FINAL_SCORE_FUNCTIONS = ("pcmk__primitive_assign", "native_color", "pcmk__nativ
 class Explainer:
     """Explains the counterexamples of one proof by replaying them."""
 
-    def __init__(self, cib: CibView, invariants: Invariants, start: State, timeout: float) -> None:
+    def __init__(
+        self, cib: CibView, invariants: Invariants, start: State, timeout: float, time_limit: TimeLimit
+    ) -> None:
         self._cib = cib
         self._invariants = invariants
         self._start = start
         self._timeout = timeout
-        self._simulator = FaultSimulator(cib, invariants, Scheduler(timeout=timeout))
+        self._time_limit = time_limit
+        self._simulator = FaultSimulator(cib, invariants, Scheduler(None, timeout, time_limit))
         self._links = links(cib)
 
     def explain(self, example: Counterexample) -> Counterexample:
@@ -176,7 +180,7 @@ class Explainer:
         healed, _ = self._simulator.heal(state)
         phase = (*phases, healed)[violation.phase]
         # Take the scores from the final state of the phase, where the cause still applies.
-        scored = simulate(phase.final.after, scores=True, timeout=self._timeout)
+        scored = simulate(phase.final.after, scores=True, timeout=self._timeout, time_limit=self._time_limit)
         owner = self.owner(violation.subject)
         resources = self._cib.top_level[owner].primitives if owner in self._cib.top_level else ()
         best: dict[tuple[str, str], int] = {}

@@ -40,6 +40,7 @@ from quorate.cib.scheduler.synthetic_status import (
     node_states,
     remove_element,
 )
+from quorate.cib.scheduler.time_limit import TimeLimit
 from quorate.lib.errors import Failed
 
 NOW = datetime.fromisoformat(DEFAULT_TIME)
@@ -138,9 +139,10 @@ class State:
 class Scheduler:
     """A thread-safe wrapper of :func:`settle` with a cache and a limit on the number of simulations."""
 
-    def __init__(self, limit: int | None = None, timeout: float = 60.0) -> None:
+    def __init__(self, limit: int | None, timeout: float, time_limit: TimeLimit) -> None:
         self._limit = limit
         self._timeout = timeout
+        self._time_limit = time_limit
         self._lock = threading.Lock()
         self._cache: dict[tuple[object, ...], tuple[Simulation, ...]] = {}
         self.simulations = 0
@@ -153,7 +155,7 @@ class Scheduler:
         persistent: Iterable[Injection] = (),
         max_transitions: int = MAX_TRANSITIONS,
     ) -> tuple[Simulation, ...]:
-        """Return the transitions until the cluster settles. Raises SimulationLimitReached."""
+        """Return the transitions until the cluster settles. Raises SimulationLimitReached or TimeLimitReached."""
         events = tuple(injections)
         always = tuple(persistent)
         key = (hashlib.sha256(cib.encode()).digest(), events, always, max_transitions)
@@ -162,7 +164,15 @@ class Scheduler:
                 return self._cache[key]
             if self._limit is not None and self.simulations >= self._limit:
                 raise SimulationLimitReached(f"the limit of {self._limit} simulations is reached")
-        transitions = settle(cib, events, persistent=always, timeout=self._timeout, limit=max_transitions, abort=True)
+        transitions = settle(
+            cib,
+            events,
+            persistent=always,
+            timeout=self._timeout,
+            time_limit=self._time_limit,
+            limit=max_transitions,
+            abort=True,
+        )
         with self._lock:
             self.simulations += len(transitions)
             if len(self._cache) >= _CACHE_SIZE:

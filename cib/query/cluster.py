@@ -229,7 +229,26 @@ class CibView:
     def constraint_names(self, resource: str) -> set[str]:
         """Return the ids through which a constraint can apply to *resource*: itself, its parents, tags and template."""
         names = set(self.lineage(resource))
-        return names | {tag for tag, members in self._collections.items() if names.intersection(members)}
+        return names.union(*(self._collections_by_member.get(name, ()) for name in names))
+
+    @cached_property
+    def _collections_by_member(self) -> Mapping[str, Sequence[str]]:
+        collections: dict[str, list[str]] = {}
+        for collection, members in self._collections.items():
+            for member in members:
+                collections.setdefault(member, []).append(collection)
+        return collections
+
+    @cached_property
+    def location_indexes(self) -> Mapping[str | None, Sequence[int]]:
+        """The positions in *locations* of the constraints that name an id. Those with a pattern are under None."""
+        indexes: dict[str | None, list[int]] = {}
+        for index, location in enumerate(self.locations):
+            for name in location.resources:
+                indexes.setdefault(name, []).append(index)
+            if location.pattern is not None:
+                indexes.setdefault(None, []).append(index)
+        return indexes
 
     def clone_of(self, resource: str) -> Container | None:
         """Return the clone or bundle that is or contains *resource*."""

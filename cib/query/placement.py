@@ -45,7 +45,8 @@ class Colocation:
 def locations_of(cib: CibView, resource: str) -> Iterator[Location]:
     """Yield the location constraints that apply to *resource*."""
     names = cib.constraint_names(resource)
-    for location in cib.locations:
+    candidates = {index for name in (*names, None) for index in cib.location_indexes.get(name, ())}
+    for location in (cib.locations[index] for index in sorted(candidates)):
         if names.intersection(location.resources) or any(_matches(location.pattern, name) for name in names):
             yield location
 

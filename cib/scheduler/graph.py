@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from graphlib import CycleError, TopologicalSorter
 from typing import NamedTuple
 
@@ -66,14 +67,24 @@ class TransitionGraph:
 
     def waiting_for_fencing(self) -> set[tuple[str, str]]:
         """Return (resource id, ``start`` or ``stop``) for each such action that never begins if fencing fails."""
-        return {key for action, key in self._recoveries.items() if self._fencing & self.predecessors(action)}
+        successors: dict[str, list[str]] = {}
+        for action, inputs in self._inputs.items():
+            for predecessor in inputs:
+                successors.setdefault(predecessor, []).append(action)
+        waiting = _reached(successors, self._fencing)
+        return {key for action, key in self._recoveries.items() if action in waiting}
 
     def predecessors(self, action: str) -> set[str]:
         """Return the ids of all actions that must complete before *action* begins."""
-        reached: set[str] = set()
-        pending = [action]
-        while pending:
-            new = set(self._inputs.get(pending.pop(), ())) - reached
-            reached |= new
-            pending += new
-        return reached
+        return _reached(self._inputs, [action])
+
+
+def _reached(edges: Mapping[str, list[str]], starts: Iterable[str]) -> set[str]:
+    """Return the actions at the end of any path of one or more *edges* from *starts*."""
+    reached: set[str] = set()
+    pending = list(starts)
+    while pending:
+        new = set(edges.get(pending.pop(), ())) - reached
+        reached |= new
+        pending += new
+    return reached

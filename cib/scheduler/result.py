@@ -6,7 +6,7 @@ The format is defined by ``/usr/share/pacemaker/api/crm_simulate-*.rng``. Tested
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
@@ -211,7 +211,18 @@ class Simulation:
 
     def where(self, resource: str) -> tuple[str, ...]:
         """Return the sorted nodes on which the primitive *resource* is active."""
-        return tuple(sorted({active.node for active in self.active if active.resource == resource}))
+        return tuple(sorted({active.node for active in self.instances(resource)}))
+
+    def instances(self, resource: str) -> Sequence[ActiveInstance]:
+        """Return the active instances of the primitive *resource*."""
+        return self._by_resource.get(resource, ())
+
+    @cached_property
+    def _by_resource(self) -> dict[str, list[ActiveInstance]]:
+        instances: dict[str, list[ActiveInstance]] = {}
+        for active in self.active:
+            instances.setdefault(active.resource, []).append(active)
+        return instances
 
 
 def parse_simulation(output: str, after: str) -> Simulation:

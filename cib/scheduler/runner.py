@@ -23,6 +23,7 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.constraints import CLI_PREFIXES
 from quorate.cib.scheduler.abort import skipped_actions, undo
 from quorate.cib.scheduler.agent_attributes import may_promote, set_agent_attributes, set_promotion_scores
+from quorate.cib.scheduler.first_starts import record_first_starts
 from quorate.cib.scheduler.graph import Action
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
 from quorate.cib.scheduler.result import PlannedAction, Simulation, StepKind, parse_simulation
@@ -31,6 +32,7 @@ from quorate.cib.scheduler.synthetic_status import (
     FEATURE_SET,
     add_failure_digests,
     clear_failures,
+    disable_migration_thresholds,
     drop_cancelled,
     drop_guest_connections,
     erase_node_history,
@@ -40,6 +42,7 @@ from quorate.cib.scheduler.synthetic_status import (
     remove_element,
     set_running_status,
 )
+from quorate.cib.scheduler.time_limit import UNLIMITED, TimeLimit, TimeLimitReached
 from quorate.lib.errors import Failed, Problem, Unavailable
 from quorate.lib.version import version_tuple
 
@@ -132,6 +135,7 @@ def simulate(
     run: bool = True,
     abort: bool = False,
     timeout: float = TIMEOUT,
+    time_limit: TimeLimit = UNLIMITED,
     now: str = DEFAULT_TIME,
 ) -> Simulation:
     """Simulate one transition after applying *injections* to a copy of *cib*. See :func:`settle` for several.
@@ -141,6 +145,7 @@ def simulate(
         run: Execute the transition instead of only planning it. Every action succeeds, except those named by
             :func:`op_will_fail` and those that are returned as ``stalls``.
         abort: End the transition when a promotion score changes, as the controller does.
+        time_limit: When to kill crm_simulate and raise TimeLimitReached, even if it has not run for *timeout* seconds.
         now: The time (ISO 8601) used for rules and failure expiry.
 
     Raises:
@@ -154,7 +159,7 @@ def simulate(
     events = tuple(injections)
     _check_nodes(cib, events)
     text = _downgrade(cib if isinstance(cib, str) else etree.tostring(cib, encoding="unicode"))
-    tool = _CrmSimulate(program, now, timeout)
+    tool = _CrmSimulate(program, now, timeout, time_limit)
     # Failures are injected in a separate run, so that their history entries can be completed before scheduling.
     separate = {_FAILURE}
     if any(injection.option == "--node-up" for injection in events) and _has_remote_nodes(text):
@@ -186,7 +191,9 @@ def simulate(
             result = undo(result, before, skipped)
         elif failed <= skipped:
             # The transition ends before it reaches the start that would fail.
-            return simulate(text, succeeding, scores=scores, abort=True, timeout=timeout, now=now)
+            return simulate(
+                text, succeeding, scores=scores, abort=True, timeout=timeout, time_limit=time_limit, now=now
+            )
     return _correct_status(tool, result) if run else result
 
 
@@ -245,6 +252,7 @@ class _CrmSimulate:
     program: str
     now: str
     timeout: float
+    time_limit: TimeLimit
 
     def run(self, cib: str, events: Iterable[Injection], save: str, *flags: str) -> tuple[_Output, str]:
         """Run crm_simulate. Return its output and the CIB written by the option *save*."""
@@ -261,19 +269,22 @@ class _CrmSimulate:
                 *flags,
                 *(f"{injection.option}={injection.value}" for injection in events),
             ]
+            timeout = min(self.timeout, self.time_limit.remaining())
             try:
                 done = subprocess.run(
                     argv,
                     capture_output=True,
                     text=True,
                     errors="replace",
-                    timeout=self.timeout,
+                    timeout=timeout,
                     check=False,
                     cwd=directory,
                     stdin=subprocess.DEVNULL,
                     env=_environment(directory),
                 )
             except subprocess.TimeoutExpired:
+                if timeout < self.timeout:
+                    raise TimeLimitReached(self.time_limit.seconds) from None
                 raise SimulationTimeout(f"crm_simulate did not finish within {self.timeout:g} s") from None
             # crm_simulate also fails if it could run only a part of the transition, but then prints the result.
             # If it omits that after events, simulate() repeats the run without them, and any other error recurs.
@@ -295,6 +306,7 @@ def settle(
     persistent: Iterable[Injection] = (),
     scores: bool = False,
     timeout: float = TIMEOUT,
+    time_limit: TimeLimit = UNLIMITED,
     limit: int = MAX_TRANSITIONS,
     abort: bool = False,
 ) -> tuple[Simulation, ...]:
@@ -309,7 +321,7 @@ def settle(
     done: list[Simulation] = []
     aborts = 0
     while len(done) - aborts < limit and aborts < _MAX_ABORTS:
-        last = simulate(cib, events, scores=scores, abort=abort, timeout=timeout)
+        last = simulate(cib, events, scores=scores, abort=abort, timeout=timeout, time_limit=time_limit)
         root = parse(last.after)
         changed = set_promotion_scores(root, last)
         changed |= set_agent_attributes(root, last)
@@ -324,11 +336,13 @@ def settle(
     return tuple(done)
 
 
-def steady_state(cib: str | etree._Element, *, scores: bool = False, timeout: float = TIMEOUT) -> Simulation:
+def steady_state(
+    cib: str | etree._Element, *, scores: bool = False, timeout: float = TIMEOUT, time_limit: TimeLimit = UNLIMITED
+) -> Simulation:
     """Return the state in which *cib* settles with every node online. Its status section is ignored."""
     root = parse(cib) if isinstance(cib, str) else copy.deepcopy(cib)
     set_running_status(root)
-    return settle(root, scores=scores, timeout=timeout)[-1]
+    return settle(root, scores=scores, timeout=timeout, time_limit=time_limit)[-1]
 
 
 def cold_start(cib: etree._Element) -> Simulation:
@@ -347,7 +361,10 @@ def cold_start(cib: etree._Element) -> Simulation:
             options = etree.SubElement(section, "cluster_property_set", id="quorate-cold-start")
             etree.SubElement(options, "nvpair", id="quorate-cold-start-fencing", name="stonith-enabled", value="false")
     set_running_status(root)
-    return settle(root, map(ticket_grant, sorted(set(root.xpath("configuration/constraints/*/@ticket")))))[-1]
+    disable_migration_thresholds(root)
+    grants = [ticket_grant(ticket) for ticket in sorted(set(root.xpath("configuration/constraints/*/@ticket")))]
+    record_first_starts(root, simulate(root, grants, run=False).graph)
+    return settle(root, grants)[-1]
 
 
 def parse(cib: str) -> etree._Element:

@@ -60,6 +60,23 @@ def set_running_status(root: etree._Element) -> None:
             )
 
 
+def disable_migration_thresholds(root: etree._Element) -> None:
+    """Set each valid ``migration-threshold`` to 0, which changes no decision in a cluster without failures.
+
+    For any other value, the scheduler searches for the fail count of every resource on every node. With hundreds of
+    remote nodes and their fencing devices, that takes most of its time.
+    """
+    for pair in root.xpath("configuration//meta_attributes/nvpair[@name='migration-threshold']"):
+        if pair.get("value", "").isdecimal() or pair.get("value") == "INFINITY":
+            pair.set("value", "0")
+    for configuration in root.xpath("configuration[not(rsc_defaults//nvpair[@name='migration-threshold'])]"):
+        defaults = configuration.find("rsc_defaults")
+        if defaults is None:
+            defaults = etree.SubElement(configuration, "rsc_defaults")
+        meta = etree.SubElement(defaults, "meta_attributes", id="quorate-no-failures")
+        etree.SubElement(meta, "nvpair", id="quorate-no-failures-threshold", name="migration-threshold", value="0")
+
+
 def node_states(root: etree._Element, node: str) -> list[etree._Element]:
     """Return the ``node_state`` elements of *node*: one, or none if it has no status yet."""
     return [state for state in root.iterfind("status/node_state") if state.get("uname") == node]

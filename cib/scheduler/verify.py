@@ -13,10 +13,11 @@ from pathlib import Path
 
 from lxml import etree
 
+from quorate.cib.formats.pasted import pasted_text_hint
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.formats.schemas import SCHEMAS, with_required_parts
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax, use_installed_schema
-from quorate.cib.scheduler.synthetic_status import set_running_status
+from quorate.cib.scheduler.synthetic_status import disable_migration_thresholds, set_running_status
 from quorate.lib.errors import Failed, Unavailable
 
 PACKAGE = "pacemaker-cli-utils"
@@ -26,6 +27,8 @@ TIMEOUT = 120
 _ERROR = re.compile(r"^(?:\(\w+\)\s+)?(?:crit|error): (.+)", re.MULTILINE)
 # "Blind faith" is logged whenever fencing is disabled, and crm_verify does not count it.
 _WARNING = re.compile(r"^(?:\(\w+\)\s+)?warning: (?!Blind faith)(.+)", re.MULTILINE)
+_UPGRADE_NOTE = re.compile(r"^(?:\(\w+\)\s+)?(?:INFO|DEBUG): .*\n?", re.MULTILINE)
+"""What Pacemaker's stylesheets (upgrade-2.10.xsl) print while they convert a valid CIB of an old schema."""
 _SUMMARY = "CIB did not pass schema validation"
 """Pacemaker 3.0 adds this to any error, even if the schema accepts the CIB (``pcmk__verify`` in pcmk_verify.c)."""
 
@@ -49,7 +52,7 @@ def verify(xml: str, name: str = "the CIB") -> tuple[str, ...]:
     try:
         root = parse_xml(xml)
     except etree.XMLSyntaxError as error:
-        raise Failed(f"{name}: not well-formed XML: {error.msg}") from None
+        raise Failed(f"{name}: not well-formed XML: {error.msg}{pasted_text_hint(xml)}") from None
     declared = root.get("validate-with", "")
     use_installed_schema(root)
     _validate_schema(root, name)
@@ -70,6 +73,7 @@ def run_crm_verify(root: etree._Element) -> VerifyMessages:
     running = with_required_parts(copy.deepcopy(root))
     # The real status section would cause warnings about offline nodes and past failures.
     set_running_status(running)
+    disable_migration_thresholds(running)
     # A remote node that has never been seen counts as unclean while its connection is unmanaged.
     for name in running.xpath("configuration/resources/primitive[@provider='pacemaker'][@type='remote']/@id"):
         etree.SubElement(running.findall("status")[0], "node_state", id=name, uname=name, remote_node="true")
@@ -134,4 +138,4 @@ def _run(xml: str, verbosity: str) -> tuple[int, str]:
             )
         except subprocess.TimeoutExpired:
             raise Unavailable(f"crm_verify timed out after {TIMEOUT} s") from None
-    return result.returncode, (result.stdout + result.stderr).strip()
+    return result.returncode, _UPGRADE_NOTE.sub("", result.stdout + result.stderr).strip()

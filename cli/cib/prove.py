@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from dataclasses import replace
 
 import click
@@ -17,6 +18,7 @@ from quorate.cib.prove.engine import Options, prove
 from quorate.cib.prove.html import render_html
 from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
 from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Proof, Result
+from quorate.cib.scheduler.time_limit import UNLIMITED, TimeLimit
 from quorate.cli.access import Access, cluster_options
 from quorate.lib.errors import Inconclusive, Problem
 from quorate.lib.untrusted import printable
@@ -60,7 +62,12 @@ _MAX_ACTIONS_SHOWN = 12
     type=click.IntRange(1),
     help="Stop after this many simulations. Remaining cases have an unknown verdict.",
 )
-@click.option("--time-limit", type=click.FloatRange(1), metavar="SECONDS", help="Start no new case after SECONDS.")
+@click.option(
+    "--time-limit",
+    type=click.FloatRange(1),
+    metavar="SECONDS",
+    help="Stop after SECONDS. Remaining cases have an unknown verdict.",
+)
 @click.option("--json", "as_json", is_flag=True, help="Print the full result as JSON.")
 @click.option("--html", metavar="FILE", help="Also write a self-contained HTML report to FILE.")
 @click.option("--table", is_flag=True, help="Also print a table of all cases, with the instances that remain in each.")
@@ -103,6 +110,7 @@ def prove_command(
     \b
     Exit codes: 0 all invariants hold; 1 violation; 2 invalid input; 3 crm_simulate missing; 4 unknown verdict.
     """
+    started_at = time.monotonic()
     refuse_overwriting(html, file)
     document = access.document(file)
     declared = from_topology(document.topology) if document.topology else Invariants()
@@ -113,7 +121,7 @@ def prove_command(
         seed=seed,
         jobs=jobs or 0,
         limit=limit,
-        time_limit=time_limit,
+        time_limit=UNLIMITED if time_limit is None else TimeLimit(time_limit, started_at),
         only=only,
         symmetry=not no_symmetry,
     )

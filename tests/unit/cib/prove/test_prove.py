@@ -335,9 +335,6 @@ def test_limits_give_unknown_verdicts(small: str) -> None:
     assert report.summary(found).startswith("not proven")
     assert report.document(found)["proven"] is False
     assert ": not proven</h1>" in render_html(found)
-    timed_out = prove(parse(small), Invariants(), Options(samples=1, depth=1, time_limit=0.0))
-    assert timed_out.tally("unknown") == len(timed_out.results)
-    assert timed_out.verdict == "unknown"
 
 
 def test_unusable_cib_is_rejected(small: str) -> None:

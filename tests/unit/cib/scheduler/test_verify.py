@@ -11,6 +11,7 @@ from quorate.cib.scheduler.verify import verify
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Failed, Unavailable
+from tests.support.cib.builders import cib
 from tests.support.cib.topologies import LAB, Simulation
 
 VALID = render_cib(build(parse_topology(LAB)))
@@ -71,6 +72,14 @@ def test_fencing_without_a_device_is_rejected() -> None:
     end = VALID.index("</primitive>", start) + len("</primitive>")
     with pytest.raises(Failed, match=r"crm_verify reported: .*STONITH"):
         verify(VALID[:start] + VALID[end:])
+
+
+def test_notes_about_the_upgrade_of_an_old_schema_are_no_fault() -> None:
+    old = cib(properties="expected-quorum-votes=2").replace("pacemaker-3.7", "pacemaker-1.2")
+    assert verify(old) == ()
+    with pytest.raises(Failed, match="STONITH") as caught:
+        verify(old.replace('"stonith-enabled" value="false"', '"stonith-enabled" value="true"'))
+    assert "INFO" not in str(caught.value)
 
 
 def test_no_crm_verify(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
