@@ -342,6 +342,7 @@ def steady_state(
     """Return the state in which *cib* settles with every node online. Its status section is ignored."""
     root = parse(cib) if isinstance(cib, str) else copy.deepcopy(cib)
     set_running_status(root)
+    record_first_starts(root, simulate(root, run=False, timeout=timeout, time_limit=time_limit).graph)
     return settle(root, scores=scores, timeout=timeout, time_limit=time_limit)[-1]
 
 
