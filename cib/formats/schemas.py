@@ -53,7 +53,7 @@ def matching_schema(root: etree._Element) -> str:
 def schema_error(root: etree._Element) -> tuple[etree._Element, str] | None:
     """Return (element, message) for a violation of the CIB's schema; None if it is valid or the schema is missing."""
     grammar = _grammar(root.get("validate-with", ""))
-    if grammar is None or grammar.validate(with_required_parts(root)):
+    if grammar is None or grammar.validate(with_required_parts(with_empty_status(root))):
         return None
     # An error is repeated for every ancestor element, so report the deepest one.
     error = max(grammar.error_log, key=lambda entry: (entry.path or "").count("/"))
@@ -75,6 +75,14 @@ def _accepts_property(grammar: etree.RelaxNG, name: str, value: str) -> bool:
     nvset = etree.SubElement(configuration[0], "cluster_property_set", id="set")
     etree.SubElement(nvset, "nvpair", id="pair", name=name, value=value)
     return grammar.validate(with_required_parts(root))
+
+
+def with_empty_status(root: etree._Element) -> etree._Element:
+    """Return a copy of *root* with nothing in its status section, which libxml2 validates in quadratic time."""
+    emptied = copy.deepcopy(root)
+    for status in emptied.iterfind("status"):
+        del status[:]
+    return emptied
 
 
 def with_required_parts(root: etree._Element) -> etree._Element:

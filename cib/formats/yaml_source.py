@@ -204,7 +204,7 @@ class _LimitedComposer(yaml.composer.Composer, yaml.resolver.Resolver):
         self._entries = 0
         self._depth = 0
 
-    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:
         is_key = isinstance(parent, yaml.MappingNode) and index is None
         if not is_key:
             self._entries += 1

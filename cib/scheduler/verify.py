@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.cib.formats.pasted import pasted_text_hint
 from quorate.cib.formats.safe_xml import parse_xml
-from quorate.cib.formats.schemas import SCHEMAS, with_required_parts
+from quorate.cib.formats.schemas import SCHEMAS, with_empty_status, with_required_parts
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax, use_installed_schema
 from quorate.cib.scheduler.synthetic_status import disable_migration_thresholds, set_running_status
 from quorate.lib.errors import Failed, Unavailable
@@ -50,7 +50,7 @@ def verify(xml: str, name: str = "the CIB") -> tuple[str, ...]:
     :class:`Unavailable` if Pacemaker's tools are not installed.
     """
     try:
-        root = parse_xml(xml)
+        root = with_empty_status(parse_xml(xml))
     except etree.XMLSyntaxError as error:
         raise Failed(f"{name}: not well-formed XML: {error.msg}{pasted_text_hint(xml)}") from None
     declared = root.get("validate-with", "")

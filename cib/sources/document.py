@@ -27,6 +27,10 @@ LIVE = "live"
 MAX_XML_ELEMENTS = 500_000
 MAX_XML_ATTRIBUTES = 2_000_000
 """Each element and attribute takes over 100 bytes of memory, however short it is in the file."""
+MAX_ATTRIBUTES_PER_ELEMENT = 200
+"""No element of a CIB has more than about 20, and lxml lists them in quadratic time."""
+_ATTRIBUTE = r"""\s+[^\s<>=]+\s*=\s*(?:"[^<"]*"|'[^<']*')"""
+_CROWDED_ELEMENT = re.compile(rf"<[^\s<>]+(?:{_ATTRIBUTE}){{{MAX_ATTRIBUTES_PER_ELEMENT + 1}}}")
 
 _FIRST_STATEMENT = re.compile(r"^[^\S\n]*([^\s#].{0,80})", re.MULTILINE)
 _CRMSH_COMMAND = re.compile(
@@ -150,6 +154,9 @@ def _check_xml_size(text: str, name: str) -> None:
         raise Problem(f"{name}: is too large: it has more than {MAX_XML_ELEMENTS} XML elements")
     if text.count("=") > MAX_XML_ATTRIBUTES:
         raise Problem(f"{name}: is too large: it has more than {MAX_XML_ATTRIBUTES} XML attributes")
+    if element := _CROWDED_ELEMENT.search(text):
+        line = text.count("\n", 0, element.start()) + 1
+        raise Problem(f"{name}:{line}: the element has more than {MAX_ATTRIBUTES_PER_ELEMENT} attributes")
 
 
 def source_name(source: str) -> str:

@@ -19,6 +19,9 @@ from quorate.cib.topology.nodes import attribute_pairs, expand
 _OPERATIONS = {"monitor": (60, 20), "start": (0, 20)}
 _DEFAULT_TIMEOUT = 60
 
+MAX_DEVICES = 100_000
+"""The limit after ranges are expanded, because one short entry can stand for a device on every remote node."""
+
 NO_FENCING_WARNING = (
     "fencing is disabled (stonith-enabled=false): a hung or partitioned node can cause split brain and data "
     "loss; configure fencing before using this cluster in production"
@@ -72,6 +75,8 @@ def read_fencing(entry: Entry, members: tuple[str, ...], remotes: tuple[str, ...
             # The monitor must test access from a node that would use the device, if there is such a node.
             avoids_target = len(device.nodes) == 1 and device.nodes != members
             devices[device.name] = replace(device, avoids=device.nodes[0]) if avoids_target else device
+        if len(devices) > MAX_DEVICES:
+            raise element.place.problem(f"exceeds the limit of {MAX_DEVICES} fencing devices")
     if uncovered := nodes_without_device(remotes if watchdog else nodes, (device.nodes for device in devices.values())):
         raise entry.place.problem(
             f"no device can fence node {uncovered[0]!r}; add it to the 'nodes' or 'hosts' of a device"

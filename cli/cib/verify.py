@@ -11,9 +11,9 @@ from quorate.cib.lint.rules.fence_parameters import RULES
 from quorate.cib.lint.run import lint, skipped_checks
 from quorate.cib.pacemaker.agent_metadata import InstalledCatalogue
 from quorate.cib.scheduler.verify import verify
-from quorate.cib.sources.document import is_topology, parse_document, read_source
+from quorate.cib.sources.document import is_topology, parse_document, read_source, source_name
 from quorate.cib.topology.build import build
-from quorate.cib.topology.reader import read_topology
+from quorate.cib.topology.reader import parse_topology, read_topology
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.output import print_warnings
 from quorate.lib.errors import Failed, Problem, Unavailable
@@ -44,7 +44,7 @@ def verify_command(file: str, as_json: bool, overlays: tuple[str, ...], access: 
     try:
         text = read_source(file, access.gateway_for(file))
         if overlays or is_topology(text):
-            topology = read_topology(file, overlays)
+            topology = read_topology(file, overlays) if overlays else parse_topology(text, source_name(file))
             warnings = topology.warnings
             text = render_cib(build(topology))
         elif not text.lstrip().startswith("<"):

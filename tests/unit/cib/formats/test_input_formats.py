@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import bz2
 import gzip
+import io
 import lzma
+import sys
 from types import ModuleType
 
 import pytest
@@ -16,6 +18,7 @@ from quorate.cib.sources.document import load_document, parse_document
 from tests.support.cib.builders import cib
 from tests.support.cib.commands import CASES, run_cib
 from tests.support.cib.fixture_types import Write
+from tests.support.cib.topologies import LAB
 
 PE_INPUT = CASES / "pe-input-1.bz2"
 OLD = (CASES / "old-properties.crm").read_text()
@@ -34,6 +37,12 @@ def test_compression_is_recognised_by_content(write: Write, module: ModuleType) 
     code, output = run_cib("lint", write(data[:-20], "truncated"))
     assert code == 2
     assert "truncated: cannot be decompressed" in output
+
+
+def test_verify_reads_a_topology_from_a_pipe(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(LAB.encode())))
+    code, output = run_cib("verify", "-")
+    assert code == 0, output
 
 
 def test_decompression_is_limited(write: Write, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,8 @@ import pytest
 
 from quorate.cib.formats.input_formats import MAX_INPUT_MIB
 from quorate.cib.formats.safe_xml import MAX_DEPTH
-from quorate.cib.sources.document import MAX_XML_ATTRIBUTES, MAX_XML_ELEMENTS
+from quorate.cib.sources.document import MAX_ATTRIBUTES_PER_ELEMENT, MAX_XML_ATTRIBUTES, MAX_XML_ELEMENTS
+from quorate.cib.topology import fencing
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
 from tests.support.cib.builders import cib
@@ -79,3 +80,21 @@ def test_ranges_are_refused_before_they_are_expanded(pattern: str) -> None:
     finally:
         tracemalloc.stop()
     assert peak < 20 << 20
+
+
+def test_devices_are_counted_after_their_ranges_are_expanded(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fencing, "MAX_DEVICES", 5)
+    devices = "".join(f"  - {{name: {name}, template: ipmi, hosts: {{'n[1-3]': '{name}[1-3]'}}}}\n" for name in "abc")
+    with pytest.raises(Problem, match=r"fencing\[1\]: exceeds the limit of 5 fencing devices"):
+        parse_topology(LAB.replace("fencing:\n", f"fencing:\n{devices}"))
+
+
+def test_attributes_of_one_element_are_limited(write: Write) -> None:
+    def with_attributes(count: int) -> str:
+        attributes = " ".join(f'a{number}="b=c"' for number in range(count))
+        return cib().replace("</status>", f"<node_state {attributes}/></status>")
+
+    assert run_cib("verify", write(with_attributes(MAX_ATTRIBUTES_PER_ELEMENT))).code == 0
+    code, output = run_cib("verify", write(with_attributes(MAX_ATTRIBUTES_PER_ELEMENT + 1)))
+    assert code == 2
+    assert f":6: the element has more than {MAX_ATTRIBUTES_PER_ELEMENT} attributes" in output
