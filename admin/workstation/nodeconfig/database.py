@@ -11,6 +11,7 @@ from quorate.admin.workstation.nodeconfig import durable, sizing, tls
 from quorate.admin.workstation.nodeconfig.certificates import Authority
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
 from quorate.admin.workstation.nodeconfig.mysql_check import CHECK_CONNECTIONS
+from quorate.admin.workstation.nodeconfig.quoting import option_string
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Deployed, Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
@@ -28,6 +29,7 @@ ACCOUNTS = "/etc/quorate/accounts.sql"
 DURABLE_COMMIT = "/etc/quorate/durable-commit.sql"
 GALERA_OPTIONS = "/etc/mysql/mariadb.conf.d/60-quorate.cnf"
 
+_DEBIAN_SOCKET = "/run/mysqld/mysqld.sock"
 _UNCONFIGURED_DATABASES = {"nova": ("nova_cell0",)}
 """Databases that a project uses although no configuration section names them."""
 
@@ -41,7 +43,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         yield ConfigFile(OPTION_FILE, options, read_by=("ndb-sql",))
     if site.database and host.name in site.database.hosts:
         yield ConfigFile(ACCOUNTS, _accounts(site, secrets), mode=0o600)
-        login = f'[client]\nuser = {sql_readiness.ACCOUNT}\npassword = "{_readiness_password(secrets)}"\n'
+        login = f"[client]\nuser = {sql_readiness.ACCOUNT}\npassword = {option_string(_readiness_password(secrets))}\n"
         yield ConfigFile(site.database.parameters["readiness_file"], login.encode(), mode=0o400)
         if site.tls_everywhere:
             keys = tls.server_files(site, host, secrets, MYSQL_DIRECTORY, site.database.parameters["user"])
@@ -99,7 +101,9 @@ def _galera_options(site: Site, galera: Deployed, host: Host, secrets: Secrets) 
     # A second wsrep_provider_options line would replace the first.
     for setting in ("wsrep_provider_options", "loose_wsrep_provider_options"):
         given = settings.pop(setting, "")
-        for option in given.strip("\"'").split(";"):
+        if given.startswith(("'", '"')):
+            given = given.strip("\"'")
+        for option in given.split(";"):
             name, _, value = option.partition("=")
             if name.strip():
                 provider_options[name.strip()] = value.strip()
@@ -115,6 +119,7 @@ def _galera_options(site: Site, galera: Deployed, host: Host, secrets: Secrets) 
         directory=MYSQL_DIRECTORY,
         max_connections=sizing.connection_limit(site, secrets),
         settings=settings,
+        default_socket=_DEBIAN_SOCKET,
     )
 
 

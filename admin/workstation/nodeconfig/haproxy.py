@@ -16,9 +16,11 @@ from quorate.agents.network.haproxy import WRITER_STATE
 from quorate.agents.network.writer import BACKEND_ID
 from quorate.cib.topology.model import Listener
 from quorate.lib.errors import Problem
-from quorate.lib.system.addresses import excludes
+from quorate.lib.system.addresses import excludes, split_port
 
 CONFIGURATION = "/etc/haproxy/haproxy.cfg"
+_ADMIN_SOCKET = "/run/haproxy/admin.sock"
+"""``quorate deploy`` and the guides' commands use this one, so it exists even if the agent has another."""
 
 _BIND = re.compile(r" +bind ([\[\]\da-f.:]+:\d+) (maxconn \d+(?: transparent)?(?: ssl crt /[\w./+@-]+)?)", re.ASCII)
 _UPLOADS = ("glance-api", "dashboard")
@@ -89,6 +91,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         site=site,
         host=host,
         loopback=LOOPBACK,
+        sockets=dict.fromkeys((_ADMIN_SOCKET, site.proxy_parameters.get("socket", _ADMIN_SOCKET))),
         settings=settings,
         limits=_limits(settings["maxconn"], listeners),
         checks=CHECKS,
@@ -101,6 +104,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         broker_parts=_BROKER_PARTS,
         uploads=_UPLOADS,
         http_services=http,
+        server_names={service.name: split_port(service.parameters["host_header"])[0] for service in http},
     )
     for old in site.frontend.old_listeners:
         heading = f"\nlisten {old.service}\n"

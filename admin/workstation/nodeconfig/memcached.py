@@ -8,8 +8,10 @@ from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
+from quorate.lib.errors import Problem
 
-PORT = 11211
+CONFIGURATION = "/etc/memcached.conf"
+_DEFAULT_PORT = "11211"
 _KEYSTONE_MODULE = "quorate_keystone_cache"
 _DEAD_RETRY = "30"
 """Seconds for which a client avoids a server that did not respond. Each retry of a lost node delays one request."""
@@ -20,14 +22,14 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
     if host.name in site.cache_hosts:
         settings = {
             "listen": ",".join(dict.fromkeys((LOOPBACK, host.address))),
-            "port": str(PORT),
+            "port": _port(site),
             "user": "memcache",
             "pidfile": "/run/memcached/memcached.pid",
             "memory-limit": "1024",
             "conn-limit": "8192",
         } | site.config.options("memcached")
         content = render_template("memcached.conf", settings=settings)
-        yield ConfigFile("/etc/memcached.conf", content, read_by=("memcached",))
+        yield ConfigFile(CONFIGURATION, content, read_by=("memcached",))
     if site.cache_hosts and site.on(host, "keystone"):
         path = f"/usr/lib/python3/dist-packages/{_KEYSTONE_MODULE}.py"
         yield ConfigFile(path, render_template("keystone-cache.py"), read_by=("keystone",))
@@ -61,6 +63,15 @@ def authtoken_options(site: Site, secrets: Secrets) -> dict[str, str]:
     }
 
 
+def _port(site: Site) -> str:
+    """Return the port of the servers and their clients. Raises Problem if the setting is not a port."""
+    port = site.cache_parameters.get("port") or site.config.options("memcached").get("port", _DEFAULT_PORT)
+    if not port.isdecimal() or len(port) > 5 or not 0 < int(port) < 65536:
+        raise Problem("config.memcached.port: must be a port from 1 to 65535, because the services connect to it")
+    return port
+
+
 def _servers(site: Site) -> str:
+    port = _port(site)
     addresses = (host.address for host in site.cache_hosts.values())
-    return ",".join(f"inet6:[{address}]:{PORT}" if ":" in address else f"{address}:{PORT}" for address in addresses)
+    return ",".join(f"inet6:[{address}]:{port}" if ":" in address else f"{address}:{port}" for address in addresses)

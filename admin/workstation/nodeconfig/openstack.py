@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from quorate.admin.workstation.nodeconfig import amqp_proxy, database, declarations, memcached, rabbitmq, sizing, tls
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
+from quorate.admin.workstation.nodeconfig.quoting import oslo_literal
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Host, Location, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
@@ -151,7 +152,7 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
             sections.setdefault("DEFAULT", {}).update(_metadata_secret(secrets))
             if site.tls_everywhere and (metadata := site.external_endpoint(site.services["nova-metadata"])).tls:
                 sections["DEFAULT"]["nova_metadata_protocol"] = "https"
-                sections["DEFAULT"] |= {"auth_ca_cert": metadata.ca_file} if metadata.ca_file else {}
+                sections["DEFAULT"] |= {"auth_ca_cert": oslo_literal(metadata.ca_file)} if metadata.ca_file else {}
         content = render_template("oslo.conf", sections=sections)
         yield ConfigFile(f"/etc/neutron/agent.conf.d/{FRAGMENT}", content, owner="root", group="neutron", mode=0o640)
 
@@ -385,7 +386,7 @@ def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets)
             sections[section] = ({} if name == "glance-api" else _login(site, project, locate, secrets)) | options
             if project == "nova":
                 url, ca_file = _url(site, site.services[name], locate)
-                sections[section] |= {"endpoint_override": url} | ({"cafile": ca_file} if ca_file else {})
+                sections[section] |= {"endpoint_override": url} | ({"cafile": oslo_literal(ca_file)} if ca_file else {})
     return sections
 
 
@@ -446,14 +447,13 @@ def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[s
     user, password = service_login(secrets, project)
     return {
         "auth_url": url,
-        **({"cafile": ca_file} if ca_file else {}),
+        **({"cafile": oslo_literal(ca_file)} if ca_file else {}),
         "auth_type": "password",
         "project_domain_name": "Default",
         "user_domain_name": "Default",
         "project_name": "service",
         "username": user,
-        # oslo.config substitutes $name.
-        "password": password.replace("$", "$$"),
+        "password": oslo_literal(password),
     }
 
 

@@ -7,12 +7,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from quorate.admin.workstation.nodeconfig import (
+    agreement,
     amqp_proxy,
     compute,
     corosync,
     database,
     declarations,
     dns,
+    free_text,
     haproxy,
     logs,
     memcached,
@@ -54,6 +56,8 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
     for (section, name, *_), _ in topology.config.settings:
         if section == "openstack" and name not in projects:
             raise Problem(f"config.openstack: no service belongs to the project {name!r}{suggest(name, projects)}")
+    free_text.check(site)
+    agreement.check(site)
     tls.check(site)
     files = {
         host.name: [

@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from quorate.agents import registry
 from quorate.agents.openstack.api import ApiService
-from quorate.agents.registry import SERVICE_AGENTS
-from quorate.cib.topology.model import Node, Placement, Remote, TlsMode, Topology
+from quorate.cib.topology.frontend import HAPROXY
+from quorate.cib.topology.model import Node, Placement, Remote, Resource, TlsMode, Topology
 from quorate.cib.topology.placement import allowed_nodes
 from quorate.cib.topology.tls import CA_FILE, has_default_http_server, parameters_with_tls
 from quorate.lib.errors import Problem
@@ -112,6 +113,15 @@ class Deployed:
         return names
 
 
+def _agent_parameters(resource: Resource | None, agent: str) -> dict[str, str]:
+    """Return the parameters and defaults of the primitive in *resource* that uses ``ocf:quorate:AGENT``, if any."""
+    for primitive in resource.primitives if resource else ():
+        if primitive.agent == f"ocf:quorate:{agent}":
+            defaults = {parameter.name: parameter.default or "" for parameter in registry.load(agent).parameters}
+            return defaults | dict(primitive.parameters)
+    return {}
+
+
 class Site:
     """The services of *topology*. Raises Problem if no working configuration exists for it.
 
@@ -119,6 +129,8 @@ class Site:
     :meth:`endpoint` could not make highly available. :attr:`cache_hosts` run a clone of memcached.
     :attr:`certificate` is the file with which HAProxy serves the front end addresses, or empty for plain HTTP.
     :attr:`manages_brokers` is true if RabbitMQ runs under Quorate's agent. Only then do its clients get a proxy.
+    :attr:`proxy_parameters` and :attr:`cache_parameters` are those of Quorate's agents for HAProxy and memcached,
+    including the defaults. They are empty under another agent. :attr:`cache_name` is memcached's key in ``resources``.
     """
 
     def __init__(self, topology: Topology) -> None:
@@ -135,7 +147,12 @@ class Site:
         self.manages_brokers = any(service.name == "rabbitmq" for service in topology.services)
         self.proxy_hosts = self._place("frontend", self.frontend.proxy) if self.frontend.proxy else {}
         self.proxied = self._proxy_ports() if self.proxy_hosts else {}
-        self.cache_hosts = self._cache_hosts()
+        proxy = next((each for each in topology.resources if each.name == HAPROXY and self.frontend.proxy), None)
+        self.proxy_parameters = _agent_parameters(proxy, "haproxy")
+        cache = self._cache()
+        self.cache_name = cache.name if cache else ""
+        self.cache_hosts = self._place(f"resources.{cache.name}", cache.placement) if cache else {}
+        self.cache_parameters = _agent_parameters(cache, "memcached")
         self.warnings: set[str] = set()
         addresses = dict(self.frontend.addresses)
         self.internal_address = next(iter(addresses.values())) if len(addresses) == 1 else addresses.get("internal")
@@ -212,18 +229,18 @@ class Site:
             ca_file = "" if self.frontend.certificate else CA_FILE
         return Location(f"{address}:{self.proxied[service.name]}", bool(self.certificate), ca_file)
 
-    def _cache_hosts(self) -> dict[str, Host]:
+    def _cache(self) -> Resource | None:
         for resource in self.topology.resources:
             types = (primitive.type.removesuffix(".service") for primitive in resource.primitives)
             if resource.clone is not None and "memcached" in types:
-                return self._place(f"resources.{resource.name}", resource.placement)
-        return {}
+                return resource
+        return None
 
     def _deploy(self) -> dict[str, Deployed]:
         managed = {service.name: service for service in self.topology.services}
         services = {}
         declared = [service.agent for service in managed.values() if service.agent.generic_type]
-        for agent in (*SERVICE_AGENTS, *declared):
+        for agent in (*registry.SERVICE_AGENTS, *declared):
             service = managed.get(agent.name)
             if service or agent.name in self.config.other_services:
                 parameters = {parameter.name: parameter.default or "" for parameter in agent.parameters}
