@@ -135,13 +135,18 @@ def judged_requests(
 
     If the fault hit one node, the requests that were bound to it are left out, unless *everywhere* is set. They come
     from that node's own services, or a workload sent them there past the front end to compare the nodes' data.
+    If it hit several, the same applies to the clients that have ended with a reboot of their node.
     """
     ops = [op for op in history.of(workload) if not op.final]
     if not ops:
         return {}
     injected = history.mark(INJECTED)
     affected = list(injected.detail.get("nodes", ())) if injected else []
-    ignored = affected if len(affected) == 1 and not everywhere else []
+    ignored: Sequence[str] = ()
+    if len(affected) == 1 and not everywhere:
+        ignored = affected
+    elif per_node and not everywhere:
+        ignored = history.rebooted or ()
     missed = [mark.t for mark in history.all(MISSED) if mark.detail["workload"] == workload]
     # The load lasts at least until the healing, so a workload that stops earlier is silent.
     load_end = max([*(op.began for op in ops), *missed, *(mark.t for mark in history.all(HEALING))])

@@ -9,7 +9,7 @@ from pathlib import Path
 from socket import gethostname
 
 from keystoneauth1 import exceptions, loading
-from oslo_config import cfg  # type: ignore[import-not-found]
+from oslo_config import cfg
 
 
 def main(seconds: float) -> None:
