@@ -25,7 +25,7 @@ from quorate.lib.untrusted import printable
 _STYLES = {VALID: "green", INVALID: "bold red", UNKNOWN: "bold yellow"}
 _SYMBOLS = {VALID: "\u2713", INVALID: "\u2717", UNKNOWN: "?"}
 _TREND_STYLES = {-1: "green", 0: "", 1: "red"}
-_NON_TERMINAL_WIDTH = 150
+_NON_TERMINAL_WIDTH = 200
 _SUMMARY_HEADINGS = (
     ("verdict",),
     ("failover\ntime", "limit", "workload"),

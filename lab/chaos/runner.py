@@ -482,7 +482,9 @@ def _run(
             _collect_evidence(cluster, log, folder, log_offsets=log_offsets, began=began, progress=progress)
         log.mark(history.END)
     recorded = read_history(path)
-    verdicts = tuple(run_checker(checker, recorded) for checker in checkers(scenario, loads, cluster))
+    judged = [load for load in loads if not scenario.peer or service(load.service, cluster.topology).is_http]
+    checks = checkers(scenario, judged, judges_status=_judges_status(scenario, cluster))
+    verdicts = tuple(run_checker(checker, recorded) for checker in checks)
     # A signal during log collection did not abort this scenario, but it must still end the suite.
     interrupted = bool(caught.received)
     return Outcome(
@@ -546,15 +548,13 @@ def _judges_status(scenario: Scenario, cluster: ClusterUnderTest) -> bool:
     return scenario.samples_status or _is_own_lab(scenario, cluster)
 
 
-def checkers(scenario: Scenario, loads: Sequence[Workload], cluster: ClusterUnderTest) -> tuple[Checker, ...]:
+def checkers(scenario: Scenario, loads: Sequence[Workload], *, judges_status: bool = False) -> tuple[Checker, ...]:
     """Return the checkers for a run: cluster-wide ones, then consistency and availability per workload."""
-    if scenario.peer:
-        loads = [workload for workload in loads if service(workload.service, cluster.topology).is_http]
     judged = tuple(workload.name for workload in loads if workload.name != STOCK_RPC)
     return (
         Recovery(limit=scenario.max_recovery),
         *([Fencing()] if scenario.requires_fencing else []),
-        *([FalseGreen(judged, scenario.per_node, scenario.deadline)] if _judges_status(scenario, cluster) else []),
+        *([FalseGreen(judged, scenario.per_node, scenario.deadline)] if judges_status else []),
         *scenario.checkers,
         *([Audits()] if scenario.audit else []),
         *(checker for workload in loads for checker in workload.checkers()),

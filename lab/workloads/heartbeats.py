@@ -6,7 +6,8 @@ import itertools
 import queue
 import time
 from collections import Counter
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pymysql
@@ -53,10 +54,14 @@ class Heartbeats:
         database = cluster.prefix + _DATABASE
         password = make_database(cluster, database, _SCHEMA)
         port = start_relays(cluster) if cluster.topology.frontend.proxy else PORT
-        for node in cluster.nodes:
+        self.use_nodes(cluster.nodes, partial(ConnectionPool, database, password, cluster.ndb_commits, port=port))
+
+    def use_nodes(self, nodes: Iterable[str], connection: Callable[[], ConnectionPool]) -> None:
+        """Give each of *nodes* its share of the connections that *connection* returns."""
+        for node in nodes:
             self._free[node] = queue.LifoQueue()
             for _ in range(_CONNECTIONS_PER_NODE):
-                self._free[node].put(ConnectionPool(database, password, cluster.ndb_commits, port=port))
+                self._free[node].put(connection())
 
     def open(self) -> HeartbeatSession:
         return HeartbeatSession(self._free)
@@ -90,11 +95,12 @@ class HeartbeatSession:
 
     def __init__(self, free: Mapping[str, queue.LifoQueue[ConnectionPool]]) -> None:
         self._free = free
+        self._borrowed: ConnectionPool | None = None
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> None:
         deadline = time.monotonic() + timeout
         try:
-            pool = self._free[endpoint.node].get(timeout=timeout)
+            pool = self._borrowed = self._free[endpoint.node].get(timeout=timeout)
         except queue.Empty:
             raise Rejected("no connection of the pool became free") from None
         try:
@@ -107,7 +113,12 @@ class HeartbeatSession:
         except pymysql.MySQLError as error:
             raise pool.handle_error(endpoint, error) from None
         finally:
+            self._borrowed = None
             self._free[endpoint.node].put(pool)
+
+    def interrupt(self) -> None:
+        if pool := self._borrowed:
+            pool.interrupt()
 
     def close(self) -> None:
         """The connections belong to the workload."""

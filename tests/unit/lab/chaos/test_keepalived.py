@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.admin.workstation.nodeconfig.render import render
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import read_topology
 from quorate.lab import paths
 from quorate.lab.chaos import keepalived
-from quorate.lab.cluster.config import node_files
 from quorate.lib.errors import Problem
 
 
 def test_no_setting_that_speeds_up_our_proxy_is_left():
     topology = read_topology(paths.LAB / "topologies" / "vip.yaml")
-    ours = next(file.content.decode() for file in node_files(topology) if file.path == "/etc/haproxy/haproxy.cfg")
+    files = render(topology, Secrets({})).files["n1"]
+    ours = next(file.content.decode() for file in files if file.path == "/etc/haproxy/haproxy.cfg")
     lines = [line.strip() for line in keepalived.with_kolla_settings(ours).splitlines()]
     settings = "\n".join(line for line in lines if not line.startswith("#"))
     for word in ("retry-on", "unchecked:", "fastinter", "slowstart", "tcp-ut", "srvtcpka-", "on-error", "-writer/"):

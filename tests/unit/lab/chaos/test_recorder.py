@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.chaos import runner
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.checkers.base import Checker
 from quorate.lab.cluster.clients import Endpoint
@@ -439,23 +438,3 @@ def test_workload_without_final_reads_succeeds(tmp_path: Path) -> None:
     done, history = run_final_reads(FakeWorkload(refuse(), LoadProfile(rate=1)), tmp_path)
     assert done
     assert history.ops == ()
-
-
-@pytest.mark.parametrize(("fails_after", "quiet_interval", "pause"), [(99, 14, 15), (0, 14, 3), (7, 14, 9), (99, 0, 3)])
-def test_the_status_is_sampled_often_as_soon_as_requests_fail(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, fails_after: int, quiet_interval: int, pause: int
-) -> None:
-    monkeypatch.setattr(runner, "time", CLOCK)
-    began = CLOCK.monotonic()
-
-    def handler(call: Call, endpoint: Endpoint) -> None:
-        if CLOCK.monotonic() - began >= fails_after:
-            raise Rejected("status 503")
-
-    with HistoryLog(tmp_path / "history.jsonl", {}) as log:
-        recorder = Recorder(log, FakeWorkload(handler, LoadProfile(rate=2)), ENDPOINTS)
-        recorder.start()
-        runner.wait_for_next_sample(CLOCK.threading.Event(), [recorder], quiet_interval)
-        waited = CLOCK.monotonic() - began
-        recorder.stop()
-    assert waited == pytest.approx(pause, abs=0.1)

@@ -29,7 +29,7 @@ def rows(text: str) -> list[list[str]]:
 
 def test_a_row_for_each_scenario(tmp_path: Path) -> None:
     kill = build_entry(tmp_path, KILL)
-    power = build_entry(tmp_path, POWER)
+    power = replace(build_entry(tmp_path, POWER), rebooted=("n2",))
     lost = replace(kill, name="lost", value=INVALID, verdicts=(runs.LOST,), all_recovered_s=None)
     head, rule, *table = rows(markdown(Report(runs.HEADER, (kill, power, lost))))
     assert head == [
@@ -41,8 +41,9 @@ def test_a_row_for_each_scenario(tmp_path: Path) -> None:
         "bad / requests",
         "all recovered (s)",
         "lost / duplicated",
+        "rebooted",
     ]
-    assert rule == ["---", "---", *["--:"] * 6]
+    assert rule == ["---", "---", *["--:"] * 7]
     bad = sum(load.bad for load in power.workloads)
     requests = sum(load.judged for load in power.workloads)
     assert bad > 0
@@ -55,6 +56,7 @@ def test_a_row_for_each_scenario(tmp_path: Path) -> None:
         f"{bad:,} / {requests:,}",
         "48.7",
         "0 / 1",
+        "1",
     ]
     assert [row[0] for row in table] == ["kill-galera", "power-off", "lost"]
     assert table[2][1] == "**invalid** (valid was expected)"
@@ -88,7 +90,7 @@ def test_a_run_without_clients_has_a_row(tmp_path: Path) -> None:
         value=UNKNOWN,
     )
     (*_, row) = rows(markdown(Report(runs.HEADER, (no_clients,))))
-    assert row[2:] == [*["\u2013"] * 5, "\u2013 / \u2013"]
+    assert row[2:] == [*["\u2013"] * 5, "\u2013 / \u2013", "\u2013"]
 
 
 def test_recorded_text_is_escaped(tmp_path: Path) -> None:

@@ -25,6 +25,7 @@ from quorate.lab.history import FAIL, INFO, OK, HistoryLog, Op, read_history
 from quorate.lab.services import SERVICES
 from quorate.lab.workloads import amqp, dashboard, identity, keystone, nova_api, ping, sql
 from quorate.lab.workloads.base import Call, Interruptible, LoadProfile, Refused, Workload
+from quorate.lab.workloads.heartbeats import Heartbeats
 from quorate.lab.workloads.keystone import Keystone
 from quorate.lab.workloads.nova_api import NovaApi
 from quorate.lab.workloads.queue import queue_quorum
@@ -228,6 +229,8 @@ def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
     load = workloads.make(name)
     if isinstance(load, Keystone | SqlRegister):
         load._nodes = ("here",)
+    if isinstance(load, Heartbeats):
+        load.use_nodes(["here"], lambda: sql.ConnectionPool("database", "password", NdbCommits.DURABLE, port=port))
     if isinstance(load, ping.Ping):
         load._open = {
             "amqp": lambda: ping.QueueSession(("user", "password"), "queue"),
