@@ -34,7 +34,7 @@ PING_RING = "ping -c 1 -W 0.5 172.28.77.13"
 PROBES = {
     "stop-cache": ("n1", ASK_CACHE),
     "stop-cache-20s-every-21s": ("n1", ASK_CACHE),
-    "limit-cache-files": ("n1", ASK_CACHE),
+    "limit-dashboard-files": (NODE, "grep -Eq 'open files +[0-9]{4}' /proc/$(pgrep -o apache2)/limits"),
     "drop-service-tcp11211-out": ("n1", ASK_CACHE),
     "stop-ring-link": ("n1", PING_RING),
     "remove-ring-link": ("n1", PING_RING),

@@ -60,7 +60,7 @@ def test_a_row_for_each_scenario(tmp_path: Path) -> None:
     ]
     assert [row[0] for row in table] == ["kill-galera", "power-off", "lost"]
     assert table[2][1] == "**invalid** (valid was expected)"
-    assert table[2][6:] == ["\u2013", "12 / 4"]
+    assert table[2][6:] == ["\u2013", "12 / 4", "\u2013"]
 
 
 def test_header_describes_the_environment_on_one_line() -> None:
