@@ -20,17 +20,21 @@ _HOLD = 30.0
 _AFTER_EVENT = 15.0
 """Seconds for which the cluster is watched after the last pulse of a harmless event."""
 _RECOVERY = 120.0
-_PROFILES = {**LIGHT, "keystone": LoadProfile(rate=2.0, min_rate=1.0)}
+_FURTHER_CLIENTS = {
+    # The large answers to logins meet faults that small requests pass.
+    "keystone": LoadProfile(rate=2.0, min_rate=1.0),
+    "ping-dashboard": LoadProfile(rate=1.0, min_rate=1.0),
+}
 
 
 def _base(fault: ComposedFault) -> Scenario:
-    """Logins join the usual clients, because their large answers meet faults that small requests pass."""
+    """Every service has a client, because the fault can hit any of them."""
     return Scenario(
         fault.name,
         fault.description,
         fault,
-        workloads=(*CLIENTS, "keystone"),
-        profiles=_PROFILES,
+        workloads=(*CLIENTS, *_FURTHER_CLIENTS),
+        profiles={**LIGHT, **_FURTHER_CLIENTS},
         hold=0.0 if fault.is_instant else _HOLD,
         recovery=_RECOVERY,
         steady_load=2.0,

@@ -85,7 +85,8 @@ def take_over(lab: ClusterUnderTest) -> None:
     first, *others = lab.nodes
     (resource,) = (resource for resource, address in virtual_ips(lab.topology) if address == lab.client_address)
     if resource in lab.exec(first, ["crm_resource", "--list-raw"]).out.split():
-        unwanted = [resource, *({f"{SENTINEL}-clone"} & set(lab.clones()))]
+        # crmsh removes a clone with its primitive. If it deleted the clone, the primitive would remain.
+        unwanted = [resource, SENTINEL] if f"{SENTINEL}-clone" in lab.clones() else [resource]
         lab.exec(first, ["crm", "--wait", "resource", "stop", *unwanted], timeout=_TIMEOUT)
         lab.exec(first, ["crm", "--force", "configure", "delete", *unwanted], timeout=_TIMEOUT)
         _install(lab, resource)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict
 from quorate.lab.checkers.failover import GOAL, SLOW
-from quorate.lab.history import BREAKS_RING, EVENT, FAULT, INJECTED, OK, RESTARTS, History, Mark
+from quorate.lab.history import EVENT, FAULT, INJECTED, OK, OUT_OF_RING, RESTARTS, History, Mark
 
 _CLIENTS_OF = {"galera": ("sql",), "ndb-data": ("sql",), "ndb-sql": ("sql",), "rabbitmq": ("rpc", "queue")}
 """The services that have members, and how the names of their workloads begin."""
@@ -26,7 +26,7 @@ class NoNeedlessReboot:
         injected = history.mark(INJECTED)
         if injected is None or history.rebooted is None:
             return Verdict(self.name, UNKNOWN, "the run ended before the nodes were compared")
-        lost = injected.detail["nodes"] if injected.detail["facts"].get(BREAKS_RING) else ()
+        lost = injected.detail["facts"].get(OUT_OF_RING, ())
         fenced = [event.detail["node"] for event in history.all(EVENT) if event.detail["kind"] == "fenced"]
         if needless := sorted({*history.rebooted, *fenced} - {*lost}):
             return Verdict(self.name, INVALID, f"{', '.join(needless)} did not need to be rebooted")

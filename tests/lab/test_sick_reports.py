@@ -18,6 +18,7 @@ from quorate.lab.cluster.decisions import decisions
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
+from quorate.lab.guard.switch import DropPackets, PullCable
 from tests.support.lab import sentinels
 from tests.support.lab.environment import NAME
 from tests.support.lab.recovery import recover, wait_until
@@ -78,10 +79,10 @@ def holders(lab: Lab) -> list[str]:
 def broken_public_cables(lab: Lab, nodes: list[str], *, keeps_carrier: bool = False) -> Iterator[None]:
     (network,) = (each for each in lab.layout.further_networks if each.contains(lab.client_address))
     machines = lab.require_machines()
+    mechanism = DropPackets if keeps_carrier else PullCable
     with ExitStack() as cables:
         for node in nodes:
-            address = network.addresses[node]
-            cables.enter_context(machines.break_cable(node, address, keeps_carrier=keeps_carrier, seconds=300))
+            cables.enter_context(machines.hold(node, mechanism(network.addresses[node]), 300))
         yield
 
 

@@ -3,23 +3,30 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import combinations, groupby
 
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers, roles
-from quorate.lab.faults.base import Injected
+from quorate.lab.faults.base import Injected, NotInjected
 from quorate.lab.faults.composed.effect import ALL_LINKS, Action, CorosyncLink, Hit
 from quorate.lab.faults.composed.part import Part
 from quorate.lab.faults.composed.pulses import in_rhythm
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import NodesAt, NodeSelection
-from quorate.lab.history import BREAKS_RING, RESTARTS
+from quorate.lab.history import OUT_OF_RING, RESTARTS
 
 HARMLESS_PAUSE = 5.0
 """Seconds for which a machine may pause without being fenced."""
+
+
+def breaks_ring(parts: Iterable[Part], cluster: ClusterUnderTest) -> bool:
+    """Return whether *parts* disturb all of a node's Corosync links for longer than a harmless pause."""
+    links = ALL_LINKS if cluster.topology.nodes[0].ring1_address else {CorosyncLink.SERVICE}
+    long_parts = (part for part in parts if not 0 < part.rhythm.length <= HARMLESS_PAUSE)
+    return links <= {link for part in long_parts for link in part.effect.disturbs_corosync}
 
 
 @dataclass(frozen=True)
@@ -83,12 +90,6 @@ class ComposedFault:
     def has_action(self, action: Action) -> bool:
         return any(part.effect.name.startswith(f"{action}-") for part in self.parts)
 
-    def breaks_ring(self, cluster: ClusterUnderTest) -> bool:
-        """Return whether Corosync has no undisturbed link for longer than a harmless pause. Fencing is right then."""
-        links = ALL_LINKS if cluster.topology.nodes[0].ring1_address else {CorosyncLink.SERVICE}
-        long_parts = (part for part in self.parts if not 0 < part.rhythm.length <= HARMLESS_PAUSE)
-        return links <= {link for part in long_parts for link in part.effect.disturbs_corosync}
-
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
         if self.service and (reason := helpers.missing_service_reason(cluster, self.service)):
             return reason
@@ -109,15 +110,20 @@ class ComposedFault:
         selections = dict.fromkeys(part.which for part in self.parts)
         nodes_of = {which: which.choose(cluster, rng) for which in selections}
         hits = [(part, node) for part in self.parts for node in nodes_of[part.which]]
+        parts_on = {node: [part for part, hit_node in hits if hit_node == node] for node in cluster.nodes}
+        for node, parts in parts_on.items():
+            # The name cannot show that two roles are on one node.
+            for first, second in combinations(parts, 2):
+                if first.hides(second):
+                    raise NotInjected(f"{first.name} and {second.name} both hit {node}, and would hide each other")
         # Another part could block the commands of a part, so the commands come first, and are undone last.
         hits.sort(key=lambda hit: not hit[0].effect.runs_commands)
         with ExitStack() as held:
             for part, node in hits:
                 held.enter_context(in_rhythm(part, Hit(cluster, node, part.severity)))
             facts = {
-                BREAKS_RING: self.breaks_ring(cluster),
+                OUT_OF_RING: [node for node, parts in parts_on.items() if breaks_ring(parts, cluster)],
                 RESTARTS: [[node, service] for part, node in hits for service in part.effect.restarts],
             }
             message = "; ".join(f"{', '.join(nodes_of[part.which])}: {part.clause}" for part in self.parts)
-            hit_nodes = {node for _, node in hits}
-            yield Injected(tuple(node for node in cluster.nodes if node in hit_nodes), message, facts)
+            yield Injected(tuple(node for node, parts in parts_on.items() if parts), message, facts)

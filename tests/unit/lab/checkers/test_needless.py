@@ -6,7 +6,7 @@ import pytest
 
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.checkers.needless import NoNeedlessReboot, NoNeedlessRemoval
-from quorate.lab.history import BREAKS_RING, FAULT, INJECTED, REBOOTED, RESTARTS
+from quorate.lab.history import FAULT, INJECTED, OUT_OF_RING, REBOOTED, RESTARTS
 from tests.support.histories import HistoryBuilder
 
 
@@ -15,11 +15,11 @@ def fault_on_n1(workload="rpc", **facts):
 
 
 @pytest.mark.parametrize(
-    ("rebooted", "breaks_ring", "expected"),
-    [([], False, VALID), (["n1"], False, INVALID), (["n1"], True, VALID), (["n1", "n2"], True, INVALID)],
+    ("rebooted", "out_of_ring", "expected"),
+    [([], [], VALID), (["n1"], [], INVALID), (["n1"], ["n1"], VALID), (["n1", "n2"], ["n1"], INVALID)],
 )
-def test_only_a_node_that_left_the_ring_may_be_rebooted(rebooted, breaks_ring, expected):
-    built = fault_on_n1(**{BREAKS_RING: breaks_ring}).mark(REBOOTED, nodes=rebooted)
+def test_only_a_node_that_left_the_ring_may_be_rebooted(rebooted, out_of_ring, expected):
+    built = fault_on_n1(**{OUT_OF_RING: out_of_ring}).mark(REBOOTED, nodes=rebooted)
     assert NoNeedlessReboot().check(built.history).value == expected
 
 

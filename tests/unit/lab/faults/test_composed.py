@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import replace
 
 import pytest
@@ -9,9 +10,10 @@ import pytest
 from quorate.cib.topology.reader import read_topology
 from quorate.lab import paths
 from quorate.lab.chaos import composed, scenarios
+from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.composed import draw
 from quorate.lab.faults.composed.effect import Action
-from quorate.lab.faults.composed.fault import HARMLESS_PAUSE
+from quorate.lab.faults.composed.fault import HARMLESS_PAUSE, breaks_ring
 from quorate.lab.faults.composed.names import parse
 from quorate.lab.faults.composed.vocabulary import EFFECTS, listing
 from quorate.lab.faults.roles import Role
@@ -127,9 +129,15 @@ def test_a_wrong_name_is_refused_with_its_cause(name, message):
 )
 def test_fencing_is_right_only_if_corosync_has_no_link_left(name, with_one_link, with_two_links):
     cluster = fake_cluster(FakeRemote())
-    assert parse(name).breaks_ring(cluster) == with_one_link
+    assert breaks_ring(parse(name).parts, cluster) == with_one_link
     cluster.topology = read_topology(paths.LAB / "topologies" / "vip.yaml")
-    assert parse(name).breaks_ring(cluster) == with_two_links
+    assert breaks_ring(parse(name).parts, cluster) == with_two_links
+
+
+def test_parts_that_hide_each_other_are_refused_when_their_roles_meet_on_one_node():
+    fault = parse("limit-memory-threshold-after-5s-on-all+limit-memory-threshold-on-2")
+    with pytest.raises(NotInjected, match="both hit n2"), fault.inject(fake_cluster(FakeRemote()), random.Random(0)):
+        pass
 
 
 @pytest.mark.parametrize(
