@@ -34,6 +34,13 @@ def forget_stops(lab: ClusterUnderTest) -> None:
             lab.exec(node, ["quorate-recover", resource, "--cleanup"], timeout=health.RECOVERY_TIMEOUT)
 
 
+def end_standby(lab: ClusterUnderTest) -> None:
+    """Bring back each node that stays in standby after a repeated eviction, as its operator would. Raises Failed."""
+    for node in lab.health().nodes:
+        if node.standby:
+            lab.exec(lab.any_node(), ["crm_standby", "--node", node.name, "--delete"])
+
+
 def forget_evictions(lab: ClusterUnderTest) -> None:
     """Clear the sentinels' history, because a third eviction would put a node in standby. Not every lab has any."""
     for node in lab.nodes:
@@ -62,6 +69,7 @@ def _recovery_problem(lab: ClusterUnderTest) -> str:
     """Clean up failures and wait for *lab* to serve. Return why it does not, or an empty string."""
     try:
         forget_stops(lab)
+        end_standby(lab)
         lab.cleanup()
         health.wait_serving(lab, health.RECOVERY_TIMEOUT)
     except (Failed, OSError, Unavailable) as failure:
