@@ -305,7 +305,7 @@ class RabbitMQ(Clustered):
     def examine(self, deadline: Deadline) -> Examination:
         from quorate.agents.rabbitmq.checks.examination import Examiner
 
-        self._examiner = self._examiner or Examiner(self.broker, self.processes.main)
+        self._examiner = self._examiner or Examiner(self.broker)
         return self._examiner.examine(deadline, is_blocked=bool(self.gauges.get("rabbitmq_alarm")))
 
     def probe_peer(self, address: str, deadline: Deadline) -> None:
