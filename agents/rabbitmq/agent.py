@@ -215,7 +215,8 @@ class RabbitMQ(Clustered):
         require_module(self.readiness_module())
         from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
 
-        self._readiness = self._readiness or ReadinessCheck(self.broker, self.may_change, self.gauges)
+        if self._readiness is None:
+            self._readiness = ReadinessCheck(self.broker, self.may_change, self.gauges, self.processes.main)
         try:
             self._readiness.run(deadline)
         except HealthCheckError as error:
