@@ -36,6 +36,13 @@ _ADDRESS_META = (
     # The address holds no data, and a node without power cannot be fenced through its own BMC.
     ("requires", "quorum"),
 )
+_ADDRESS_FAILURE_META = (
+    # If the interface is missing, IPaddr2's start returns OCF_ERR_CONFIGURED, which stops the address on every node.
+    # So the first failed monitor moves the address. By the time that failure expires, the carrier check keeps it away.
+    # With on-fail=ignore instead, Pacemaker would ignore the threshold too, and repeat the start without a pause.
+    ("failure-timeout", "10s"),
+    ("migration-threshold", "1"),
+)
 
 
 def read_frontend(
@@ -174,7 +181,7 @@ def _address_primitive(identifier: str, parameters: dict[str, str], meta: Pairs)
         provider="heartbeat",
         type="IPaddr2",
         parameters=with_address_defaults(ADDRESS_AGENT, tuple(parameters.items())),
-        meta=meta,
+        meta=tuple(sorted((*meta, *_ADDRESS_FAILURE_META))),
         operations=(
             Operation("monitor", "5s", "20s", parameters=refresh),
             Operation("start", "0s", "20s"),
