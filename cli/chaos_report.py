@@ -40,6 +40,7 @@ _COMPARISON_HEADINGS = (
     ("all recovered\nA", "\nB", "\nB/A"),
     ("bad per 1,000\nA", "\nB"),
     ("lost\nA", "\nB"),
+    ("rebooted\nA", "\nB"),
 )
 _TEXT_HEADINGS = ("verdict", "workload", "A", "B")
 
@@ -92,7 +93,9 @@ def print_conclusion(console: Console, report: Report) -> None:
     """Print the weak points, the likely cause of each unexpected verdict, and whether the cluster passed."""
     lines = [f"Weak point: {weakness.message}" for weakness in report.weaknesses]
     for entry in (other for other in report.entries if not other.expected):
-        lines.append(f"Likely cause for {entry.name}: {conclusion.likely_cause(entry, report.weaknesses)}")
+        lines.append(
+            f"Likely cause for {entry.name}: {conclusion.likely_cause(entry, report.weaknesses, report.header.peer)}"
+        )
     for line in (*lines, *conclusion.conclusion(report).splitlines()):
         console.print(Text(printable(line)), soft_wrap=True)
 
@@ -180,6 +183,7 @@ def print_comparison(console: Console, comparison: Comparison) -> None:
             *_metric_cells(pair.recovery_time),
             *_metric_cells(pair.bad_requests)[:2],
             *_metric_cells(pair.metric("lost"))[:2],
+            *_metric_cells(pair.metric("rebooted nodes"))[:2],
         ]
         for pair in comparison.pairs
     ]

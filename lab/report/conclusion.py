@@ -127,7 +127,7 @@ def by_reason(skipped: Mapping[str, str]) -> dict[str, str]:
     return {reason: listed([name for name in skipped if skipped[name] == reason]) for reason in skipped.values()}
 
 
-def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
+def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = (), peer: str = "") -> str:
     """Return the best explanation of an unexpected verdict. Direct evidence comes before guesses."""
     bad = {verdict.checker: verdict for verdict in entry.verdicts if verdict.value != VALID}
     invalid = {name for name, verdict in bad.items() if verdict.value == INVALID}
@@ -136,6 +136,8 @@ def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = ()) -> str:
         return f"A fence device does not work: {fencing[-1]}. Test it with `stonith_admin --reboot NODE`."
     if not entry.injected:
         return f"The fault was not injected: {entry.error or 'no reason is recorded'}."
+    if peer:
+        return f"This is how the peer with {peer} behaves. Pacemaker is in maintenance mode while the fault lasts."
     workloads = [stats.workload for stats in entry.workloads]
     violated = [_service(name) for name in workloads if name in invalid]
     unavailable = [stats for stats in entry.workloads if Availability(stats.workload).name in invalid]

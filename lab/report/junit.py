@@ -32,7 +32,7 @@ def junit(report: Report) -> str:
             result = "error"
         else:
             result = "failure"
-        cause = f"Likely cause: {conclusion.likely_cause(entry, report.weaknesses)}"
+        cause = f"Likely cause: {conclusion.likely_cause(entry, report.weaknesses, report.header.peer)}"
         seconds = max(entry.marks.values(), default=0)
         known = "Known failure: " if entry.known_failure else ""
         case(

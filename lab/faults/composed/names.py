@@ -62,7 +62,7 @@ def _parse_part(text: str, default_nodes: NodeSelection) -> Part:
     if match is None:
         raise Problem(
             f"{text!r} is not a fault: write EFFECT[-SEVERITY][-3s[-every-6s]][-after-10s][-on-ROLE], "
-            "such as starve-node-5pct-on-writer"
+            "such as starve-node-5pct-on-writer. A percentage ends with pct, and each time with s"
         )
     effect = find_effect(match["effect"])
     if effect is None:
