@@ -79,6 +79,7 @@ class RabbitMQ(Clustered):
     ignores_empty_connections = True
     readiness_interval = 1.0
     answers_peers = True
+    can_be_cut_off = True
     leads_data = True
 
     def __init__(self, context: Context, params: Params) -> None:
