@@ -129,15 +129,19 @@ def by_reason(skipped: Mapping[str, str]) -> dict[str, str]:
 
 def likely_cause(entry: Entry, weaknesses: Sequence[Weakness] = (), peer: str = "") -> str:
     """Return the best explanation of an unexpected verdict. Direct evidence comes before guesses."""
-    bad = {verdict.checker: verdict for verdict in entry.verdicts if verdict.value != VALID}
-    invalid = {name for name, verdict in bad.items() if verdict.value == INVALID}
-    failures = [event for event in entry.events if event.kind == FAILED]
     if fencing := _failed_fencing(entry):
         return f"A fence device does not work: {fencing[-1]}. Test it with `stonith_admin --reboot NODE`."
     if not entry.injected:
         return f"The fault was not injected: {entry.error or 'no reason is recorded'}."
     if peer:
         return f"This is how the peer with {peer} behaves. Pacemaker is in maintenance mode while the fault lasts."
+    return _cause_in_cluster(entry, weaknesses)
+
+
+def _cause_in_cluster(entry: Entry, weaknesses: Sequence[Weakness]) -> str:
+    bad = {verdict.checker: verdict for verdict in entry.verdicts if verdict.value != VALID}
+    invalid = {name for name, verdict in bad.items() if verdict.value == INVALID}
+    failures = [event for event in entry.events if event.kind == FAILED]
     workloads = [stats.workload for stats in entry.workloads]
     violated = [_service(name) for name in workloads if name in invalid]
     unavailable = [stats for stats in entry.workloads if Availability(stats.workload).name in invalid]

@@ -70,6 +70,7 @@ def test_likely_causes(entry: Entry) -> None:
     assert likely_cause(lost, [ONE_BROKER]) == ONE_BROKER.message
     assert "no synchronised replica" in likely_cause(lost)
     assert "noticed the fault after 3.9" in likely_cause(slow, [ONE_BROKER])
+    assert "peer with keepalived" in likely_cause(slow, peer="keepalived")
     down = replace(failed(entry, Verdict("recovery", INVALID, "")), all_recovered_s=None)
     assert "on n2: monitor of galera" in likely_cause(down)
     fencing = ClusterEvent(9.0, "failed", "n2", "fencing (reboot) of n2 by n1: Timer expired")
