@@ -40,7 +40,7 @@ _ADDRESS_FAILURE_META = (
     # If the interface is missing, IPaddr2's start returns OCF_ERR_CONFIGURED, which stops the address on every node.
     # So the first failed monitor moves the address. By the time that failure expires, the carrier check keeps it away.
     # With on-fail=ignore instead, Pacemaker would ignore the threshold too, and repeat the start without a pause.
-    ("failure-timeout", "10s"),
+    ("failure-timeout", "20s"),
     ("migration-threshold", "1"),
 )
 

@@ -14,7 +14,6 @@ from quorate.cib.scheduler.runner import op_failed, parse, simulate, steady_stat
 from quorate.cib.scheduler.synthetic_status import set_transient_attribute
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
-from quorate.lib.rc import NOT_RUNNING
 
 BASE = """\
 nodes:
@@ -67,8 +66,9 @@ def test_carrier_outweighs_the_home_node_and_the_sentinel_together() -> None:
 def test_an_address_that_has_lost_its_interface_is_not_started_there_again() -> None:
     running = steady_state(generated(VIRTUAL))
     (holder,) = running.where("vip-api")
-    recovered = simulate(running.after, [op_failed("vip-api", "monitor", holder, NOT_RUNNING, interval=5000)])
-    assert recovered.where("vip-api") not in ((), (holder,))
+    cib = parse(running.after)
+    set_transient_attribute(cib, holder, "fail-count-vip-api#monitor_5000", "1")
+    assert simulate(cib).where("vip-api") not in ((), (holder,))
 
 
 @pytest.mark.parametrize(("frontend", "address"), [(VIRTUAL, "vip-api"), (ROUND_ROBIN, "alias-a")])
