@@ -106,8 +106,6 @@ class Clustered(Daemon):
     answers_peers = False
     # Whether it leads queues or partitions that the clients of the other members use.
     leads_data = False
-    # Whether the other members can safely remove it while it still runs. Otherwise its node is fenced.
-    can_be_cut_off = False
     # The agent through whose service the clients use this one, if they do not connect to it themselves.
     client_service = ""
 
@@ -159,45 +157,34 @@ class Clustered(Daemon):
             super()._start()
 
     def _require_stop_cause_gone(self) -> None:
-        """Raise OcfError if the majority has stopped this member, it may not return yet, and it is not needed."""
-        import math
-
+        """Raise OcfError if the majority has stopped this member, the cause remains, and the others do without it."""
         from quorate.agents.common import stopped_member
-        from quorate.lib.ocf.backoff import StartDeferred
         from quorate.lib.ocf.symptoms import Cause
 
         instance = self.context.instance
         stop = stopped_member.last_stop(self.host, instance)
         if stop is None or stop.has_returned:
             return
-        remaining = math.ceil(stop.banned_until - self.host.clock.monotonic())
-        if remaining > 0:
+        if stop.is_repeated:
             reason = (
-                f"{stopped_member.BANNED} ({stop.cause}), and banned for another {remaining} s. "
-                f"To end that: quorate-recover {instance} --cleanup"
+                f"{stopped_member.STOPPED_TWICE} ({stop.cause}). "
+                f"Repair it, and run: quorate-recover {instance} --cleanup"
             )
         elif stop.cause == Cause.DISK:
             reason = stopped_member.slow_disk(self.data_path())
         else:
             reason = self.remaining_cause()
-        if reason and self._does_majority_run():
-            if remaining > 0:
-                raise StartDeferred(reason, min(remaining, stopped_member.RETRY_INTERVAL))
+        if reason and self._does_majority_serve():
             raise OcfError(ERR_GENERIC, reason)
         self.processes.best_effort(
             "recording the return", lambda: stopped_member.record_return(self.host, instance, stop)
         )
 
-    def _does_majority_run(self) -> bool:
-        # A node that is cut off cannot connect to its peers, so only their published states count.
+    def _does_majority_serve(self) -> bool:
         try:
-            return 2 * len(self._running_peers()) > len(self.peers())
+            return 2 * len(self.serving_peers()) > len(self.peers())
         except OcfError:
             return False
-
-    def _running_peers(self) -> list[str]:
-        states = StateStore(self.context).published()
-        return [node for node in self.peers() if node != self.node() and states.get(node, "").split(":")[0] == "run"]
 
     # --- hooks for the sentinels, which compare the members while the cluster is slow
 
@@ -211,13 +198,6 @@ class Clustered(Daemon):
     def probe_peer(self, address: str, deadline: Deadline) -> None:
         """Send a request that the member at *address* answers without its peers or disk. Raises HealthCheckError."""
         raise NotImplementedError
-
-    def identity(self) -> str:
-        """Return the name by which :meth:`evict_peer` removes this member, or "". Raises OSError."""
-        return ""
-
-    def evict_peer(self, node: str, identity: str) -> None:
-        """Go on without the member on *node*, whose connections are closed, before it times out. Raises OSError."""
 
     def replica_nodes(self) -> tuple[str, ...]:
         """Return the nodes of which a majority can carry on with all data. Raises OcfError(ERR_CONFIGURED)."""
@@ -243,7 +223,8 @@ class Clustered(Daemon):
 
     def serving_peers(self) -> list[str]:
         """Return the other nodes that could supply a new copy of the data. Raises OcfError."""
-        return self._running_peers()
+        states = StateStore(self.context).published()
+        return [node for node in self.peers() if node != self.node() and states.get(node, "").split(":")[0] == "run"]
 
     def forget_data(self) -> None:
         """Make the next start join as an empty member, after the :meth:`replica` has been removed."""

@@ -189,7 +189,6 @@ class Galera(Clustered):
     drain_timeout = 6.0
     readiness_interval = 1.0
     answers_peers = True
-    can_be_cut_off = True
     _readiness: ReadinessCheck | None = None
     _login_deadline: Deadline | None = None
     # Whether this action has started the server itself, after an election.
@@ -576,14 +575,6 @@ class Galera(Clustered):
         from quorate.agents.common.sql_readiness import probe_server
 
         probe_server(self, address, deadline)
-
-    def identity(self) -> str:
-        return self.datadir().member()
-
-    def evict_peer(self, node: str, identity: str) -> None:
-        from quorate.agents.galera.stop import Evictor
-
-        Evictor(self.context, self.store(), self.datadir(), self.client()).evict({node: identity})
 
     def cluster_ports(self) -> tuple[int, ...]:
         return (self.params.number("group_port"),)

@@ -79,7 +79,6 @@ class RabbitMQ(Clustered):
     ignores_empty_connections = True
     readiness_interval = 1.0
     answers_peers = True
-    can_be_cut_off = True
     leads_data = True
 
     def __init__(self, context: Context, params: Params) -> None:
@@ -216,8 +215,7 @@ class RabbitMQ(Clustered):
         require_module(self.readiness_module())
         from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
 
-        if self._readiness is None:
-            self._readiness = ReadinessCheck(self.broker, self.may_change, self.gauges, self.processes.main)
+        self._readiness = self._readiness or ReadinessCheck(self.broker, self.may_change, self.gauges)
         try:
             self._readiness.run(deadline)
         except HealthCheckError as error:
@@ -307,7 +305,7 @@ class RabbitMQ(Clustered):
     def examine(self, deadline: Deadline) -> Examination:
         from quorate.agents.rabbitmq.checks.examination import Examiner
 
-        self._examiner = self._examiner or Examiner(self.broker)
+        self._examiner = self._examiner or Examiner(self.broker, self.processes.main)
         return self._examiner.examine(deadline, is_blocked=bool(self.gauges.get("rabbitmq_alarm")))
 
     def probe_peer(self, address: str, deadline: Deadline) -> None:

@@ -49,7 +49,7 @@ class Sentinel(Daemon):
         "once (crm_resource --fail). When a node leaves the cluster, the daemon also closes the TCP connections to "
         "it, so that services do not wait for a timeout. It also runs each service's readiness check, "
         "and takes an instance that alone cannot serve out of HAProxy and the DNS aliases. A majority of the sentinels "
-        "stops or cuts off what holds up the other nodes: see sick_nodes. Without the daemon, recurring "
+        "stops or evicts what holds up the other nodes: see sick_nodes. Without the daemon, recurring "
         "monitors still detect failures. Run it as an anonymous clone on every node, with no order or colocation "
         "constraints. 'quorate-sentinel status' lists the watched resources."
     )
@@ -80,8 +80,8 @@ class Sentinel(Daemon):
             choices=("act", "report"),
             shortdesc="What the majority does about a sick node",
             longdesc="With 'act', a majority of the sentinels stops a database server or broker that holds up its "
-            "cluster, and cuts off a node that cannot do that. It evicts a node that stays sick from Corosync, so that "
-            "Pacemaker fences it. With 'report', they only withdraw its traffic, and report the other steps.",
+            "cluster, and evicts a node that cannot do that from Corosync, so that Pacemaker fences it. With 'report', "
+            "they only withdraw its traffic, and show the other two steps in the status.",
         ),
         Parameter(
             "isolated_ports",
@@ -89,8 +89,7 @@ class Sentinel(Daemon):
             shortdesc="Ports to block for lost nodes",
             longdesc="TCP ports, separated by spaces, on which iptables rejects traffic to and from a lost node until "
             "it rejoins, for at most a minute. The default is RabbitMQ's distribution and epmd ports: a broker would "
-            "otherwise try to reach the node for 7 s, and pause if it detected a partial partition. 0 disables this, "
-            "and a sick node is then evicted instead of being cut off.",
+            "otherwise try to reach the node for 7 s, and pause if it detected a partial partition. 0 disables this.",
         ),
         Parameter(
             "watch",

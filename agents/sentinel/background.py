@@ -7,13 +7,10 @@ from collections.abc import Callable, Hashable
 from contextlib import suppress
 from dataclasses import dataclass
 from queue import Full, Queue
-from time import monotonic
 
 from quorate.lib.ocf.log import Log
 
 MAX_WAITING_MESSAGES = 1000
-EVERY_SECOND = 0.9
-"""An interval that lets every tick of a calm sentinel through, and every second one of an investigation."""
 
 
 @dataclass(frozen=True)
@@ -53,18 +50,12 @@ class Tasks:
     def __init__(self, log: Log) -> None:
         self._log = log
         self._running: set[Hashable] = set()
-        self._due_at: dict[Hashable, float] = {}
         self._errors: dict[Hashable, str] = {}
 
-    def start(self, key: Hashable, function: Callable[[], object], *, interval: float = 0.0) -> None:
-        """Run *function*, unless the last one for *key* is still running, or began within *interval* seconds.
-
-        An error is logged if it is a new one.
-        """
-        if key in self._running or monotonic() < self._due_at.get(key, 0.0):
+    def start(self, key: Hashable, function: Callable[[], object]) -> None:
+        """Run *function*, unless the last one for *key* is still running. An error is logged if it is a new one."""
+        if key in self._running:
             return
-        if interval:
-            self._due_at[key] = monotonic() + interval
         self._running.add(key)
         try:
             threading.Thread(target=self._run, args=(key, function), name=str(key), daemon=True).start()

@@ -15,15 +15,14 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.network.haproxy import Haproxy
-from quorate.agents.network.memcached import Memcached
 from quorate.agents.sentinel.act import aliases
+from quorate.agents.sentinel.act.address_claims import AddressClaims
+from quorate.agents.sentinel.act.addresses import UnreachableNodes
 from quorate.agents.sentinel.act.corosync_filter import LEASE, CorosyncFilter
-from quorate.agents.sentinel.act.isolation import CUT_OFF_COMMENT, Isolation
+from quorate.agents.sentinel.act.isolation import Isolation
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.act.sick_nodes import SickNodes
-from quorate.agents.sentinel.address_keeper import AddressKeeper
-from quorate.agents.sentinel.background import EVERY_SECOND, Tasks
-from quorate.agents.sentinel.ban_keeper import BanKeeper
+from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide import evidence, exclusion, majority, readiness
 from quorate.agents.sentinel.decide.reports import (
     NEVER,
@@ -46,12 +45,12 @@ from quorate.agents.sentinel.observe.members import Examiner
 from quorate.agents.sentinel.observe.packet_loss import PacketLoss
 from quorate.agents.sentinel.observe.probes import Probes
 from quorate.agents.sentinel.observe.readiness_checks import CheckedInstance, create_agent
-from quorate.agents.sentinel.observe.retransmissions import Retransmissions
 from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf.agent import Agent, Context
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.log import Log
+from quorate.lib.ocf.symptoms import Cause
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
@@ -69,8 +68,11 @@ INVESTIGATION_TIME = 5.0
 """Seconds for which an investigation continues after its reason has ended."""
 PEER_BLOCK_TIMEOUT = 8.0
 """The most seconds to wait until the peers have blocked a lost node. The brokers soon time it out by themselves."""
+OLDER_PEER_BLOCK_TIME = 0.3
+"""Seconds that a sentinel of version 0.3 gets for that, because it does not report it."""
 PEER_POLL_INTERVAL = 0.05
 STEERING_TIMEOUT = 1.0
+CLAIM_RULES_INTERVAL = 10.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,7 +82,7 @@ class _Network:
     exchange: Exchange
     links: Links
     packet_loss: PacketLoss
-    addresses: AddressKeeper
+    claims: AddressClaims
     has_key: bool
 
 
@@ -89,7 +91,7 @@ class Coordinator:
 
     Args:
         load: Returns the agent class for an agent name.
-        options: Without peers or a readiness port, nothing is ever withdrawn, stopped, cut off or evicted.
+        options: Without peers or a readiness port, nothing is ever withdrawn, stopped or evicted.
     """
 
     def __init__(
@@ -107,13 +109,11 @@ class Coordinator:
         self.configuration = Configuration(host, cluster)
         self._instances: dict[str, CheckedInstance] = {}
         self._examiners: dict[str, Examiner] = {}
-        self._caches: dict[str, Daemon] = {}
         self._network: _Network | None = None
         self._network_error = ""
         self._probes = Probes(host, log)
         self._probe_results: dict[Target, Probe] = {}
         self._loss: dict[str, float] = {}
-        self._retransmissions = Retransmissions(cluster)
         self._investigate_until = NEVER
         self._failing_peers: set[tuple[str, str]] = set()
         self._lost: frozenset[str] = frozenset()
@@ -136,6 +136,8 @@ class Coordinator:
             on_absence=self.set_absent,
             await_peers=self.await_blocks,
         )
+        self._unreachable_nodes = UnreachableNodes(cluster, log)
+        self._prepare_claims_at = NEVER
         self._sick_nodes = SickNodes(
             host,
             log,
@@ -145,8 +147,6 @@ class Coordinator:
             run_dir=options.run_dir,
             on_stopped=self._on_stopped,
         )
-        cut_offs = Isolation(options.isolated_ports, cluster, log, self._peers.values(), comment=CUT_OFF_COMMENT)
-        self._ban_keeper = BanKeeper(cut_offs, log, self._sick_nodes, on_block=self._publish)
 
     # --- events
 
@@ -172,7 +172,7 @@ class Coordinator:
             exchange=exchange,
             links=Links(self._log, key, node),
             packet_loss=PacketLoss(addresses[node], self._log),
-            addresses=AddressKeeper(self._host, self._log, self._cluster, self._publish),
+            claims=AddressClaims(self._cluster, self._log, node),
             has_key=bool(key),
         )
         return exchange.socket.fileno()
@@ -212,18 +212,20 @@ class Coordinator:
         self._publish()
         clock = self._host.clock
         started = clock.monotonic()
-        while clock.monotonic() - started < PEER_BLOCK_TIMEOUT:
+        while (waited := clock.monotonic() - started) < PEER_BLOCK_TIMEOUT:
             with self._lock:
                 reports = [last.datagram.report for last in self._last_received(LATE_UNTIL).values()]
-            if not any(report.connected & node_ids for report in reports):
+            if not any(
+                report.connected & node_ids or (report.is_older_version and waited < OLDER_PEER_BLOCK_TIME)
+                for report in reports
+            ):
                 return
             clock.sleep(PEER_POLL_INTERVAL)
         self._log.warning(f"Not all other sentinels have blocked a lost node within {PEER_BLOCK_TIMEOUT:g} s")
 
     def clear_history(self) -> None:
-        """End the ban of a node that is cut off, and forget the decisions about nodes that are fully back."""
+        """Forget the earlier stops and evictions of nodes that are fully back."""
         with self._lock:
-            self._ban_keeper.end_ban()
             self._sick_nodes.clear_history()
 
     def watch(self, record: WatchRecord) -> None:
@@ -236,9 +238,6 @@ class Coordinator:
         except Exception:
             # The liveness check meets the same error, and logs it.
             return
-        if isinstance(agent, Memcached):
-            with self._lock:
-                self._caches[record.instance] = agent
         if not isinstance(agent, Daemon) or not agent.readiness_interval:
             return
         instance = CheckedInstance(agent, self)
@@ -253,7 +252,6 @@ class Coordinator:
         """Stop checking the resource *name*."""
         with self._lock:
             self._examiners.pop(name, None)
-            self._caches.pop(name, None)
             if name in self._instances:
                 self._instances.pop(name).close()
 
@@ -264,35 +262,26 @@ class Coordinator:
                 self._network.exchange.receive()
             self._wake_checks()
             self._update_withdrawals()
-            reports = self._peer_reports().values()
-            if self._network and any(report.votes or report.exclusion for report in reports):
-                self._carry_out_votes(self._network, self._situation())
+            if self._network and any(report.votes or report.exclusion for report in self._peer_reports().values()):
+                self._carry_out_votes(self._situation())
                 self._exclude(self._network, self._vote_on_exclusion(self._situation()))
-            has_stand_ins = any(report.stand_ins for report in reports)
-            if self._network and has_stand_ins and self._network.addresses.has_new_duties(self._situation()):
-                self._network.addresses.act(self._situation(), self.configuration.settings, self._findings_in_force())
 
     def tick(self) -> None:
         """Observe, decide, tell the peers, and act."""
         self.configuration.refresh()
-        network = self._network
-        if network is None:
+        if self._network is None:
             return
         with self._lock:
-            settings = self.configuration.settings
-            self._collect_probes(network)
+            self._collect_probes(self._network)
             situation = self._situation()
-            self._start_observations(network, situation)
-            self._judge(situation)
-            self._ban_keeper.vote(situation, self._judgement)
-            self._log_findings()
-            network.addresses.vote(situation, settings, self._findings_in_force())
-            situation = self._vote_on_exclusion(self._situation())
-            network.exchange.send(situation.reports[situation.node])
+            self._start_observations(self._network, situation)
+            situation = self._judge(situation)
+            situation = self._vote_on_exclusion(situation)
+            self._network.exchange.send(situation.reports[situation.node])
             self._update_withdrawals()
-            self._carry_out_votes(network, situation)
-            self._exclude(network, situation)
-            network.addresses.act(situation, settings, self._findings_in_force())
+            self._carry_out_votes(situation)
+            self._exclude(self._network, situation)
+            self._place_addresses(self._network, situation)
 
     def close(self) -> None:
         """Stop the checks, and give the withdrawn instances their traffic back on this node."""
@@ -309,7 +298,7 @@ class Coordinator:
             network.exchange.socket.close()
             network.links.close()
             network.packet_loss.close()
-            network.addresses.close()
+            network.claims.close()
         if had_withdrawals:
             for instance in instances:
                 self._steer(instance)
@@ -390,7 +379,7 @@ class Coordinator:
             situation = self._situation()
             return {
                 "held_up": evidence.held_up(situation),
-                "findings": [vars(finding) for finding in self._findings()],
+                "findings": [vars(finding) for finding in self._judgement.findings],
                 "decisions": self._sick_nodes.document(),
                 "starvation": {node: report.starvation for node, report in situation.reports.items()},
             }
@@ -436,8 +425,6 @@ class Coordinator:
                 services = (examiner.agent.name, examiner.agent.client_service)
                 wait = max(each.wait(now) for each in self._instances.values() if each.agent.name in services)
                 member = examiner.member(now, instance.tracker.verdict, wait)
-                if not self._options.isolated_ports:
-                    member = replace(member, can_be_cut_off=False)
             reports[name] = instance.report(now, member)
         return reports
 
@@ -446,9 +433,6 @@ class Coordinator:
             return "the sentinel's parameter sick_nodes is 'report'"
         if self._network and not self._network.has_key:
             return "Corosync has no key, so votes could be forged"
-        for node, last in self._last_received(math.inf).items():
-            if last.datagram.report.is_older_version:
-                return f"the sentinel on {node} has an older version"
         settings = self.configuration.settings
         for resource in (self._options.instance, *self._instances):
             for node in self._peers:
@@ -465,19 +449,14 @@ class Coordinator:
             instances=self._own_instances(),
             probes=self._probe_results,
             loss=self._loss,
-            retransmissions=self._retransmissions.shares(now),
-            gateways=self._network.links.gateways() if self._network else {},
             hears=heard,
             connected=self.lost_nodes.connected,
-            starvation=max([self._ban_keeper.starvation, *(each.starvation(now) for each in self._examiners.values())]),
+            starvation=max((examiner.starvation(now) for examiner in self._examiners.values()), default=0.0),
             restriction=self._restriction(),
             # A sentinel that has stalled must not repeat an old vote.
-            votes=self._ban_keeper.votes(self._judgement) if now - self._ban_keeper.voted_at <= SILENT_AFTER else (),
-            blocks=self._ban_keeper.blocked_node,
+            votes=self._judgement.votes if now - self._judgement.at <= SILENT_AFTER else (),
             exclusion=vote.finding if (vote := self._exclusion) and now - vote.cast_at <= SILENT_AFTER else None,
         )
-        if self._network:
-            own = self._network.addresses.with_own_part(own)
         return Situation(
             now=now,
             node=self._cluster.known_node,
@@ -493,7 +472,8 @@ class Coordinator:
 
     def _collect_probes(self, network: _Network) -> None:
         self._loss = network.packet_loss.measure(network.exchange.addresses, self._host.clock.monotonic())
-        peers = list(self._peer_reports(SILENT_AFTER))
+        # A sentinel of version 0.3 does not answer the test of a link.
+        peers = [node for node, report in self._peer_reports(SILENT_AFTER).items() if not report.is_older_version]
         results = self._probes.results(self._host.clock.monotonic())
         for (link, node), passes in network.links.observe(self.configuration.settings.addresses, peers).items():
             results[Target(node, link, Path.LINK)] = Probe(Reach.CONNECTED if passes else Reach.UNREACHABLE)
@@ -507,14 +487,6 @@ class Coordinator:
         addresses = {node: address for node, address in network.exchange.addresses.items() if node not in self._absent}
         proxies = [instance.agent for instance in self._instances.values() if isinstance(instance.agent, Haproxy)]
         self._probes.test_connections(situation, addresses, proxies)
-        socket = proxies[0].params.text("socket") if proxies else ""
-        network.addresses.observe(situation, self.configuration.settings, socket)
-        for examiner in self._examiners.values():
-            examiner.identify(situation.now)
-        ports = {agent.name: agent.cluster_ports() for agent in self._members()}
-        nodes = {address: node for node, address in addresses.items()}
-        measure = partial(self._retransmissions.measure, ports, nodes)
-        self._tasks.start("count the retransmissions", measure, interval=EVERY_SECOND)
         # Without a majority of witnesses, an investigation could name no node, and would only add to the load.
         has_witnesses = 2 * len(addresses) > len(situation.nodes)
         if has_witnesses and evidence.needs_investigation(situation):
@@ -547,15 +519,19 @@ class Coordinator:
 
     # --- deciding
 
-    def _judge(self, situation: Situation) -> None:
+    def _judge(self, situation: Situation) -> Situation:
+        """Update the judgement, and return *situation* with this node's new votes."""
         removed = self._sick_nodes.removed()
         has_probes = any(report.probes for report in situation.reports.values())
-        if not (has_probes or removed or self._judgement.cases or self._judgement.votes or self.is_investigating()):
-            return
+        if not (has_probes or removed or self._judgement.cases or self.is_investigating()):
+            return situation
         self._judgement = majority.judge(situation, self._judgement, removed)
+        self._log_findings()
         for node in {finding.node for finding in removed}:
             if node not in situation.nodes or majority.is_fully_back(situation, self._judgement, node):
                 self._sick_nodes.close_decisions(node)
+        own = replace(situation.reports[situation.node], votes=self._judgement.votes)
+        return replace(situation, reports={**situation.reports, situation.node: own})
 
     def _vote_on_exclusion(self, situation: Situation) -> Situation:
         """Update the vote to keep a node out of Corosync, and return *situation* with it."""
@@ -571,10 +547,10 @@ class Coordinator:
         return replace(situation, reports={**situation.reports, situation.node: own})
 
     def _log_findings(self) -> None:
-        if self._logged and not self._findings():
+        if self._logged and not self._judgement.findings:
             self._log.info("The majority no longer withdraws anything")
             self._logged.clear()
-        for finding in self._findings():
+        for finding in self._judgement.findings:
             key = (finding.node, finding.service, finding.obstacle)
             if key not in self._logged:
                 self._logged.add(key)
@@ -582,14 +558,10 @@ class Coordinator:
                 limit = f". It cannot {finding.step} it, because {finding.obstacle}" if finding.obstacle else ""
                 self._log.warning(f"The majority withdraws {what}: {finding.evidence}{limit}")
 
-    def _findings(self) -> list[Finding]:
-        about_addresses = self._network.addresses.findings(self._host.clock.monotonic()) if self._network else []
-        return [*self._ban_keeper.findings(self._judgement), *about_addresses]
-
     def _findings_in_force(self) -> list[Finding]:
         """Return the findings, except those about a node in maintenance."""
         unmanaged_reason = partial(self.configuration.settings.unmanaged_reason, self._options.instance)
-        return [finding for finding in self._findings() if not unmanaged_reason(finding.node)]
+        return [finding for finding in self._judgement.findings if not unmanaged_reason(finding.node)]
 
     def _finding_for(self, node: str, service: str) -> Finding | None:
         findings = self._findings_in_force()
@@ -662,18 +634,9 @@ class Coordinator:
         except (HealthCheckError, OcfError) as error:
             self._log.warning(f"{instance.name}: cannot steer traffic: {error}")
 
-    def _carry_out_votes(self, network: _Network, situation: Situation) -> None:
+    def _carry_out_votes(self, situation: Situation) -> None:
         if not situation.reports[situation.node].restriction:
-            self._sick_nodes.carry_out(majority.agreed(situation), situation, self._members(), self._caches.values())
-            self._ban_keeper.follow_majority(situation)
-        ports = {port for agent in self._members() for port in agent.cluster_ports()}
-        ports.update(agent.params.number("port") for agent in (*self._members(), *self._caches.values()))
-        # With TLS, a broker's clients use another port than its parameter.
-        ports.update(filter(None, (self._instances[name].port for name in self._examiners)))
-        api_ports = {each.port for each in self._instances.values() if each.port}
-        self._ban_keeper.enforce(
-            situation, network.exchange.addresses, self._examiners.values(), ports=ports, api_ports=api_ports
-        )
+            self._sick_nodes.carry_out(majority.agreed(situation), situation, self._members())
 
     def _exclude(self, network: _Network, situation: Situation) -> None:
         """Renew the block of the node that all others vote to keep out of Corosync."""
@@ -689,6 +652,25 @@ class Coordinator:
                 self._sick_nodes.note_exclusion(finding, situation.now)
         elif self._corosync_filter.needs_upkeep():
             self._tasks.start(task, self._corosync_filter.keep_up)
+
+    def _place_addresses(self, network: _Network, situation: Situation) -> None:
+        addresses = self.configuration.settings.addresses
+        if addresses and situation.now >= self._prepare_claims_at:
+            self._prepare_claims_at = situation.now + CLAIM_RULES_INTERVAL
+            self._tasks.start("prepare for claims of the addresses", partial(network.claims.prepare, addresses))
+        if addresses and self._lost:
+            self._tasks.start("claim the addresses", partial(network.claims.announce, addresses, self._lost))
+        if not addresses or not evidence.is_majority(situation.reports, situation.nodes):
+            return
+        unreachable = {
+            finding.node
+            for finding in self._findings_in_force()
+            if finding.service == WHOLE_NODE or finding.cause == Cause.UNREACHABLE
+        }
+        # A sentinel that has just started lacks the evidence that its peers may have.
+        is_settled = situation.now - self._judgement.started_at >= majority.SETTLE_TIME
+        reachable = set(situation.nodes) - unreachable - self._absent if is_settled else set()
+        self._unreachable_nodes.update(situation.now, unreachable=unreachable - self._absent, reachable=reachable)
 
 
 def _resolved(peers: Mapping[str, str]) -> dict[str, str]:

@@ -23,7 +23,7 @@ class Options:
         pid_files: The pid file by resource id, for resources that use other OCF providers.
         readiness_port: The UDP port on which the peers exchange their reports, or 0.
         isolated_ports: The comma-separated TCP ports on which lost nodes are blocked.
-        reports_only: Whether stops, cut-offs and evictions are only reported.
+        reports_only: Whether stops and evictions are only reported.
         metrics_port: The TCP port on *metrics_address* for Prometheus, or 0.
         run_dir: The directory for the control socket, the watch records and the health leases.
     """

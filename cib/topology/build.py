@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.agents.sentinel.act.addresses import UNREACHABLE
-from quorate.agents.sentinel.act.stand_in import STANDS_IN
 from quorate.cib.generate.model import (
     Cib,
     Clone,
@@ -27,7 +26,6 @@ from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.carrier import carrier_location
 from quorate.cib.topology.model import FencingDevice, Remote, Resource, Service, Topology
 from quorate.cib.topology.placement import Nodes, locations, node_attributes, restricted_node_count
-from quorate.lib.system.addresses import is_ipv6
 
 
 def build(topology: Topology) -> Cib:
@@ -53,8 +51,6 @@ def build(topology: Topology) -> Cib:
 
 _REACHABLE = Rule((Expression(UNREACHABLE.pattern, "not_defined"),), "10000")
 """Outweighs an address's stickiness and home node. Unlike a negative score, it cannot leave the address stopped."""
-_STAND_IN_SCORE = "5000"
-"""Outweighs stickiness and the home node too, but is too low to keep an address on a node that is unreachable."""
 
 
 def _nodes(topology: Topology) -> Iterator[ClusterNode]:
@@ -92,9 +88,6 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
             yield carrier_location(top, address)
         if address in addresses and topology.has_sentinel:
             yield Location(f"{top}-on-reachable-node", top, rule=_REACHABLE)
-        if address in addresses and topology.has_sentinel and not is_ipv6(address):
-            rule = Rule((Expression(STANDS_IN.name(address), "defined"),), _STAND_IN_SCORE)
-            yield Location(f"{top}-on-stand-in", top, rule=rule)
         yield from _resource_orders(resource, top_ids)
         for name, role in resource.colocated_with:
             yield Colocation(

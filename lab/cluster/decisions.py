@@ -1,4 +1,4 @@
-"""Read which members the sentinels have stopped and which nodes they have cut off or evicted."""
+"""Read which members the sentinels have stopped and which nodes they have evicted."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _TIMEOUT = 10.0
 
 @dataclass(frozen=True)
 class Decision:
-    """The *step* ``stop``, ``cut off`` or ``evict``, at the Unix time *at*. It is open until *node* is back."""
+    """The *step* ``stop`` or ``evict``, taken at the Unix time *at*. It is open until *node* is fully back."""
 
     at: float
     step: str

@@ -23,7 +23,7 @@ _DECISION_TIMEOUT = 40.0
 
 
 def forget_stops(lab: ClusterUnderTest) -> None:
-    """Clean up each member that the majority has stopped, which ends its ban. Raises Failed."""
+    """Clean up each member that the majority has stopped, because a second stop would keep it out. Raises Failed."""
     for node in lab.nodes:
         try:
             resources = stopped_resources(lab, node)

@@ -248,8 +248,7 @@ TIMEOUTS = StateFile(
 )
 STOPPED_MEMBER = StateFile(
     "{run}/{id}.stopped",
-    purpose="When and why the majority has stopped this member. Its start is refused during its ban, and while "
-    "that cause remains.",
+    purpose="When and why the majority has stopped this member. Its start is refused while that cause remains.",
     lifetime="Until a cleanup of the resource, or a reboot.",
     if_lost="The member starts, and is stopped again if it still holds up its cluster.",
 )

@@ -15,7 +15,6 @@ class Step(StrEnum):
 
     WITHDRAW = "withdraw"
     STOP = "stop"
-    CUT_OFF = "cut off"
     EVICT = "evict"
 
 
@@ -48,7 +47,7 @@ class Finding:
 
 @dataclass(frozen=True)
 class Decision:
-    """A stop, a cut-off or an eviction at the Unix time *at*. It *is_open* until the node is fully back."""
+    """A stop or an eviction at the Unix time *at*. It *is_open* until the node is fully back."""
 
     node: str
     service: str = ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from quorate.agents.rabbitmq.checks.alarms import AlarmWatch
@@ -10,9 +11,13 @@ from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.lib.ocf.symptoms import Examination
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.process import Process
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
+
+# Seconds without an examination after which the broker may have paused and returned unnoticed, with empty mirrors.
+MAX_GAP = 30.0
 
 
 def probe_vm(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> None:
@@ -30,12 +35,15 @@ def probe_vm(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> None:
 
 
 class Examiner:
-    """Examines the local *broker* repeatedly."""
+    """Examines the local *broker* repeatedly. *main_process* returns its Erlang VM."""
 
-    def __init__(self, broker: Broker) -> None:
+    def __init__(self, broker: Broker, main_process: Callable[[], Process | None]) -> None:
         self._broker = broker
         self._alarms: AlarmWatch | None = None
+        self._main_process = main_process
         self._mirrors: MirrorWatch | None = None
+        self._process_start: int | None = None
+        self._served_at = 0.0
 
     def examine(self, deadline: Deadline, *, is_blocked: bool) -> Examination:
         """See :meth:`Daemon.examine`. is_blocked: An alarm of some broker blocks the readiness check."""
@@ -67,5 +75,11 @@ class Examiner:
         if self._broker.state.minority.exists():
             self._mirrors = None
             return False
-        self._mirrors = self._mirrors or MirrorWatch(self._broker)
-        return self._mirrors.is_current(timeout)
+        now = self._broker.host.clock.monotonic()
+        process = self._main_process()
+        start = process.start if process else None
+        if self._mirrors is None or start != self._process_start or now - self._served_at > MAX_GAP:
+            self._mirrors = MirrorWatch(self._broker)
+        self._process_start = start
+        self._served_at = now
+        return self._mirrors.is_current(process, timeout)

@@ -1,4 +1,4 @@
-"""Block traffic to a node that has left the Corosync membership or is cut off, until it returns.
+"""Block traffic to a node that has left the Corosync membership, until it rejoins.
 
 This solves two RabbitMQ problems. First, brokers try to reconnect to a lost peer, and senders block for 7 s if it does
 not respond. Second, in a partial partition, where two nodes cannot reach each other but a third reaches both, Corosync
@@ -17,14 +17,13 @@ from collections.abc import Collection
 
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf.log import Log
-from quorate.lib.system.addresses import bracketed, is_ipv6
+from quorate.lib.system.addresses import is_ipv6
 from quorate.lib.system.host import Result
 
 COMMAND_TIMEOUT = 3.0
 # Seconds until the rules expire. Fencing should have completed by then.
 RULE_LIFETIME = 60.0
 COMMENT = "quorate:lost"
-CUT_OFF_COMMENT = "quorate:cut-off"
 COMMAND_NOT_FOUND = 127
 # An expired rule stays listed until its node rejoins, so the node's own time comes first.
 LIST_BLOCKS = ("sh", "-c", "date -u +%FT%T; iptables -w 2 -S OUTPUT; ip6tables -w 2 -S OUTPUT; exit 0")
@@ -34,13 +33,9 @@ class Isolation:
     """Blocks lost nodes on *ports*, a comma-separated list of source or destination TCP ports. Empty disables it.
 
     *addresses* are those of the peers. ip6tables is used only for IPv6, because it fails where that is disabled.
-    An object changes only the rules with its own *comment*.
     """
 
-    def __init__(
-        self, ports: str, cluster: Cluster, log: Log, addresses: Collection[str] = (), *, comment: str = COMMENT
-    ) -> None:
-        self._comment = comment
+    def __init__(self, ports: str, cluster: Cluster, log: Log, addresses: Collection[str] = ()) -> None:
         self._programs = {"iptables", *map(_program, addresses)}
         self._ports = ports
         self._cluster = cluster
@@ -56,7 +51,7 @@ class Isolation:
         expiry = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + RULE_LIFETIME))
         match = [
             *("-d", address, "-p", "tcp", "-m", "multiport", "--ports", port_list),
-            *("-m", "time", "--datestop", expiry, "-m", "comment", "--comment", self._comment),
+            *("-m", "time", "--datestop", expiry, "-m", "comment", "--comment", COMMENT),
         ]
         # Reject new outgoing connections immediately. On existing ones, let only RST packets through.
         for position, rule in (
@@ -65,7 +60,7 @@ class Isolation:
         ):
             result = self._run(program, "-I", "OUTPUT", position, *match, *rule)
             if result.rc:
-                self._log.info(f"Cannot block {node} on ports {port_list}: {result.last_line()}")
+                self._log.info(f"Cannot block lost node {node} on ports {port_list}: {result.last_line()}")
                 return False
         return True
 
@@ -77,21 +72,12 @@ class Isolation:
         """Remove the rules for *addresses*. Raises OSError."""
         self._delete([rule for rule in self._rules() if _address(rule) in addresses])
 
-    def renew(self, node: str, address: str, further_ports: Collection[int]) -> bool:
-        """Replace the rules for *address* without a gap, on the configured and *further_ports*. Raises OSError.
-
-        Returns whether the new rules are in force.
-        """
+    def renew(self, node: str, address: str, further_ports: Collection[int]) -> None:
+        """Replace the rules for *address* without a gap, on the configured and *further_ports*. Raises OSError."""
         outdated = [rule for rule in self._rules() if _address(rule) == address]
-        is_blocked = self.block(node, address) and (not further_ports or self.block(node, address, further_ports))
-        if is_blocked:
-            self._delete(outdated)
-        return is_blocked
-
-    def close_connections(self, address: str, ports: Collection[int]) -> None:
-        """Close the TCP connections with *address* that have one of *ports* at either end."""
-        on_ports = " or ".join(f"sport = :{port} or dport = :{port}" for port in sorted(ports))
-        self._cluster.run(["ss", "--tcp", "--kill", f"dst {bracketed(address)} and ( {on_ports} )"], COMMAND_TIMEOUT)
+        self.block(node, address)
+        self.block(node, address, further_ports)
+        self._delete(outdated)
 
     def _delete(self, rules: Collection[list[str]]) -> None:
         for rule in rules:
@@ -107,7 +93,7 @@ class Isolation:
             result = self._run(program, "-S", "OUTPUT")
             if result.rc and result.rc != COMMAND_NOT_FOUND:
                 raise OSError(result.last_line())
-            rules += [shlex.split(line)[1:] for line in result.out.splitlines() if self._comment in line]
+            rules += [shlex.split(line)[1:] for line in result.out.splitlines() if COMMENT in line]
         return rules
 
     def _run(self, program: str, *arguments: str) -> Result:

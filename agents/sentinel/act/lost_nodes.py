@@ -95,9 +95,12 @@ class LostNodeHandler:
         This returns only after that time. Raises OSError.
         """
         addresses = self._addresses(node)
+        on_ports = " or ".join(f"sport = :{port} or dport = :{port}" for port in ports)
         for address in addresses:
             self._isolation.block(node, address, ports)
-            self._isolation.close_connections(address, ports)
+            self._cluster.run(
+                ["ss", "--tcp", "--kill", f"dst {bracketed(address)} and ( {on_ports} )"], COMMAND_TIMEOUT
+            )
         time.sleep(MEMBER_BLOCK_TIME)
         with self._lock:
             if node not in self._lost.values():

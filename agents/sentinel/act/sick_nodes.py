@@ -1,4 +1,4 @@
-"""Carry out the steps on which a majority has agreed, and keep a record of them."""
+"""Carry out the stops and evictions on which a majority has agreed, and keep a record of them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from quorate.agents.common import stopped_member
@@ -19,7 +18,6 @@ from quorate.agents.sentinel.decide.reports import NEVER, Finding, Situation, St
 from quorate.agents.sentinel.observe.configuration import Configuration
 from quorate.agents.sentinel.observe.datagrams import decode_finding
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import StateFile
 from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.symptoms import Cause
@@ -29,15 +27,9 @@ if TYPE_CHECKING:
 
 DECISIONS = StateFile(
     "{run}/decisions.json",
-    purpose="The last stops, cut-offs and evictions on which the sentinels have agreed, with their evidence.",
+    purpose="The last stops and evictions on which the sentinels have agreed, with their evidence.",
     lifetime="Until the next reboot.",
     if_lost="The status no longer shows them, and a node that is still sick is evicted once more before its standby.",
-)
-LAST_EVICTION = StateFile(
-    "/var/lib/quorate-last-eviction",
-    purpose="The Unix time at which the sentinels last evicted a node.",
-    lifetime="Until `quorate-sentinel clear-history`. It survives a reboot.",
-    if_lost="This node can vote for a second eviction within an hour.",
 )
 MAX_DECISIONS = 20
 COMMAND_TIMEOUT = 3.0
@@ -46,15 +38,10 @@ MAX_EVICTIONS = 3
 REPEAT_AFTER = 8.0
 """Seconds after which the same votes are a new decision. They stay in the reports for a while after their effect."""
 
-_RETURN_AFTER_CUT_OFF = (
-    "It is readmitted when its ban has ended, or fenced if it is still sick then. To end the ban, remove the cause and "
-    "run on the other nodes: quorate-sentinel clear-history"
-)
-
 
 @dataclass(kw_only=True)
 class Decision:
-    """A stop, a cut-off or an eviction at the Unix time *at*. It *is_open* until its node is fully back."""
+    """A stop or an eviction at the Unix time *at*. It *is_open* until its node is fully back."""
 
     finding: Finding
     at: float
@@ -93,9 +80,6 @@ class SickNodes:
         self._decisions: deque[Decision] = deque(maxlen=MAX_DECISIONS)
         # The stops of peers whose connections cannot close by themselves, with the ports of those.
         self._to_disconnect: dict[Finding, tuple[int, ...]] = {}
-        self._evicted_at = NEVER
-        with suppress(OSError, ValueError):
-            self._evicted_at = float(host.files.read(LAST_EVICTION.path()))
         with suppress(OSError, KeyError, TypeError, ValueError):
             for entry in json.loads(host.files.read(DECISIONS.path(run=run_dir))):
                 finding = decode_finding(entry)
@@ -106,28 +90,6 @@ class SickNodes:
     def removed(self) -> list[Finding]:
         """Return the decisions whose nodes are not fully back."""
         return [decision.finding for decision in self._decisions if decision.is_open]
-
-    def evicted_ago(self) -> float:
-        """Return the seconds since the last eviction. A clock that was set back cannot prolong them."""
-        return abs(self._host.clock.time() - self._evicted_at)
-
-    def relapses(self, node: str) -> int:
-        """Return how many cut-offs of *node* have led up to its last one, without a long time of health in between."""
-        times = [each.at for each in self._decisions if (each.finding.node, each.finding.step) == (node, Step.CUT_OFF)]
-        count = 0
-        for later, earlier in pairwise(reversed(times)):
-            if later - earlier >= stopped_member.LONGEST_BAN + stopped_member.RELAPSE_TIME:
-                break
-            count += 1
-        return count
-
-    def interrupted_cut_offs(self, situation: Situation) -> list[Finding]:
-        """Return the peers' votes for a cut-off to which an earlier sentinel on this node had agreed."""
-        last = next((each for each in reversed(self._decisions) if each.finding.step == Step.CUT_OFF), None)
-        if last is None or not last.is_open or last.monotonic_time != NEVER or last.finding.node == situation.node:
-            return []
-        votes = (vote for report in situation.reports.values() for vote in report.votes)
-        return [vote for vote in votes if vote.step == Step.CUT_OFF and vote.node == last.finding.node]
 
     def document(self) -> list[dict[str, Any]]:
         """Return the decisions as JSON data: the fields of each finding, and ``at``, ``undo`` and ``is_open``."""
@@ -140,18 +102,12 @@ class SickNodes:
         """Record that *nodes* have left Corosync. Until then, further votes only repeat their last eviction."""
         latest = {each.finding.node: each for each in self._decisions if each.finding.step == Step.EVICT}
         for node in latest.keys() & set(nodes):
-            if not latest[node].has_left_corosync:
-                latest[node].has_left_corosync = True
-                self._evicted_at = self._host.clock.time()
-                save = partial(self._host.files.write, LAST_EVICTION.path(), str(self._evicted_at).encode())
-                self._tasks.start("record the eviction", save)
+            latest[node].has_left_corosync = True
 
     def clear_history(self) -> None:
-        """Forget the last eviction, and the decisions whose nodes are fully back."""
+        """Forget the decisions whose nodes are fully back."""
         self._decisions = deque((each for each in self._decisions if each.is_open), maxlen=MAX_DECISIONS)
         self._save()
-        self._evicted_at = NEVER
-        self._tasks.start("forget the last eviction", partial(self._host.files.remove, LAST_EVICTION.path()))
 
     def close_decisions(self, node: str) -> None:
         """Record that *node* is fully back, or is no longer configured."""
@@ -161,27 +117,21 @@ class SickNodes:
                 self._to_disconnect.pop(decision.finding, None)
         self._save()
 
-    def carry_out(
-        self,
-        agreed: Collection[Finding],
-        situation: Situation,
-        members: Collection[Clustered],
-        caches: Collection[Daemon] = (),
-    ) -> None:
-        """Act on those of the *agreed* findings that are new. *members* and *caches* are this node's agents."""
+    def carry_out(self, agreed: Collection[Finding], situation: Situation, members: Collection[Clustered]) -> None:
+        """Act on those of the *agreed* findings that are new. *members* are the agents of this node's members."""
         for finding in agreed:
-            if finding.step == Step.CUT_OFF:
-                self._follow_cut_off(finding, situation, members, caches)
-            elif not self._is_under_way(finding, situation.now):
-                begin = self._begin_eviction if finding.step == Step.EVICT else self._begin_stop
-                self._record(finding, begin(finding, situation, members), situation.now)
+            if self._is_under_way(finding, situation.now):
+                continue
+            if finding.step == Step.EVICT:
+                undo = self._begin_eviction(finding, situation, members)
+            else:
+                undo = self._begin_stop(finding, situation, members)
+            self._record(finding, undo, situation.now)
         self._disconnect_stopped_members(situation)
 
     def note_exclusion(self, finding: Finding, now: float) -> None:
         """Record why a node is kept out of Corosync, if it had left before the majority could evict it."""
-        if not any(
-            (each.node, each.step, each.cause) == (finding.node, finding.step, finding.cause) for each in self.removed()
-        ):
+        if not any(each.node == finding.node and each.cause == finding.cause for each in self.removed()):
             self._record(finding, _return_after_packet_loss(finding.node), now)
 
     def _record(self, finding: Finding, undo: str, now: float) -> None:
@@ -193,9 +143,7 @@ class SickNodes:
 
     def _is_under_way(self, finding: Finding, now: float) -> bool:
         recent = (decision.finding for decision in self._decisions if now - decision.monotonic_time < REPEAT_AFTER)
-        return any(
-            (each.node, each.service, each.step) == (finding.node, finding.service, finding.step) for each in recent
-        )
+        return any(each.node == finding.node and each.service == finding.service for each in recent)
 
     def _save(self) -> None:
         try:
@@ -203,40 +151,16 @@ class SickNodes:
         except OSError as error:
             self._log.warning(f"Cannot save the decisions: {error}")
 
-    def _follow_cut_off(
-        self, finding: Finding, situation: Situation, members: Collection[Clustered], caches: Collection[Daemon]
-    ) -> None:
-        """Record a cut-off once, although its votes last. If it is this node's, stop what has outdated data."""
-        is_new = not self._is_under_way(finding, situation.now)
-        if is_new:
-            self._record(finding, _RETURN_AFTER_CUT_OFF, situation.now)
-        latest = next(each for each in reversed(self._decisions) if each.finding.step == Step.CUT_OFF)
-        latest.monotonic_time = situation.now
-        if finding.node != situation.node:
-            return
-        running = situation.reports[situation.node].members()
-        for member in members:
-            if member.name in running:
-                self._tasks.start(f"stop {member.context.instance}", partial(self._stop, member, finding))
-        if is_new:
-            for cache in caches:
-                # It misses the other nodes' invalidations, and could later accept a revoked token.
-                self._tasks.start(f"stop {cache.context.instance}", partial(self._empty, cache))
-
-    def _empty(self, cache: Daemon) -> None:
-        if not self._configuration.current().unmanaged_reason(cache.context.instance, self._cluster.known_node):
-            cache.processes.cut_off()
-
     def _begin_stop(self, finding: Finding, situation: Situation, members: Collection[Clustered]) -> str:
         """Return how the member gets back."""
         agent = next((member for member in members if member.name == finding.service), None)
         resource = agent.context.instance if agent else finding.service
         if agent and finding.node == situation.node:
             self._tasks.start(f"stop {resource}", partial(self._stop, agent, finding))
-        elif agent and finding.cause in (Cause.UNREACHABLE, Cause.PACKET_LOSS):
+        elif agent and finding.cause == Cause.UNREACHABLE:
             self._to_disconnect[finding] = agent.cluster_ports()
         return (
-            "It starts again when its ban has ended. To start it earlier, remove the cause and run: "
+            "Pacemaker starts it again. If it stays stopped, remove the cause and run: "
             f"quorate-recover {resource} --cleanup"
         )
 

@@ -26,14 +26,12 @@ STALLED_DISK = 1.5
 """The same where only the disk is slow, because a check writes to it even if the clients do not."""
 FLOW_CONTROL_DISK_WEIGHT = 5.0
 """A member that cannot keep up waits for its disk at every commit, so a much shorter delay explains that."""
-LATE = 0.2
-"""Seconds from which a request that needs no work is late. TCP takes at least that long to repeat a lost segment."""
 LOSSY = 0.1
 """The share of lost packets from which a node's network is abnormal."""
 CATCH_UP_TIME = 30.0
 """Seconds after its start for which a member may be slow."""
 
-_SLOWNESS = (Cause.UNRESPONSIVE, Cause.PACKET_LOSS, Cause.CPU, Cause.DISK, Cause.FLOW_CONTROL)
+_SLOWNESS = (Cause.UNRESPONSIVE, Cause.CPU, Cause.DISK, Cause.FLOW_CONTROL)
 """The causes that a task of the member can explain."""
 
 
@@ -78,7 +76,7 @@ def suspicions(situation: Situation) -> list[Suspicion]:
 def needs_investigation(situation: Situation) -> bool:
     """Return whether the sentinels should examine their members, and send requests to each other's."""
     present = set(situation.nodes) - situation.absent
-    if any(is_struggling(situation, node) or _lossy_services(situation, node) for node in present):
+    if any(is_struggling(situation, node) or packet_loss(situation, node) for node in present):
         return True
     return any(
         instance.member and (instance.member.wait >= SLOW_WORK or instance.verdict.is_broken)
@@ -124,34 +122,6 @@ def packet_loss(situation: Situation, node: str) -> Suspicion | None:
     )
 
 
-def _lossy_services(situation: Situation, node: str) -> dict[str, float]:
-    """Return the services whose replication links between *node* and a majority repeat far more segments than others.
-
-    Each has the mean share of the repeated segments.
-    """
-    lossy = {}
-    for service, members in situation.clusters().items():
-        witnesses = [name for name in situation.members(service) if name != node]
-        shares = {}
-        for witness in witnesses:
-            share = _repeated_share(situation, service, witness, node)
-            elsewhere = [_repeated_share(situation, service, witness, third) for third in witnesses if third != witness]
-            if _stands_out(share / LOSSY, [each / LOSSY for each in elsewhere]):
-                shares[witness] = share
-        if is_majority(shares, members):
-            lossy[service] = mean(shares.values())
-    return lossy
-
-
-def _repeated_share(situation: Situation, service: str, one: str, other: str) -> float:
-    """Return the share in the worse direction of a link. Only the sender notices that a segment is lost."""
-    return max(
-        situation.reports[sender].retransmissions.get(Target(receiver, service, Path.CLUSTER), 0.0)
-        for sender, receiver in ((one, other), (other, one))
-        if sender in situation.reports
-    )
-
-
 def _starvation(report: NodeReport) -> float:
     """Return how starved the sentinel is or, if that is more, all of several members are."""
     severities = [_severity(member, Cause.CPU) for member in report.members().values()]
@@ -177,12 +147,13 @@ def _all_wait(members: Collection[Member]) -> bool:
 
 
 def _lossy_member(situation: Situation, node: str) -> Iterator[Suspicion]:
-    """Yield a node whose replication suffers, if the pings show that Corosync's packets must be lost too."""
+    """Yield a node that loses packets. Lost pings alone are not enough: clients or the sentinels must suffer."""
     members = [member for report in situation.reports.values() for member in report.members().values()]
     # A state transfer can fill a link.
     if node in situation.absent or any(map(_has_task, members)):
         return
-    if _lossy_services(situation, node) and (suspicion := packet_loss(situation, node)):
+    is_harmful = is_struggling(situation, node) or any(member.wait >= SLOW_WORK for member in members)
+    if is_harmful and (suspicion := packet_loss(situation, node)):
         yield suspicion
 
 
@@ -313,8 +284,7 @@ def _harmful_member(situation: Situation, target: Target) -> Iterator[Suspicion]
     for cause, evidence in _evidence_against(situation, target, others.values()):
         if cause in excused:
             continue
-        waits_for_packets = cause == Cause.PACKET_LOSS and any(other.wait >= LATE for other in others.values())
-        if cause == Cause.BROKEN or waits_for_packets or _all_wait(others.values()):
+        if cause == Cause.BROKEN or _all_wait(others.values()):
             harm = Harm.ALL_CLIENTS
         elif member.leads_data and member.wait >= (STALLED_DISK if cause == Cause.DISK else SLOW_WORK):
             harm = Harm.LED_DATA
@@ -358,8 +328,6 @@ def _evidence_against(situation: Situation, target: Target, others: Collection[M
             elsewhere = [weight * _severity(other, symptom.cause) for other in others]
             if _stands_out(weight * symptom.severity, elsewhere):
                 yield symptom.cause, symptom.evidence
-    if share := _lossy_services(situation, target.node).get(target.service):
-        yield Cause.PACKET_LOSS, f"Its replication links must repeat {100 * share:.0f} % of their segments"
     if _witnesses(situation, target, Cause.UNRESPONSIVE):
         yield Cause.UNRESPONSIVE, f"It does not answer within {SLOW_ANSWER:g} s, although the other members do"
     if _witnesses(situation, Target(target.node, target.service, Path.CLUSTER), Cause.UNREACHABLE):

@@ -49,7 +49,7 @@ class Exclusion:
 
 def updated(situation: Situation, previous: Exclusion | None, removed: Collection[Finding] = ()) -> Exclusion | None:
     """Return this sentinel's vote. *removed* has the earlier stops and evictions whose nodes are not fully back."""
-    if not situation.can_fence or any(each.restriction for each in situation.reports.values()):
+    if not situation.can_fence or any(each.restriction or each.is_older_version for each in situation.reports.values()):
         return None
     now = situation.now
     reason = _new_reason(situation, removed)
@@ -89,20 +89,16 @@ def unanimous(situation: Situation) -> Finding | None:
     return replace(own, witnesses=voters)
 
 
-def _is_eviction_for_loss(finding: Finding) -> bool:
-    return finding.step == Step.EVICT and finding.cause == Cause.PACKET_LOSS
-
-
 def _is_outside(situation: Situation, node: str) -> bool:
     return node not in situation.reports and node not in situation.silent
 
 
 def _new_reason(situation: Situation, removed: Collection[Finding]) -> Finding | None:
     for finding in majority.agreed(situation):
-        if _is_eviction_for_loss(finding) and finding.node != situation.node:
+        if finding.cause == Cause.PACKET_LOSS and finding.node != situation.node:
             return finding
     # A sentinel that has restarted has not seen the node leave, but it has saved the decision.
-    evicted = {finding.node for finding in removed if _is_eviction_for_loss(finding)}
+    evicted = {finding.node for finding in removed if finding.cause == Cause.PACKET_LOSS}
     for node in sorted(situation.lost | evicted):
         if _is_outside(situation, node) and (suspicion := evidence.packet_loss(situation, node)):
             return Finding(

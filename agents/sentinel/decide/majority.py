@@ -1,14 +1,12 @@
-"""The majority's rule: withdraw a sick instance, stop a member that holds up its cluster, or cut off a node.
+"""The majority's rule: withdraw a sick instance, stop a member that holds up its cluster, or evict a node.
 
 Every sentinel calls :func:`judge` with the reports that it has. It withdraws what the result names, and publishes its
-votes for the other steps. Those are carried out when :func:`agreed` finds enough votes. A node is evicted at once only
-if a cut-off cannot protect the others. :mod:`.cut_off` decides about any later eviction.
+votes for the other two steps. Those are carried out when :func:`agreed` finds enough votes.
 
-Invariants of a stop, a cut-off and an eviction:
+Invariants of a stop and an eviction:
     1. A majority of the configured nodes has voted for it. The vote of the affected node does not count.
     2. All other nodes hear each other and are not starved. Each of their members has all acknowledged data, and
-       those are a majority of each cluster. So no cluster loses a second member until the first is fully back.
-       For a stop, this concerns only the members of that service.
+       those are a majority of each cluster. So no second node is affected until the first is fully back.
     3. A sentinel votes against only one node within SETTLE_TIME, and not in that time after its start. Two majorities
        share a voter, so late or lost reports cannot remove two nodes.
     4. A cause that appears on another member before the stopped one is fully back follows the clients, and is shared.
@@ -38,14 +36,12 @@ FLOW_CONTROL_STOP_AFTER = 20.0
 """Applies if nothing explains a member's flow control. It may only be the last to finish a large transaction."""
 CPU_STOP_AFTER = {Harm.ALL_CLIENTS: 6.0, Harm.LED_DATA: 10.0}
 """Applies if a member still answers. On hosts that are all busy, any of them can be unlucky for a few seconds."""
-CUT_OFF_AFTER = 6.0
+EVICT_AFTER = 6.0
 """Seconds that a node gets to carry out a stop."""
 SETTLE_TIME = 15.0
 """Seconds after which a sentinel or a member that has started counts as back."""
 MAX_STEP = 1.0
 """The most seconds that one observation stands for, so that a stall of the observer adds no evidence."""
-
-_OF_WHOLE_NODE = (Step.CUT_OFF, Step.EVICT)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,7 +72,7 @@ class Judgement:
     Attributes:
         started_at: When this sentinel started.
         findings: All that is withdrawn, each with the furthest step that is due.
-        votes: The steps beyond a withdrawal that nothing forbids.
+        votes: The stops and evictions that nothing forbids.
         dispensable: The withdrawn members that do harm and could be stopped safely, even if that is not due yet.
         voted_against: The node of the last vote, which was cast at *voted_at*.
     """
@@ -92,11 +88,11 @@ class Judgement:
 
 
 def judge(situation: Situation, previous: Judgement, removed: Collection[Finding] = ()) -> Judgement:
-    """Decide what to withdraw, stop, cut off or evict.
+    """Decide what to withdraw, stop or evict.
 
     Args:
         previous: The last result, or a new Judgement after the sentinel's start.
-        removed: The earlier decisions whose nodes are not fully back.
+        removed: The earlier stops and evictions whose nodes are not fully back.
     """
     cases = _updated_cases(situation, previous, removed)
     harmful = {
@@ -111,15 +107,13 @@ def judge(situation: Situation, previous: Judgement, removed: Collection[Finding
         obstacle = ""
         if target in harmful:
             step = _due_step(situation, case)
-            obstacle = next(_obstacles(situation, previous, target, step=step, harmful=harmful), "")
-            if case.follows_clients and not obstacle:
-                obstacle = "another member was just stopped for the same cause, so it seems to follow the clients"
+            obstacle = next(_obstacles(situation, previous, case, step=step, harmful=harmful), "")
             if case.is_withdrawn and not obstacle:
                 dispensable.add(target)
         if case.is_withdrawn:
             findings.append(_finding(case.suspicion, step, obstacle))
-    leaving = {each.node: each for each in findings if each.step in _OF_WHOLE_NODE and not each.obstacle}
-    findings = [*leaving.values(), *(finding for finding in findings if finding.node not in leaving)]
+    evicted = {finding.node: finding for finding in findings if finding.step == Step.EVICT and not finding.obstacle}
+    findings = [*evicted.values(), *(finding for finding in findings if finding.node not in evicted)]
     votes = tuple(
         finding
         for finding in findings
@@ -138,7 +132,7 @@ def judge(situation: Situation, previous: Judgement, removed: Collection[Finding
 
 
 def agreed(situation: Situation) -> list[Finding]:
-    """Return the steps for which a majority has voted, with the voters as their witnesses."""
+    """Return the stops and evictions for which a majority has voted, with the voters as their witnesses."""
     ballots: dict[tuple[str, str, Step], dict[str, Finding]] = {}
     for voter, report in situation.reports.items():
         for vote in report.votes:
@@ -151,15 +145,9 @@ def agreed(situation: Situation) -> list[Finding]:
     ]
 
 
-def obstacle_to_eviction(situation: Situation, judgement: Judgement, node: str) -> str:
-    """Return why the eviction of *node* would break an invariant, or ""."""
-    harmful = [target for target, case in judgement.cases.items() if case.suspicion.harm != Harm.OWN_CLIENTS]
-    return next(_obstacles(situation, judgement, Target(node, WHOLE_NODE), step=Step.EVICT, harmful=harmful), "")
-
-
 def is_fully_back(situation: Situation, judgement: Judgement, node: str) -> bool:
     """Return whether all members of *node* have been running for SETTLE_TIME and work, and nothing is suspected."""
-    if _missing_part(situation, node, situation.clusters()) or any(target.node == node for target in judgement.cases):
+    if _missing_part(situation, node) or any(target.node == node for target in judgement.cases):
         return False
     return not any(
         instance.member and (instance.verdict.state == NOT_READY or instance.member.wait >= evidence.SLOW_WORK)
@@ -189,7 +177,7 @@ def _updated_cases(situation: Situation, previous: Judgement, removed: Collectio
 
 
 def _is_asked_to_stop(situation: Situation, target: Target) -> bool:
-    """A vote for the next step counts too, because the voters do not move on to it at the same moment."""
+    """A vote for the eviction counts too, because the voters do not move on to it at the same moment."""
     voters = [
         voter
         for voter, report in situation.reports.items()
@@ -243,21 +231,16 @@ def _due_step(situation: Situation, case: Case) -> Step:
     target = case.suspicion.target
     if case.progress < 1:
         return Step.WITHDRAW
-    cannot_stop = case.stop_seconds >= CUT_OFF_AFTER or evidence.is_starved(situation, target.node)
-    if target.service != WHOLE_NODE and not cannot_stop:
-        return Step.STOP
-    # A node that loses all kinds of packets also breaks Corosync's ring.
-    breaks_ring = target.service == WHOLE_NODE and case.suspicion.cause == Cause.PACKET_LOSS
-    members = [member for report in situation.reports.values() for member in report.members().values()]
-    if not breaks_ring and all(member.can_be_cut_off for member in members):
-        return Step.CUT_OFF
-    return Step.EVICT if situation.can_fence or target.service == WHOLE_NODE else Step.STOP
+    if target.service == WHOLE_NODE:
+        return Step.EVICT
+    cannot_stop = case.stop_seconds >= EVICT_AFTER or evidence.is_starved(situation, target.node)
+    return Step.EVICT if cannot_stop and situation.can_fence else Step.STOP
 
 
 def _finding(suspicion: Suspicion, step: Step, obstacle: str) -> Finding:
     service = suspicion.target.service
     text = suspicion.evidence
-    if step in _OF_WHOLE_NODE and service != WHOLE_NODE:
+    if step == Step.EVICT and service != WHOLE_NODE:
         text = f"Its {service} holds up the other members, and the node is too slow to stop it. {text}"
         service = WHOLE_NODE
     return Finding(
@@ -272,47 +255,53 @@ def _finding(suspicion: Suspicion, step: Step, obstacle: str) -> Finding:
 
 
 def _obstacles(
-    situation: Situation, previous: Judgement, target: Target, *, step: Step, harmful: Collection[Target]
+    situation: Situation, previous: Judgement, case: Case, *, step: Step, harmful: Collection[Target]
 ) -> Iterator[str]:
-    """Yield each reason for which *step* would break an invariant."""
+    """Yield each reason for which a stop or an eviction would break an invariant."""
+    target = case.suspicion.target
     others = [node for node in situation.nodes if node != target.node]
     for report in situation.reports.values():
         if report.restriction:
             yield report.restriction
+    for node, report in (*situation.reports.items(), *situation.silent.items()):
+        if report.is_older_version:
+            yield f"the sentinel on {node} has an older version"
     if step == Step.EVICT and not situation.can_fence:
         yield "fencing is disabled"
     suspect = situation.reports.get(target.node) or situation.silent.get(target.node)
     members = (suspect or situation.reports[situation.node]).members()
     for service, member in members.items():
-        is_affected = step in _OF_WHOLE_NODE or service == target.service
+        is_affected = step == Step.EVICT or service == target.service
         if is_affected and not is_majority(others, member.nodes):
             yield f"{service} cannot do without {target.node}"
-    services = situation.clusters().keys() if step in _OF_WHOLE_NODE or not target.service else {target.service}
     for node in others:
-        if problem := _missing_part(situation, node, services) or _weakness(situation, node, others, services):
+        if problem := _missing_part(situation, node) or _weakness(situation, node, others):
             yield problem
-    yield from _signs_of_a_second_node(situation, previous, target, harmful)
+    yield from _signs_of_a_second_node(situation, previous, case, harmful)
 
 
 def _signs_of_a_second_node(
-    situation: Situation, previous: Judgement, target: Target, harmful: Collection[Target]
+    situation: Situation, previous: Judgement, case: Case, harmful: Collection[Target]
 ) -> Iterator[str]:
+    target = case.suspicion.target
     for other in sorted(harmful):
         if other.node != target.node:
             yield f"{other.node} seems to be sick too"
+    if case.follows_clients:
+        yield "another member was just stopped for the same cause, so it seems to follow the clients"
     if situation.now - previous.started_at < SETTLE_TIME:
         yield f"the sentinel on {situation.node} has only just started"
     if previous.voted_against != target.node and situation.now - previous.voted_at < SETTLE_TIME:
         yield f"{previous.voted_against} may just have been removed"
 
 
-def _missing_part(situation: Situation, node: str, services: Collection[str]) -> str:
-    """Return "" if the sentinel and the members of *services* on *node* have run for a while, or else why not."""
+def _missing_part(situation: Situation, node: str) -> str:
+    """Return which part of *node* is absent or has only just started, or ""."""
     if node not in situation.reports:
         return f"the sentinel on {node} does not report"
     members = situation.reports[node].members()
     for service, nodes in situation.clusters().items():
-        if node not in nodes or service not in services:
+        if node not in nodes:
             continue
         if service not in members:
             return f"{service} is not running on {node}"
@@ -321,14 +310,14 @@ def _missing_part(situation: Situation, node: str, services: Collection[str]) ->
     return ""
 
 
-def _weakness(situation: Situation, node: str, remaining: Collection[str], services: Collection[str]) -> str:
-    """Return why *node* might be unable to carry on *services* with the other *remaining* nodes, or ""."""
+def _weakness(situation: Situation, node: str, remaining: Collection[str]) -> str:
+    """Return why *node* might be unable to carry on with the other *remaining* nodes, or ""."""
     report = situation.reports[node]
     if unheard := set(remaining) - report.hears - {node}:
         return f"{node} does not hear {min(unheard)}"
     if report.starvation >= 1:
         return f"{node} is short of CPU time too"
     for service, member in report.members().items():
-        if service in services and not (member.examination and member.examination.is_current):
+        if member.examination is None or not member.examination.is_current:
             return f"{service} on {node} is not known to have all data"
     return ""

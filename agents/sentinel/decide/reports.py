@@ -38,8 +38,6 @@ class Member:
         wait: The longest time that a client's work has taken there in the last few seconds.
         leads_data: It leads queues or partitions, so the other members' clients wait whenever its own do.
         examination: None unless the sentinels are investigating.
-        can_be_cut_off: The other members can safely remove it while it still runs.
-        identity: The name by which they do that, if they need one.
     """
 
     nodes: tuple[str, ...]
@@ -47,8 +45,6 @@ class Member:
     wait: float = 0.0
     leads_data: bool = False
     examination: Examination | None = None
-    can_be_cut_off: bool = False
-    identity: str = ""
 
 
 @dataclass(frozen=True)
@@ -105,33 +101,9 @@ class Probe:
     seconds: float | None = None
 
 
-@dataclass(frozen=True, kw_only=True)
-class Failures:
-    """How many of one node's recent requests to a *port* of a floating address have failed or been late.
-
-    Attributes:
-        through_local: The same for the requests that it has sent beside them, through its own proxy.
-        has_worked: Requests have worked for a long time since the address came to its present holder.
-    """
-
-    port: int
-    through_holder: int
-    through_local: int
-    has_worked: bool
-
-
-@dataclass(frozen=True, kw_only=True)
-class StandIn:
-    """The *node* that is to answer for a floating address, which Pacemaker still has on the withdrawn *holder*."""
-
-    node: str
-    holder: str
-
-
 class Step(StrEnum):
     WITHDRAW = "withdraw"
     STOP = "stop"
-    CUT_OFF = "cut off"
     EVICT = "evict"
 
 
@@ -141,7 +113,7 @@ class Finding:
 
     Attributes:
         witnesses: The nodes whose observations show it.
-        obstacle: Why the step is only reported, or "". The service is withdrawn in any case.
+        obstacle: Why a stop or an eviction is only reported, or "". The service is withdrawn in any case.
     """
 
     node: str
@@ -161,35 +133,23 @@ class NodeReport:
         instances: Its reports by resource id.
         probes: Its tests of the other nodes.
         loss: The share of its pings that each peer leaves unanswered, from 0 to 1, where that is known.
-        retransmissions: The share of its segments to each peer's member that it has had to repeat, from 0 to 1.
-        holds: The floating addresses that it has.
-        failures: Those of its requests through the peers' addresses. A service is a text like "address IP".
-        gateways: Whether it reaches the gateway on each network of a floating address, where that is known.
-        stand_ins: Its vote for each floating address that needs a stand-in.
         hears: The peers whose datagrams it receives.
         connected: The Corosync ids of the nodes that it has not seen leave, or has yet to block.
         starvation: How late its own work was, as the severity of a symptom. It is 0 unless it is investigating.
-        restriction: Why it allows no step beyond a withdrawal, or "".
-        votes: The stops, cut-offs and evictions to which it agrees.
-        blocks: The node that it has blocked for a cut-off, or "".
+        restriction: Why it allows no stop and no eviction, or "".
+        votes: The stops and evictions to which it agrees.
         exclusion: Its vote to keep a node out of Corosync.
-        is_older_version: It has version 0.4.0, which takes no part in a cut-off.
+        is_older_version: It has version 0.3, which reports no members and obeys no votes.
     """
 
     instances: Mapping[str, Report]
     probes: Mapping[Target, Probe] = field(default_factory=dict)
     loss: Mapping[str, float] = field(default_factory=dict)
-    retransmissions: Mapping[Target, float] = field(default_factory=dict)
-    holds: frozenset[str] = frozenset()
-    failures: Mapping[Target, Failures] = field(default_factory=dict)
-    gateways: Mapping[str, bool] = field(default_factory=dict)
-    stand_ins: Mapping[str, StandIn] = field(default_factory=dict)
     hears: frozenset[str] = frozenset()
     connected: frozenset[int] = frozenset()
     starvation: float = 0.0
     restriction: str = ""
     votes: tuple[Finding, ...] = ()
-    blocks: str = ""
     exclusion: Finding | None = None
     is_older_version: bool = False
 

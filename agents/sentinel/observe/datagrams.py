@@ -2,7 +2,6 @@
 
 The key derives from Corosync's, which only root on a cluster node can read. Nothing is encrypted, and the reasons are
 redacted. Times are sent as ages, so the clocks need not agree. A later version may append fields to any list.
-It needs a new key for a new step, path or cause, because a datagram with an unknown one is discarded.
 """
 
 from __future__ import annotations
@@ -18,7 +17,6 @@ from quorate.agents.sentinel.decide.reports import (
     NOT_READY,
     READY,
     UNKNOWN,
-    Failures,
     Finding,
     Member,
     NodeReport,
@@ -26,7 +24,6 @@ from quorate.agents.sentinel.decide.reports import (
     Probe,
     Reach,
     Report,
-    StandIn,
     Step,
     Target,
     Verdict,
@@ -51,11 +48,14 @@ class Datagram:
     """The *report* of *node*.
 
     Attributes:
+        unix_time: When it was sent. Version 0.3 has only this against a replay.
+        stamp: None from version 0.3.
         echoes: The last stamp that the sender has received from each peer.
     """
 
     node: str
-    stamp: Stamp
+    unix_time: float
+    stamp: Stamp | None
     echoes: Mapping[str, Stamp]
     report: NodeReport
 
@@ -65,9 +65,8 @@ def encode(key: bytes, datagram: Datagram, now: float) -> bytes:
     report = datagram.report
     message = {
         "node": datagram.node,
-        # Version 0.4.0 requires this key, and ignores its value.
-        "time": 0,
-        "stamp": [datagram.stamp.run, datagram.stamp.time],
+        "time": datagram.unix_time,
+        "stamp": [datagram.stamp.run, datagram.stamp.time] if datagram.stamp else None,
         "echoes": {node: [stamp.run, stamp.time] for node, stamp in datagram.echoes.items()},
         "instances": {name: _encode_instance(instance, now) for name, instance in report.instances.items()},
         "probes": [
@@ -75,21 +74,11 @@ def encode(key: bytes, datagram: Datagram, now: float) -> bytes:
             for target, probe in report.probes.items()
         ],
         "loss": report.loss,
-        "retransmissions": [[target.node, target.service, share] for target, share in report.retransmissions.items()],
-        "holds": sorted(report.holds),
-        "failures": [
-            [target.node, target.service, each.port, each.through_holder, each.through_local, each.has_worked]
-            for target, each in report.failures.items()
-        ],
-        "gateways": report.gateways,
-        "stand_ins": {address: [each.node, each.holder] for address, each in report.stand_ins.items()},
         "hears": sorted(report.hears),
         "connected": sorted(report.connected),
         "starvation": round(report.starvation, 2),
         "restriction": report.restriction,
-        "votes": [vars(vote) for vote in report.votes if vote.step != Step.CUT_OFF],
-        "cut_offs": [vars(vote) for vote in report.votes if vote.step == Step.CUT_OFF],
-        "blocks": report.blocks,
+        "votes": [vars(vote) for vote in report.votes],
         "exclusion": vars(report.exclusion) if report.exclusion else None,
     }
     body = json.dumps(message, separators=(",", ":")).encode()
@@ -105,7 +94,8 @@ def decode(key: bytes, data: bytes, now: float) -> Datagram:
         message = json.loads(body)
         return Datagram(
             node=str(message["node"]),
-            stamp=_decode_stamp(message["stamp"]),
+            unix_time=float(message["time"]),
+            stamp=_decode_stamp(message["stamp"]) if message.get("stamp") else None,
             echoes={node: _decode_stamp(stamp) for node, stamp in message.get("echoes", {}).items()},
             report=_decode_report(message, now),
         )
@@ -143,32 +133,12 @@ def _decode_report(message: Mapping[str, Any], now: float) -> NodeReport:
         instances={name: _decode_instance(fields, now) for name, fields in message["instances"].items()},
         probes=probes,
         loss={node: float(share) for node, share in message.get("loss", {}).items()},
-        retransmissions={
-            Target(str(node), str(service), Path.CLUSTER): float(share)
-            for node, service, share, *_ in message.get("retransmissions", ())
-        },
-        holds=frozenset(map(str, message.get("holds", ()))),
-        failures={
-            Target(str(node), str(address)): Failures(
-                port=int(port),
-                through_holder=int(through_holder),
-                through_local=int(through_local),
-                has_worked=bool(has_worked),
-            )
-            for node, address, port, through_holder, through_local, has_worked, *_ in message.get("failures", ())
-        },
-        gateways={subject: bool(answers) for subject, answers in message.get("gateways", {}).items()},
-        stand_ins={
-            address: StandIn(node=str(node), holder=str(holder))
-            for address, (node, holder, *_) in message.get("stand_ins", {}).items()
-        },
         hears=frozenset(map(str, message.get("hears", ()))),
         connected=frozenset(map(int, message.get("connected", ()))),
         starvation=float(message.get("starvation", 0)),
         restriction=str(message.get("restriction", "")),
-        is_older_version="cut_offs" not in message,
-        votes=tuple(map(decode_finding, (*message.get("votes", ()), *message.get("cut_offs", ())))),
-        blocks=str(message.get("blocks", "")),
+        is_older_version="votes" not in message,
+        votes=tuple(map(decode_finding, message.get("votes", ()))),
         exclusion=decode_finding(message["exclusion"]) if message.get("exclusion") else None,
     )
 
@@ -189,7 +159,9 @@ def _encode_instance(report: Report, now: float) -> list[Any]:
 
 
 def _decode_instance(fields: list[Any], now: float) -> Report:
-    agent, state, reason, fault, withdrawn, age, port, writer, is_steady, member, *_ = fields
+    agent, state, reason, fault, withdrawn, age, port, writer, *newer = fields
+    # Version 0.3 sends neither of these.
+    is_steady, member, *_ = (*newer, None, None)
     return Report(
         str(agent),
         Verdict(state if state in (READY, NOT_READY) else UNKNOWN, str(reason), is_broken=bool(fault)),
@@ -204,23 +176,17 @@ def _decode_instance(fields: list[Any], now: float) -> Report:
 
 def _encode_member(member: Member, now: float) -> list[Any]:
     examination = _encode_examination(member.examination) if member.examination else None
-    age = round(now - member.since, 1)
-    wait = round(member.wait, 2)
-    return [member.nodes, age, wait, member.leads_data, examination, member.can_be_cut_off, member.identity]
+    return [member.nodes, round(now - member.since, 1), round(member.wait, 2), member.leads_data, examination]
 
 
 def _decode_member(fields: list[Any], now: float) -> Member:
-    nodes, age, wait, leads_data, examination, *newer = fields
-    # Version 0.4.0 sends neither of these.
-    can_be_cut_off, identity, *_ = newer or (False, "")
+    nodes, age, wait, leads_data, examination, *_ = fields
     return Member(
         nodes=tuple(map(str, nodes)),
         since=now - age,
         wait=float(wait),
         leads_data=bool(leads_data),
         examination=_decode_examination(examination) if examination else None,
-        can_be_cut_off=bool(can_be_cut_off),
-        identity=str(identity),
     )
 
 

@@ -26,6 +26,8 @@ COROSYNC_CONF = "/etc/corosync/corosync.conf"
 COROSYNC_KEY = "/etc/corosync/authkey"
 LIFETIME = 4.0
 """Seconds after which a report, or the echo in it, is outdated."""
+MAX_CLOCK_OFFSET = 300.0
+"""Seconds by which the clock of a peer with version 0.3 may differ."""
 MAX_DATAGRAM = 65535
 MAX_BATCH = 64
 """The number of datagrams that are read at once, so that a flood does not stop the sentinel."""
@@ -93,7 +95,13 @@ class Exchange:
     def send(self, report: NodeReport) -> None:
         """Send *report* to every peer. Errors are ignored, because what a peer misses is unknown to it."""
         now = self._clock.monotonic()
-        datagram = Datagram(node=self._node, stamp=Stamp(self._run, now), echoes=self._echoes, report=report)
+        datagram = Datagram(
+            node=self._node,
+            unix_time=self._clock.time(),
+            stamp=Stamp(self._run, now),
+            echoes=self._echoes,
+            report=report,
+        )
         data = encode(self._key, datagram, now)
         for address in self.addresses.values():
             with suppress(OSError):
@@ -130,7 +138,7 @@ class Exchange:
         last = self._received.get(datagram.node)
         previous = last.datagram if last and now - last.at <= LIFETIME else None
         is_recent = self._is_recent(datagram, now)
-        if last and datagram.stamp.run == last.datagram.stamp.run:
+        if last and _is_same_run(datagram, last.datagram):
             is_valid = _is_later(datagram, last.datagram)
             pause = now - last.at
         else:
@@ -139,14 +147,22 @@ class Exchange:
         if is_valid:
             self._received[datagram.node] = Received(now, datagram, pause=pause, has_recent_echo=is_recent)
         # A peer needs an echo before it can send a valid datagram. A replay must not replace that of a working peer.
-        if is_valid or previous is None:
+        if datagram.stamp and (is_valid or previous is None):
             self._echoes[datagram.node] = datagram.stamp
 
     def _is_recent(self, datagram: Datagram, now: float) -> bool:
+        if datagram.stamp is None:
+            return abs(datagram.unix_time - self._clock.time()) < MAX_CLOCK_OFFSET
         echo = datagram.echoes.get(self._node)
         return echo is not None and echo.run == self._run and now - echo.time <= LIFETIME
 
 
+def _is_same_run(datagram: Datagram, previous: Datagram) -> bool:
+    return datagram.stamp is not None and previous.stamp is not None and datagram.stamp.run == previous.stamp.run
+
+
 def _is_later(datagram: Datagram, previous: Datagram) -> bool:
-    # A restart of the sentinel does not reset the monotonic clock, and a reboot takes longer than LIFETIME.
-    return datagram.stamp.time > previous.stamp.time
+    if datagram.stamp and previous.stamp:
+        # A restart of the sentinel does not reset the monotonic clock, and a reboot takes longer than LIFETIME.
+        return datagram.stamp.time > previous.stamp.time
+    return datagram.unix_time > previous.unix_time

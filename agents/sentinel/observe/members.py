@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
-import threading
 import time
 from collections import deque
 from collections.abc import Collection
@@ -32,9 +30,6 @@ STARVED_CORES = 0.05
 """A server is starved if it always has work to do, and gets less than this share of a core."""
 LATE_SAMPLES = 0.5
 """Seconds by which one round of samples must be late to show that the sentinel itself is starved."""
-TEST_CPU_TIME = 0.05
-"""Seconds. They take LATE_SAMPLES on a node that gets a tenth of a core."""
-IDENTITY_INTERVAL = 5.0
 SAMPLES_PER_ROUND = 4
 SAMPLE_INTERVAL = 0.1
 
@@ -84,16 +79,6 @@ def cpu_symptom(samples: list[CpuSample]) -> Symptom:
     return Symptom(Cause.CPU, evidence, wanted**3 * STARVED_CORES / cores)
 
 
-def own_starvation() -> float:
-    """Use TEST_CPU_TIME, and return the severity of the delay. A node without work shows its starvation only so."""
-    started = time.monotonic()
-    end = time.thread_time() + TEST_CPU_TIME
-    while time.thread_time() < end:
-        # This releases the interpreter to the other threads.
-        hashlib.sha256(bytes(1 << 22))
-    return (time.monotonic() - started) / LATE_SAMPLES
-
-
 class Examiner:
     """Measures the server, the CPU time and the disk of the member that *agent* manages. Raises OcfError."""
 
@@ -110,22 +95,6 @@ class Examiner:
         self._samples: deque[CpuSample] = deque(maxlen=5 * SAMPLES_PER_ROUND)
         self._delays: deque[float] = deque(maxlen=4)
         self._examined_at = NEVER
-        self._identity = ""
-        self._identify_at = NEVER
-        # The agent has one deadline, and one connection to its server.
-        self._server_lock = threading.Lock()
-
-    def identify(self, now: float) -> None:
-        """Read the member's identity in the background, if that is due. The peers need it once this node hangs."""
-        if now >= self._identify_at:
-            self._identify_at = now + IDENTITY_INTERVAL
-            self._tasks.start(f"identify {self.agent.context.instance}", self._read_identity)
-
-    def evict_peer(self, node: str, identity: str) -> None:
-        """See :meth:`Clustered.evict_peer`."""
-        with self._server_lock:
-            self.agent.deadline = Deadline(self.agent.host.clock, LIFETIME)
-            self.agent.evict_peer(node, identity)
 
     def examine(self) -> None:
         """Begin one round of measurements in the background."""
@@ -147,13 +116,7 @@ class Examiner:
                 symptoms.insert(0, Symptom(Cause.BROKEN, verdict.reason))
             examination = replace(answer, symptoms=tuple(symptoms))
         return Member(
-            nodes=self._nodes,
-            since=self._since,
-            wait=wait,
-            leads_data=self.agent.leads_data,
-            examination=examination,
-            can_be_cut_off=self.agent.can_be_cut_off,
-            identity=self._identity,
+            nodes=self._nodes, since=self._since, wait=wait, leads_data=self.agent.leads_data, examination=examination
         )
 
     def starvation(self, now: float) -> float:
@@ -162,14 +125,10 @@ class Examiner:
             return 0.0
         return sorted([0.0, 0.0, *self._delays])[-2] / LATE_SAMPLES
 
-    def _read_identity(self) -> None:
-        self._identity = self.agent.identity()
-
     def _ask_server(self) -> None:
+        self.agent.deadline = Deadline(self.agent.host.clock, TIMEOUT)
         try:
-            with self._server_lock:
-                self.agent.deadline = Deadline(self.agent.host.clock, TIMEOUT)
-                self._answer = self.agent.examine(self.agent.deadline)
+            self._answer = self.agent.examine(self.agent.deadline)
         except (HealthCheckError, OcfError):
             # A donor that is too busy to answer is still a donor.
             is_recent = time.monotonic() - self._answered_at <= LIFETIME
