@@ -205,7 +205,8 @@ def test_throttle_limits_writes_during_the_block(disk: disks.Disk, init: subproc
 
 @pytest.mark.root
 def test_oom_killer_ends_only_the_chosen_process(init: subprocess.Popen[bytes]) -> None:
-    allocate = "import time\nfor _ in range(1200): b'x' * (1 << 22); time.sleep(0.05)"
+    # The victim keeps its blocks. A freed block would be reused without a request to the kernel, which the limit never sees.
+    allocate = "import time\nkept = []\nfor _ in range(1200): kept.append(b'x' * (1 << 18)); time.sleep(0.05)"
     with (
         cgroup_of(init, "pids") as processes,
         cgroup_of(init, "memory") as memory,
