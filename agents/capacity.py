@@ -20,7 +20,7 @@ from quorate.agents.ndb.config import MAX_GCI
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.sql import NdbSql
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.rabbitmq.checks.alarms import disk_free_limit
+from quorate.agents.rabbitmq.checks.disk_limit import disk_free_limit
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.system import libraries
 from quorate.lib.system.certificates import read_expiry

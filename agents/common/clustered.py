@@ -8,17 +8,18 @@ from __future__ import annotations
 import os
 
 from quorate.agents.common.state import StateStore
+from quorate.lib.ocf import sentinel_client
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.declare import STOPPED_MEMBER, Parameter
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError
+from quorate.lib.ocf.declare import RUN_DIR, Parameter
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.system import process as processes
 from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, is_ipv6, numeric, parse_host
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.engine import Engine
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
-    from quorate.lib.ocf.symptoms import Examination
     from quorate.lib.rc import Rc
     from quorate.lib.system.deadline import Deadline
 
@@ -102,12 +103,6 @@ class Clustered(Daemon):
     """A daemon that forms a cluster with its peers, and publishes its state as a private node attribute."""
 
     has_data = True
-    # Whether probe_peer() is implemented.
-    answers_peers = False
-    # Whether it leads queues or partitions that the clients of the other members use.
-    leads_data = False
-    # The agent through whose service the clients use this one, if they do not connect to it themselves.
-    client_service = ""
 
     def peers(self) -> dict[str, str]:
         """Return ``{node: address}`` for all nodes, including this one. Raises OcfError(ERR_CONFIGURED)."""
@@ -150,62 +145,33 @@ class Clustered(Daemon):
             return peers[0]
 
     def _start(self) -> None:
-        from quorate.agents.common import rebuild
-
-        with rebuild.starting(self.host, self.context.instance, self.node):
-            self._require_stop_cause_gone()
-            super()._start()
-
-    def _require_stop_cause_gone(self) -> None:
-        """Raise OcfError if the majority has stopped this member, the cause remains, and the others do without it."""
-        from quorate.agents.common import stopped_member
-        from quorate.lib.ocf.symptoms import Cause
+        from quorate.agents.common import bans, rebuild
 
         instance = self.context.instance
-        stop = stopped_member.last_stop(self.host, instance)
-        if stop is None or stop.has_returned:
-            return
-        if stop.is_repeated:
-            reason = (
-                f"{stopped_member.STOPPED_TWICE} ({stop.cause}). "
-                f"Repair it, and run: quorate-recover {instance} --cleanup"
+        with rebuild.starting(self.host, instance, self.node):
+            obstacle = bans.start_obstacle(
+                self.host, self.name, instance, lambda: self.remaining_cause() or bans.slow_disk(self.data_path())
             )
-        elif stop.cause == Cause.DISK:
-            reason = stopped_member.slow_disk(self.data_path())
-        else:
-            reason = self.remaining_cause()
-        if reason and self._does_majority_serve():
-            raise OcfError(ERR_GENERIC, reason)
-        self.processes.best_effort(
-            "recording the return", lambda: stopped_member.record_return(self.host, instance, stop)
-        )
+            if obstacle and self._does_majority_run():
+                raise obstacle
+            super()._start()
 
-    def _does_majority_serve(self) -> bool:
+    def _does_majority_run(self) -> bool:
+        # A node that is cut off cannot connect to its peers, so only their published states count.
         try:
-            return 2 * len(self.serving_peers()) > len(self.peers())
+            return 2 * len(self._running_peers()) > len(self.peers())
         except OcfError:
             return False
 
-    # --- hooks for the sentinels, which compare the members while the cluster is slow
+    def _running_peers(self) -> list[str]:
+        states = StateStore(self.context).published()
+        return [node for node in self.peers() if node != self.node() and states.get(node, "").split(":")[0] == "run"]
 
-    def examine(self, deadline: Deadline) -> Examination:
-        """Ask the local server for its state, without changing anything. Raises HealthCheckError or OcfError."""
-        from quorate.lib.ocf.symptoms import Examination
+    # --- hooks for the sentinels
 
-        self.check_health(deadline)
-        return Examination(is_current=True)
-
-    def probe_peer(self, address: str, deadline: Deadline) -> None:
-        """Send a request that the member at *address* answers without its peers or disk. Raises HealthCheckError."""
-        raise NotImplementedError
-
-    def replica_nodes(self) -> tuple[str, ...]:
-        """Return the nodes of which a majority can carry on with all data. Raises OcfError(ERR_CONFIGURED)."""
-        return tuple(self.peers())
-
-    def cluster_ports(self) -> tuple[int, ...]:
-        """Return the TCP ports on which the members connect to each other."""
-        return ()
+    def engine(self) -> Engine | None:
+        """Return what the sentinel needs to cut off a peer, or None if it never does that. Raises OcfError."""
+        return None
 
     def data_path(self) -> str:
         """Return the data directory."""
@@ -223,8 +189,7 @@ class Clustered(Daemon):
 
     def serving_peers(self) -> list[str]:
         """Return the other nodes that could supply a new copy of the data. Raises OcfError."""
-        states = StateStore(self.context).published()
-        return [node for node in self.peers() if node != self.node() and states.get(node, "").split(":")[0] == "run"]
+        return self._running_peers()
 
     def forget_data(self) -> None:
         """Make the next start join as an empty member, after the :meth:`replica` has been removed."""
@@ -273,11 +238,9 @@ class Clustered(Daemon):
         """Hook for a probe that finds the service stopped: publish what peers need even if it never starts here."""
 
     def monitor(self, depth: int) -> Rc:
-        # A cleanup causes a probe.
-        if self.context.probe and self.context.node and self.host.files.exists(self._marker(STOPPED_MEMBER)):
-            self.processes.best_effort(
-                "forgetting a stop", lambda: self.host.files.remove(self._marker(STOPPED_MEMBER))
-            )
+        if self.context.probe and self.context.node:
+            # A cleanup causes a probe.
+            sentinel_client.ask(self.host, f"pardon {self.name}", RUN_DIR)
         rc = super().monitor(depth)
         store = StateStore(self.context)
         if rc == NOT_RUNNING and self.context.probe and self.context.node:

@@ -12,7 +12,6 @@ from quorate.agents.common.sql_monitor import REPAIR, read_account
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.readiness import Unverified
 from quorate.lib.probes import mysql, mysql_client
-from quorate.lib.probes.haproxy import CHECK_USER
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -72,15 +71,6 @@ def commit_write(agent: Daemon, evidence: str, deadline: Deadline) -> str:
             raise WriteWaits(f"A test write did not commit within {deadline.length:.0f} s", timed_out=True) from None
         raise
     return rows[0][-1] if rows else ""
-
-
-def probe_server(agent: Daemon, address: str, deadline: Deadline) -> None:
-    """Log in to the server at *address* as HAProxy's check does. Raises HealthCheckError.
-
-    A connection without a login would count towards the server's ``max_connect_errors``. A SELECT could be a causal
-    read, which one stalled member delays on all servers.
-    """
-    mysql_client.query(agent.host, (address, agent.params.number("port")), CHECK_USER, "SHOW WARNINGS", deadline)
 
 
 def explain_wait(agent: Daemon, error: WriteWaits, find_cause: Callable[[str, Deadline], str]) -> OcfError:

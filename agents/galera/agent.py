@@ -39,6 +39,7 @@ from quorate.lib.system.process import SIGKILL, Process, age
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.engine import Engine
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
     from quorate.agents.common.sql_waits import Waits
@@ -47,7 +48,6 @@ if TYPE_CHECKING:
     from quorate.agents.galera.divergence import Guard
     from quorate.agents.galera.readiness import ReadinessCheck
     from quorate.agents.galera.start import Start
-    from quorate.lib.ocf.symptoms import Examination
     from quorate.lib.rc import Rc
     from quorate.lib.system.port_block import PortBlock
 
@@ -188,7 +188,6 @@ class Galera(Clustered):
     blocks_port_during_start = False
     drain_timeout = 6.0
     readiness_interval = 1.0
-    answers_peers = True
     _readiness: ReadinessCheck | None = None
     _login_deadline: Deadline | None = None
     # Whether this action has started the server itself, after an election.
@@ -563,21 +562,21 @@ class Galera(Clustered):
 
         return Waits(SqlMonitor(self.host, self.params), MARIADB, self.node())
 
-    def examine(self, deadline: Deadline) -> Examination:
-        from quorate.agents.galera.examination import examine
-        from quorate.lib.ocf.symptoms import Examination
+    def engine(self) -> Engine:
+        require_pymysql()
+        from quorate.agents.galera.engine import GaleraEngine
+        from quorate.agents.galera.stop import Evictor
 
-        if self.datadir().joining:
-            return Examination(is_current=False, task="receives a state transfer")
-        return examine(self.client(), self._waits(), deadline)
-
-    def probe_peer(self, address: str, deadline: Deadline) -> None:
-        from quorate.agents.common.sql_readiness import probe_server
-
-        probe_server(self, address, deadline)
-
-    def cluster_ports(self) -> tuple[int, ...]:
-        return (self.params.number("group_port"),)
+        return GaleraEngine(
+            self.host,
+            nodes=tuple(self.peers()),
+            port=self.params.number("port"),
+            group_port=self.params.number("group_port"),
+            client=self.client(),
+            waits=self._waits(),
+            datadir=self.datadir(),
+            evictor=Evictor(self.context, self.store(), self.datadir(), self.client()),
+        )
 
     def hindrance(self) -> str:
         require_pymysql()

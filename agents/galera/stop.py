@@ -60,7 +60,7 @@ def confirm_eviction(store: GaleraStore, running: Iterable[str], suspect_timeout
 
 
 class Evictor:
-    """Handles clone notifications on a surviving node. Errors are logged, never raised."""
+    """Evicts members on a surviving node. The handlers of the clone notifications log their errors."""
 
     def __init__(self, context: Context, store: GaleraStore, datadir: Datadir, client: GaleraClient) -> None:
         self._clock = context.host.clock
@@ -76,7 +76,7 @@ class Evictor:
             crashed = {node: published[node] for node in nodes if node in published}
             if not crashed:
                 return
-            are_evicted = self._evict(crashed)
+            are_evicted = self.evict(crashed)
             if are_evicted:
                 self._store.publish_evicted(crashed.values())
         except (OSError, OcfError) as error:
@@ -89,14 +89,14 @@ class Evictor:
         """
         try:
             if self._store.crashed_members():
-                self._clear_evict_list(self._view_change_deadline())
+                self.clear_evict_list()
         except OcfError as error:
             self._log.info(f"notify: {error.reason}")
 
-    def _evict(self, crashed: dict[str, str]) -> bool:
-        """Evict *crashed* (``{node: member UUID}``). Return whether they are all out of the view."""
+    def evict(self, gone: dict[str, str]) -> bool:
+        """Evict *gone* (``{node: member UUID}``). Return whether they are all out of the view. Raises OSError."""
         members = self._datadir.members()
-        in_view = {node: member for node, member in crashed.items() if member in members}
+        in_view = {node: member for node, member in gone.items() if member in members}
         # Evicting half or more would leave a minority primary, although the others may have committed more.
         if not members or 2 * len(in_view) >= len(members):
             return False
@@ -105,7 +105,7 @@ class Evictor:
             for member in in_view.values():
                 self._client.evict(member, deadline)
         except HealthCheckError as error:
-            self._log.info(f"notify: cannot evict crashed members; Galera will time them out: {error}")
+            self._log.info(f"Cannot evict the server on {', '.join(in_view)}; Galera will time it out: {error}")
             return False
         while set(in_view.values()) & set(self._datadir.members()):
             if deadline.passed():
@@ -113,15 +113,16 @@ class Evictor:
             self._clock.sleep(POLL_INTERVAL)
         # Every survivor runs this, so another one may have evicted them first.
         if in_view:
-            self._log.info(f"notify: evicted the crashed server on {', '.join(in_view)}")
-        self._clear_evict_list(deadline)
+            self._log.info(f"Evicted the server on {', '.join(in_view)}")
+        self.clear_evict_list()
         return True
+
+    def clear_evict_list(self) -> None:
+        """Let any member join. An error is ignored."""
+        with suppress(HealthCheckError):
+            self._client.evict("", self._view_change_deadline())
 
     def _view_change_deadline(self) -> Deadline:
         # On a busy host, the import would use up much of this time.
         load_pymysql()
         return Deadline(self._clock, VIEW_CHANGE_TIMEOUT)
-
-    def _clear_evict_list(self, deadline: Deadline) -> None:
-        with suppress(HealthCheckError):
-            self._client.evict("", deadline)

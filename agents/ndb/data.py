@@ -25,9 +25,9 @@ from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.engine import Engine
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
-    from quorate.lib.ocf.symptoms import Examination
     from quorate.lib.system.disk import DiskProbe
 
 # Seconds between status requests. A management node that had just started saw no data nodes for 0.35 s.
@@ -123,8 +123,6 @@ class NdbData(NdbNode):
     programs = ("ndbd", "ndbmtd")
     probes_tcp_port = False
     readiness_interval = 1.0
-    leads_data = True
-    client_service = "ndb-sql"
     _disk: DiskProbe | None = None
 
     def store(self) -> DataNodeStore:
@@ -285,20 +283,26 @@ class NdbData(NdbNode):
             # The monitor judges this. With a verdict, this node would count as one that can replace a peer.
             raise Unverified(error.detail) from None
 
-    def examine(self, deadline: Deadline) -> Examination:
-        from quorate.lib.ocf.symptoms import Examination
+    def engine(self) -> Engine:
+        from quorate.agents.common.sql_monitor import require_pymysql
 
+        require_pymysql()
+        from quorate.agents.ndb.engine import DataNodeEngine
+
+        return DataNodeEngine(
+            # With one replica, NDB shuts down when it loses any data node.
+            nodes=tuple(self.peers()) if all(len(group) > 1 for group in self.groups()) else (),
+            port=self.params.number("port"),
+            has_started=self._has_started,
+            processes=lambda: self.processes.members(by_tag=False),
+        )
+
+    def _has_started(self, deadline: Deadline) -> bool:
         try:
-            return super().examine(deadline)
+            self.check_health(deadline)
         except StillStarting:
-            return Examination(is_current=False, task="copies the data from its peers")
-
-    def replica_nodes(self) -> tuple[str, ...]:
-        # With one replica, NDB shuts down when it loses any data node.
-        return tuple(self.peers()) if all(len(group) > 1 for group in self.groups()) else ()
-
-    def cluster_ports(self) -> tuple[int, ...]:
-        return (self.params.number("port"),)
+            return False
+        return True
 
     def _started(self, deadline: Deadline) -> list[str]:
         """Return the nodes whose data node is started. Raises ManagementUnavailable."""

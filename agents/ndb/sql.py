@@ -33,6 +33,7 @@ from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.engine import Engine
     from quorate.agents.common.sql_waits import Waits
     from quorate.lib.system.port_block import PortBlock
 
@@ -130,7 +131,6 @@ class NdbSql(NdbNode):
         Action("meta-data", 5),
     )
     readiness_interval = 1.0
-    answers_peers = True
     first_node_id = config.FIRST_SQL_ID
     certificate_name = "ndb-api"
     programs = ("mysqld",)
@@ -279,10 +279,12 @@ class NdbSql(NdbNode):
         others = {node: address for node, address in self.peers().items() if node != self.node()}
         return [node for node, address in others.items() if accepts(self.host, (address, port), 1.0)]
 
-    def probe_peer(self, address: str, deadline: Deadline) -> None:
-        from quorate.agents.common.sql_readiness import probe_server
+    def engine(self) -> Engine:
+        require_pymysql()
+        from quorate.agents.ndb.engine import SqlNodeEngine
 
-        probe_server(self, address, deadline)
+        nodes = tuple(self.peers())
+        return SqlNodeEngine(self.host, nodes=nodes, port=self.params.number("port"), check_health=self.check_health)
 
     def _is_in_another_cluster(self) -> bool:
         """Return whether the server has data nodes, but not the started ones that our management nodes know."""

@@ -16,16 +16,15 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, SUCCE
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.engine import Engine
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.rebuild import Replica
     from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
-    from quorate.agents.rabbitmq.checks.examination import Examiner
     from quorate.agents.rabbitmq.server.broker import Broker
     from quorate.agents.rabbitmq.server.cluster_status import Status
     from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.declare import Command
     from quorate.lib.ocf.params import Params
-    from quorate.lib.ocf.symptoms import Examination
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.process import Process
 
@@ -78,8 +77,6 @@ class RabbitMQ(Clustered):
     full_check_every = 10
     ignores_empty_connections = True
     readiness_interval = 1.0
-    answers_peers = True
-    leads_data = True
 
     def __init__(self, context: Context, params: Params) -> None:
         super().__init__(context, params)
@@ -89,7 +86,6 @@ class RabbitMQ(Clustered):
         self._endpoint: tuple[str, int] | None = None
         self._inspected: Status = {}
         self._readiness: ReadinessCheck | None = None
-        self._examiner: Examiner | None = None
 
     @property
     def broker(self) -> Broker:
@@ -215,7 +211,8 @@ class RabbitMQ(Clustered):
         require_module(self.readiness_module())
         from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
 
-        self._readiness = self._readiness or ReadinessCheck(self.broker, self.may_change, self.gauges)
+        if self._readiness is None:
+            self._readiness = ReadinessCheck(self.broker, self.may_change, self.gauges, self.processes.main)
         try:
             self._readiness.run(deadline)
         except HealthCheckError as error:
@@ -300,29 +297,23 @@ class RabbitMQ(Clustered):
         is_first = self.broker.name() == min(string_list(status.get("running_nodes")), default="")
         return unreplicated_queues(self.broker, status, self.deadline.within(10)) if is_first else ""
 
-    # --- evidence for the majority
+    # --- the sentinels
 
-    def examine(self, deadline: Deadline) -> Examination:
-        from quorate.agents.rabbitmq.checks.examination import Examiner
+    def engine(self) -> Engine:
+        from quorate.lib.ocf.readiness import require_module
 
-        self._examiner = self._examiner or Examiner(self.broker, self.processes.main)
-        return self._examiner.examine(deadline, is_blocked=bool(self.gauges.get("rabbitmq_alarm")))
+        require_module(self.readiness_module())
+        from quorate.agents.rabbitmq.engine import BrokerEngine
 
-    def probe_peer(self, address: str, deadline: Deadline) -> None:
-        from quorate.agents.rabbitmq.checks.examination import probe_vm
-
-        probe_vm(self.host, (address, self.params.number("distribution_port")), deadline)
+        return BrokerEngine(self.broker, is_blocked=lambda: bool(self.gauges.get("rabbitmq_alarm")))
 
     def remaining_cause(self) -> str:
-        from quorate.agents.rabbitmq.checks.alarms import expected_disk_alarm
+        from quorate.agents.rabbitmq.checks.disk_limit import expected_disk_alarm
 
         return expected_disk_alarm(self.broker) or super().remaining_cause()
 
     def data_path(self) -> str:
         return self.broker.env().directory
-
-    def cluster_ports(self) -> tuple[int, ...]:
-        return (self.params.number("distribution_port"),)
 
     # --- stop
 

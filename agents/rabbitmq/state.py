@@ -188,6 +188,13 @@ CLIENT_WAIT = StateFile(
     lifetime="Until a start is not deferred.",
     if_lost="The next start does not wait for the clients.",
 )
+ROUTE = StateFile(
+    "{run}/{id}.route",
+    purpose="`QUEUE START STATE`: the sentinel's test queue, the start time of the broker's process, and `declared`, "
+    "or `lost` if that process has stopped routing to the queue.",
+    lifetime="Until the next test queue. A stop leaves it in place, and another broker process is not judged by it.",
+    if_lost="A sentinel that restarts does not notice bindings that the broker has already lost.",
+)
 STATUS_CACHE = StateFile(
     "{run}/{id}.status-cache",
     purpose="The last healthy `cluster_status`, and the connections between the brokers at that time.",
@@ -324,6 +331,7 @@ class NodeState:
         self.connections = marker(CONNECTIONS)
         self.longest_queues = marker(LONGEST_QUEUES)
         self.client_wait = marker(CLIENT_WAIT)
+        self.route = marker(ROUTE)
         self.status_cache = marker(STATUS_CACHE)
 
     def publish(self, value: str) -> None:

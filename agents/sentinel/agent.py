@@ -49,7 +49,7 @@ class Sentinel(Daemon):
         "once (crm_resource --fail). When a node leaves the cluster, the daemon also closes the TCP connections to "
         "it, so that services do not wait for a timeout. It also runs each service's readiness check, "
         "and takes an instance that alone cannot serve out of HAProxy and the DNS aliases. A majority of the sentinels "
-        "stops or evicts what holds up the other nodes: see sick_nodes. Without the daemon, recurring "
+        "cuts off what holds up the other nodes: see sick_nodes. Without the daemon, recurring "
         "monitors still detect failures. Run it as an anonymous clone on every node, with no order or colocation "
         "constraints. 'quorate-sentinel status' lists the watched resources."
     )
@@ -79,9 +79,19 @@ class Sentinel(Daemon):
             "act",
             choices=("act", "report"),
             shortdesc="What the majority does about a sick node",
-            longdesc="With 'act', a majority of the sentinels stops a database server or broker that holds up its "
-            "cluster, and evicts a node that cannot do that from Corosync, so that Pacemaker fences it. With 'report', "
-            "they only withdraw its traffic, and show the other two steps in the status.",
+            longdesc="With 'act', a majority of the sentinels cuts off a database server or broker that holds up its "
+            "cluster. It evicts a node that stays useless from Corosync, so that Pacemaker fences it. With 'report', "
+            "they only withdraw its traffic, and report the other steps.",
+        ),
+        Parameter(
+            "time_scale",
+            "integer",
+            "1",
+            shortdesc="Patience with late requests",
+            longdesc="Multiplies the times after which a request is late (0.2 s), a node is withdrawn (1.5 s in 8 s) "
+            "and a member is cut off (3 s in 8 s). Raise it if the network or the disks are often that slow.",
+            minimum=1,
+            maximum=10,
         ),
         Parameter(
             "isolated_ports",
@@ -165,6 +175,8 @@ class Sentinel(Daemon):
             argv += ["--readiness", params.text("readiness_port")]
         if params.text("sick_nodes") == "report":
             argv.append("--report-only")
+        if "time_scale" in params.given:
+            argv += ["--time-scale", params.text("time_scale")]
         if peers and ports:
             argv += ["--isolated", ",".join(map(str, ports))]
         for resource, path in parse_watch(params.text("watch")).items():

@@ -7,6 +7,7 @@ from collections.abc import Callable, Hashable
 from contextlib import suppress
 from dataclasses import dataclass
 from queue import Full, Queue
+from time import monotonic
 
 from quorate.lib.ocf.log import Log
 
@@ -45,25 +46,37 @@ class BackgroundLog(Log):
 
 
 class Tasks:
-    """Runs functions in threads, but only one for each key, so that those which hang do not pile up."""
+    """Runs functions in threads, but only one for each key, so that those which hang do not pile up.
 
-    def __init__(self, log: Log) -> None:
+    *wake* is called after a function has succeeded that was started with ``then_wake``.
+    """
+
+    def __init__(self, log: Log, wake: Callable[[], None] = lambda: None) -> None:
+        self._wake = wake
         self._log = log
         self._running: set[Hashable] = set()
+        self._due_at: dict[Hashable, float] = {}
         self._errors: dict[Hashable, str] = {}
 
-    def start(self, key: Hashable, function: Callable[[], object]) -> None:
-        """Run *function*, unless the last one for *key* is still running. An error is logged if it is a new one."""
-        if key in self._running:
+    def start(
+        self, key: Hashable, function: Callable[[], object], *, interval: float = 0.0, then_wake: bool = False
+    ) -> None:
+        """Run *function*, unless the last one for *key* is still running, or began within *interval* seconds.
+
+        An error is logged if it is a new one.
+        """
+        if key in self._running or monotonic() < self._due_at.get(key, 0.0):
             return
+        if interval:
+            self._due_at[key] = monotonic() + interval
         self._running.add(key)
         try:
-            threading.Thread(target=self._run, args=(key, function), name=str(key), daemon=True).start()
+            threading.Thread(target=self._run, args=(key, function, then_wake), name=str(key), daemon=True).start()
         except RuntimeError:
             self._running.discard(key)
             raise
 
-    def _run(self, key: Hashable, function: Callable[[], object]) -> None:
+    def _run(self, key: Hashable, function: Callable[[], object], then_wake: bool = False) -> None:
         try:
             function()
         except Exception as error:
@@ -75,3 +88,5 @@ class Tasks:
             self._errors.pop(key, None)
         finally:
             self._running.discard(key)
+        if then_wake and key not in self._errors:
+            self._wake()

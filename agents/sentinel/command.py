@@ -18,8 +18,9 @@ KILL_TIMEOUT = 0.5
 class RunningCommand:
     """A command running in the background. Call :meth:`result` exactly once to reap it."""
 
-    def __init__(self, argv: list[str], timeout: float, env: dict[str, str]) -> None:
+    def __init__(self, argv: list[str], timeout: float, env: dict[str, str], stdin: str = "") -> None:
         """Start *argv*, searching the PATH in *env*. It may run for *timeout* seconds."""
+        self._input = stdin.encode() or None
         self._program = argv[0]
         self._timeout = timeout
         self._deadline = time.monotonic() + timeout
@@ -27,7 +28,11 @@ class RunningCommand:
         self._start_error = ""
         try:
             self._process = subprocess.Popen(
-                argv, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+                argv,
+                env=env,
+                stdin=subprocess.PIPE if stdin else subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.PIPE,
             )
         except OSError as error:
             self._start_error = (error.strerror or str(error)).lower()
@@ -37,16 +42,18 @@ class RunningCommand:
         if self._process is None:
             return Result(NOT_STARTED, "", f"{self._program}: {self._start_error}\n")
         try:
-            out, err = self._process.communicate(timeout=max(READ_TIMEOUT, self._deadline - time.monotonic()))
+            out, err = self._process.communicate(
+                self._input, timeout=max(READ_TIMEOUT, self._deadline - time.monotonic())
+            )
         except subprocess.TimeoutExpired:
             _kill(self._process)
             return Result(TIMED_OUT, "", f"{self._program} timed out after {self._timeout:.1f} s")
         return Result(self._process.returncode, out.decode(errors="replace"), err.decode(errors="replace"))
 
 
-def run(argv: list[str], timeout: float, env: dict[str, str]) -> Result:
+def run(argv: list[str], timeout: float, env: dict[str, str], stdin: str = "") -> Result:
     """Run *argv* and wait for it, killing it after *timeout* seconds."""
-    return RunningCommand(argv, timeout, env).result()
+    return RunningCommand(argv, timeout, env, stdin).result()
 
 
 def _kill(process: subprocess.Popen[bytes]) -> None:

@@ -1,4 +1,4 @@
-"""The sentinel's event loop.
+"""The sentinel's watch on the local processes, and its control socket. :mod:`.traffic_loop` runs beside it.
 
 Health checks and failure reports run in worker threads, which post their results to the main thread. Only the main
 thread changes the state machine.
@@ -21,8 +21,8 @@ from typing import TYPE_CHECKING, Any
 from quorate.agents.sentinel import server, status
 from quorate.agents.sentinel.act.health_lease import HealthLeases
 from quorate.agents.sentinel.act.reporter import Outcome, OutcomeKind, Reporter
-from quorate.agents.sentinel.coordinator import Coordinator
 from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey, State, StateMachine
+from quorate.agents.sentinel.instances import Instances
 from quorate.agents.sentinel.observe.alias_leases import AliasChecks
 from quorate.agents.sentinel.observe.capacity import Capacity
 from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
@@ -33,6 +33,7 @@ from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.server import Server, SocketInUseError
 from quorate.agents.sentinel.status import ReportEntry
+from quorate.agents.sentinel.traffic_loop import TrafficLoop
 from quorate.lib.ocf import watch_records
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
@@ -45,9 +46,8 @@ from quorate.lib.system.process import PidRecord, read_recorded_process
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-# Seconds between ticks of the event loop, normally and while the sentinels investigate.
+# Seconds between ticks of the event loop.
 TICK_INTERVAL = 1.0
-INVESTIGATION_INTERVAL = 0.5
 # The delay of a tick, in seconds, that counts as a stall of the sentinel.
 STALL_THRESHOLD = 0.5
 # Seconds between scans of the pid files, the record directory and the socket.
@@ -98,9 +98,9 @@ class Sentinel:
         self._pid_watcher = PidWatcher(host, self._poll)
         self._cluster = Cluster(path)
         self._scheduler = CheckScheduler(host.clock, self._post_check)
-        self._coordinator = Coordinator(host, log, load=load, cluster=self._cluster, options=options)
-        self._readiness_fd: int | None = None
-        self._aliases = AliasChecks(host, log, self._cluster, lambda: self._coordinator.configuration.settings.aliases)
+        self._instances = Instances(host, log, load=load, cluster=self._cluster)
+        self._traffic = TrafficLoop(host, log, instances=self._instances, cluster=self._cluster, options=options)
+        self._aliases = AliasChecks(host, log, self._cluster, lambda: self._instances.configuration.settings.aliases)
         self._capacity = Capacity(host, log, load)
         self._reporter = Reporter(
             self._cluster,
@@ -147,7 +147,7 @@ class Sentinel:
             return
 
         def page() -> str:
-            backup = self._coordinator.configuration.settings.last_backup
+            backup = self._instances.configuration.settings.last_backup
             return Metrics(
                 status=self._document(),
                 report_counts=self._machine.counts,
@@ -167,9 +167,10 @@ class Sentinel:
         self._scheduler.start()
         threading.Thread(target=self._aliases.run, name="aliases", daemon=True).start()
         if self._has_peers:
-            self._coordinator.lost_nodes.start()
+            self._traffic.lost_nodes.start()
         clock = self._host.clock
         self._scan(clock.monotonic())
+        self._traffic.start()
         # Objects created during startup are permanent, so exclude them from garbage collection.
         gc.collect()
         gc.freeze()
@@ -206,21 +207,17 @@ class Sentinel:
                 # Avoid a busy loop if the error persists.
                 clock.sleep(0.05)
             if now >= tick_at:
-                tick_at = now + self._tick_interval()
+                tick_at = now + (POLL_INTERVAL if self._pid_watcher.needs_polling else TICK_INTERVAL)
         return 1 if self._failed else 0
-
-    def _tick_interval(self) -> float:
-        if self._pid_watcher.needs_polling:
-            return POLL_INTERVAL
-        return INVESTIGATION_INTERVAL if self._coordinator.is_investigating() else TICK_INTERVAL
 
     def close(self) -> None:
         """Remove firewall rules, health leases and the control socket."""
         signal.set_wakeup_fd(-1)
         if self._has_peers:
-            self._coordinator.lost_nodes.close()
+            self._traffic.lost_nodes.close()
         self._leases.close()
-        self._coordinator.close()
+        self._traffic.close()
+        self._instances.close()
         if self._metrics is not None:
             self._metrics.close()
         if self._control is not None:
@@ -238,8 +235,6 @@ class Sentinel:
             except BlockingIOError:
                 pass
             self._drain_inbox()
-        elif fd == self._readiness_fd:
-            self._coordinator.receive()
         elif self._control is not None and fd in self._control:
             self._control.handle(fd, now)
         elif self._metrics is not None and fd in self._metrics:
@@ -251,11 +246,6 @@ class Sentinel:
                 self._on_exit(key, now)
         self._drain_inbox()
         self._machine.tick(now)
-        fd = self._coordinator.connect()
-        if fd is not None:
-            self._readiness_fd = fd
-            self._poll.register(fd, select.POLLIN)
-        self._coordinator.tick()
         for alias, is_settled in self._aliases.results(now).items():
             if is_settled:
                 self._leases.renew(alias)
@@ -289,13 +279,16 @@ class Sentinel:
             self._log.info("The sentinel was paused or starved of CPU; discarding recent failed health checks")
 
     def _worker_problem(self, now: float) -> str | None:
-        """Describe a worker thread that is dead or hung, or return None if both are working."""
+        """Describe a worker thread that is dead or hung, or return None if all are working."""
         if not self._scheduler.is_running(now):
             return "the health check thread is dead or hung"
+        if not self._traffic.is_alive():
+            return "the traffic loop has exited"
         return None if self._reporter.is_alive() else "the failure reporting thread has exited"
 
     def _on_exit(self, key: ProcessKey, now: float) -> None:
         self._machine.on_exit(key, now)
+        self._instances.note_exit(key.instance)
         self._leases.revoke(key.instance)
         self._scheduler.remove(key.instance)
 
@@ -434,11 +427,9 @@ class Sentinel:
         tracked = self._machine.instances[record.instance]
         if record.agent and not tracked.dead and not tracked.reported:
             self._scheduler.add(
-                HealthChecker(
-                    self._host, self._log, load=self._load, watched=record, is_ready=self._coordinator.is_ready
-                )
+                HealthChecker(self._host, self._log, load=self._load, watched=record, is_ready=self._instances.is_ready)
             )
-            self._coordinator.watch(record)
+            self._instances.watch(record)
 
     def _forget(self, instance: str) -> None:
         known = self._watched.pop(instance, None)
@@ -446,7 +437,7 @@ class Sentinel:
             self._pid_watcher.drop(ProcessKey.of(known))
             self._scheduler.remove(instance)
         self._machine.forget(instance)
-        self._coordinator.forget(instance)
+        self._instances.forget(instance)
         self._leases.revoke(instance)
 
     def _load_record(self, instance: str, now: float) -> None:
@@ -534,17 +525,24 @@ class Sentinel:
             case ["status"]:
                 reply = json.dumps(self._document())
             case ["clear-history"]:
-                self._coordinator.clear_history()
+                self._traffic.clear_history()
+                reply = "ok"
+            case ["samples"]:
+                reply = json.dumps(self._traffic.recording(), separators=(",", ":"))
+            case ["ban", service]:
+                reply = self._traffic.ban_state(service)
+            case ["pardon", service]:
+                self._traffic.pardon(service)
                 reply = "ok"
             case ["port", port] if port.isdecimal():
-                is_withdrawn = self._cluster.known_node in self._coordinator.withdrawn_nodes(int(port[:6]))
+                is_withdrawn = self._cluster.known_node in self._instances.withdrawn_nodes(int(port[:6]))
                 reply = "withdrawn" if is_withdrawn else "ok"
             case ["withdrawn", port] if port.isdecimal():
-                reply = " ".join(["nodes", *self._coordinator.withdrawn_nodes(int(port[:6]))])
+                reply = " ".join(["nodes", *self._instances.withdrawn_nodes(int(port[:6]))])
             case ["ready", instance]:
-                reply = "yes" if self._coordinator.is_ready(instance) else "no"
+                reply = "yes" if self._instances.is_ready(instance) else "no"
             case ["outage", agent]:
-                service = self._coordinator.outage(agent)
+                service = self._instances.outage(agent)
                 reply = f"outage {service}" if service else "ok"
             case ["watch" | "forget", instance] if not is_valid_name(instance):
                 reply = "error: invalid resource id"
@@ -552,13 +550,13 @@ class Sentinel:
                 self._load_record(instance, now)
                 reply = "ok"
             case ["forget", instance]:
-                reply = "ok sick" if self._coordinator.is_sick(instance) else "ok"
+                reply = "ok sick" if self._instances.is_sick(instance) else "ok"
                 self._forget(instance)
             case ["peers", *pairs] if all(all(pair.partition("=")) for pair in pairs):
                 return self._set_peers(dict(pair.split("=", 1) for pair in pairs))
             case _:
                 reply = (
-                    "error: expected ping, status, clear-history, port|withdrawn PORT, outage AGENT, "
+                    "error: expected ping, status, samples, clear-history, port|withdrawn PORT, outage|ban|pardon AGENT, "
                     "peers NODE=ADDRESS..., or ready|watch|forget ID"
                 )
         return f"{reply}\n".encode()
@@ -568,7 +566,7 @@ class Sentinel:
         if bool(peers) != self._has_peers:
             return b"error: the options for peers apply only at a start\n"
         try:
-            self._coordinator.set_peers(peers)
+            self._traffic.set_peers(peers)
         except (OSError, ValueError) as error:
             return f"error: {error}\n".encode()
         if self._has_peers:
@@ -586,9 +584,9 @@ class Sentinel:
             pid=os.getpid(),
             node=self._cluster.known_node,
             since=self._since,
-            readiness=self._coordinator.readiness_document(),
+            readiness=self._instances.document(),
         )
-        return document | {"majority": self._coordinator.majority_document()}
+        return document | {"majority": self._traffic.document()}
 
 
 def _identity(path: str) -> tuple[int, int]:

@@ -42,7 +42,7 @@ def argument_parser() -> argparse.ArgumentParser:
         choices=("status", "clear-history", "daemon"),
         metavar="COMMAND",
         help="'status' shows the resources that the local sentinel watches, and its recent reports. "
-        "'clear-history' forgets the evictions of nodes that are back; run it on every node. "
+        "'clear-history' ends the bans, and forgets the earlier cut-offs and evictions; run it on every node. "
         "'daemon' runs in the foreground; the ocf:quorate:sentinel agent sets its options",
     )
     parser.add_argument("--json", action="store_true", help="print the status as JSON")

@@ -23,7 +23,8 @@ class Options:
         pid_files: The pid file by resource id, for resources that use other OCF providers.
         readiness_port: The UDP port on which the peers exchange their reports, or 0.
         isolated_ports: The comma-separated TCP ports on which lost nodes are blocked.
-        reports_only: Whether stops and evictions are only reported.
+        reports_only: Whether cut-offs and evictions are only reported.
+        time_scale: The factor for the times of :mod:`.decide.rule`.
         metrics_port: The TCP port on *metrics_address* for Prometheus, or 0.
         run_dir: The directory for the control socket, the watch records and the health leases.
     """
@@ -34,6 +35,7 @@ class Options:
     readiness_port: int = 0
     isolated_ports: str = ""
     reports_only: bool = False
+    time_scale: int = 1
     metrics_port: int = 0
     metrics_address: str = METRICS_ADDRESS
     run_dir: str = RUN_DIR
@@ -48,6 +50,7 @@ def parse_options(arguments: Sequence[str], *, run_dir: str = RUN_DIR) -> Option
     parser.add_argument("--readiness", type=port, default=0, metavar="PORT")
     parser.add_argument("--isolated", type=port_list, metavar="PORT[,PORT]...")
     parser.add_argument("--report-only", action="store_true")
+    parser.add_argument("--time-scale", type=int, choices=range(1, 11), default=1, metavar="FACTOR")
     parser.add_argument("--metrics", type=port, default=0, metavar="PORT")
     parser.add_argument("--metrics-address", type=ip_address, default=METRICS_ADDRESS, metavar="ADDRESS")
     given = parser.parse_args(arguments)
@@ -58,6 +61,7 @@ def parse_options(arguments: Sequence[str], *, run_dir: str = RUN_DIR) -> Option
         readiness_port=given.readiness,
         isolated_ports=given.isolated or "",
         reports_only=given.report_only,
+        time_scale=given.time_scale,
         metrics_port=given.metrics,
         metrics_address=given.metrics_address,
         run_dir=run_dir,

@@ -47,9 +47,9 @@ class Cluster:
         """The cached name of this node, or "" until :meth:`node` has succeeded."""
         return self._node
 
-    def run(self, argv: list[str], timeout: float) -> Result:
+    def run(self, argv: list[str], timeout: float, *, stdin: str = "") -> Result:
         """Run *argv* in a clean environment for at most *timeout* seconds."""
-        return run(argv, timeout, self._env)
+        return run(argv, timeout, self._env, stdin)
 
     def node(self) -> str:
         """Return this node's name, cached after the first success. Raises OSError if ``crm_node`` fails."""

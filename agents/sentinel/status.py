@@ -39,7 +39,7 @@ def document(
 
     *agents* maps each instance to its agent, or to "" if it is watched through a pid file. *now* is monotonic time, and
     *since* is the Unix time at which the sentinel started. In the result, ``last_check`` is an age in seconds.
-    *readiness* comes from :meth:`quorate.agents.sentinel.coordinator.Coordinator.readiness_document`.
+    *readiness* comes from :meth:`quorate.agents.sentinel.instances.Instances.document`.
     """
     watched = []
     for instance, tracked in sorted(machine.instances.items()):

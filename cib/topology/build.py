@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.agents.sentinel.act.addresses import UNREACHABLE
+from quorate.agents.sentinel.act.stand_in import STANDS_IN
 from quorate.cib.generate.model import (
     Cib,
     Clone,
@@ -51,6 +52,8 @@ def build(topology: Topology) -> Cib:
 
 _REACHABLE = Rule((Expression(UNREACHABLE.pattern, "not_defined"),), "10000")
 """Outweighs an address's stickiness and home node. Unlike a negative score, it cannot leave the address stopped."""
+_STAND_IN_SCORE = "5000"
+"""Outweighs stickiness and the home node too, but is too low to keep an address on a node that is unreachable."""
 
 
 def _nodes(topology: Topology) -> Iterator[ClusterNode]:
@@ -88,6 +91,8 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
             yield carrier_location(top, address)
         if address in addresses and topology.has_sentinel:
             yield Location(f"{top}-on-reachable-node", top, rule=_REACHABLE)
+            rule = Rule((Expression(STANDS_IN.name(address), "defined"),), _STAND_IN_SCORE)
+            yield Location(f"{top}-on-stand-in", top, rule=rule)
         yield from _resource_orders(resource, top_ids)
         for name, role in resource.colocated_with:
             yield Colocation(

@@ -185,7 +185,8 @@ def _address_primitive(identifier: str, parameters: dict[str, str], meta: Pairs)
         operations=(
             Operation("monitor", "5s", "20s", parameters=refresh),
             Operation("start", "0s", "20s"),
-            Operation("stop", "0s", "20s"),
+            # A stop that times out fences the node, and a node that is short of CPU time needs no reboot.
+            Operation("stop", "0s", "120s"),
         ),
     )
 

@@ -350,6 +350,13 @@ class Topology:
         return any(service.name == SENTINEL for service in self.services)
 
     @property
+    def cuts_off_sick_nodes(self) -> bool:
+        """Whether the sentinels remove a dead member, so that no client waits for Corosync's token."""
+        settings = [service.effective_parameters for service in self.services if service.name == SENTINEL]
+        may_act = any(each["sick_nodes"] == "act" and each["readiness_port"] != "0" for each in settings)
+        return may_act and len(self.nodes) >= 3
+
+    @property
     def two_node(self) -> bool:
         """Whether Corosync is configured so that either of two nodes keeps quorum alone."""
         watchdog = bool(milliseconds(dict(self.options).get(WATCHDOG_TIMEOUT)))

@@ -9,7 +9,7 @@ from fnmatch import fnmatchcase
 
 from quorate.lab.audits.runner import Finding
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
-from quorate.lab.cluster.decisions import decisions, stopped_resources
+from quorate.lab.cluster.decisions import decisions
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lib.errors import Failed
 
@@ -20,13 +20,11 @@ class Snapshot:
 
     Attributes:
         processes: The content of each pid file, by resource id.
-        stopped: The resources with a record of a stop. Such a record outlives a restart of the sentinel.
     """
 
     at: float
     boot: str
     processes: Mapping[str, str]
-    stopped: set[str]
 
 
 def snapshot(cluster: ClusterUnderTest, node: str) -> Snapshot:
@@ -36,7 +34,6 @@ def snapshot(cluster: ClusterUnderTest, node: str) -> Snapshot:
         at=time.time(),
         boot=cluster.power.state(node).boot,
         processes={line.partition(".pid:")[0]: line.partition(".pid:")[2] for line in lines},
-        stopped=stopped_resources(cluster, node),
     )
 
 
@@ -75,13 +72,11 @@ class Restraint:
             yield f"{node} was rebooted"
         elif not self.allows_stops:
             now = snapshot(cluster, node)
-            for resource in sorted(now.stopped - before.stopped):
-                yield f"{resource} on {node} was stopped"
             for resource, process in before.processes.items():
                 is_expected = is_hit and fnmatchcase(resource, self.restarts)
                 if now.processes.get(resource) != process and not is_expected:
                     yield f"{resource} on {node} was restarted"
         for decision in decisions(cluster, node):
-            is_allowed = self.allows_stops and decision.step == "stop"
+            is_allowed = self.allows_stops and decision.step == "cut off"
             if decision.at >= before.at and not is_allowed:
                 yield f"the majority decided '{decision.step}' for {decision.node}: {decision.evidence}"

@@ -1,9 +1,8 @@
-"""Read which members the sentinels have stopped and which nodes they have evicted."""
+"""Read which members the sentinels have cut off, and which nodes they have evicted."""
 
 from __future__ import annotations
 
 import json
-import re
 from dataclasses import dataclass
 
 from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -14,11 +13,12 @@ _TIMEOUT = 10.0
 
 @dataclass(frozen=True)
 class Decision:
-    """The *step* ``stop`` or ``evict``, taken at the Unix time *at*. It is open until *node* is fully back."""
+    """The *step* ``cut off`` or ``evict``, at the Unix time *at*. It is open until *node* is back."""
 
     at: float
     step: str
     node: str
+    service: str
     evidence: str
     is_open: bool
 
@@ -32,6 +32,7 @@ def decisions(cluster: ClusterUnderTest, node: str) -> list[Decision]:
                 at=float(entry["at"]),
                 step=str(entry["step"]),
                 node=str(entry["node"]),
+                service=str(entry["service"]),
                 evidence=str(entry["evidence"]),
                 is_open=bool(entry["is_open"]),
             )
@@ -39,9 +40,3 @@ def decisions(cluster: ClusterUnderTest, node: str) -> list[Decision]:
         ]
     except (KeyError, TypeError, ValueError) as error:
         raise Failed(f"the sentinel of {node} does not list its decisions") from error
-
-
-def stopped_resources(cluster: ClusterUnderTest, node: str) -> set[str]:
-    """Return the ids of the resources for which *node* has a record of a stop by the majority. Raises Failed."""
-    names = cluster.exec(node, ["ls", "/run/quorate"], timeout=_TIMEOUT, check=False).out
-    return set(re.findall(r"(?m)^(\w[\w.-]*)\.stopped$", names))

@@ -9,7 +9,7 @@ from quorate.admin.workstation.progress import Progress
 from quorate.lab.audits import runner
 from quorate.lab.checkers.base import INVALID
 from quorate.lab.cluster import health
-from quorate.lab.cluster.decisions import decisions, stopped_resources
+from quorate.lab.cluster.decisions import decisions
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.cluster.users import ensure_amqp_user
 from quorate.lab.services import service
@@ -22,27 +22,8 @@ _DECISION_TIMEOUT = 40.0
 """Seconds for the sentinels to see that a node is fully back. Until then, they would act on no other node."""
 
 
-def forget_stops(lab: ClusterUnderTest) -> None:
-    """Clean up each member that the majority has stopped, because a second stop would keep it out. Raises Failed."""
-    for node in lab.nodes:
-        try:
-            resources = stopped_resources(lab, node)
-        except Failed:
-            # A node that is rebooting loses these records anyway.
-            continue
-        for resource in sorted(resources):
-            lab.exec(node, ["quorate-recover", resource, "--cleanup"], timeout=health.RECOVERY_TIMEOUT)
-
-
-def end_standby(lab: ClusterUnderTest) -> None:
-    """Bring back each node that stays in standby after a repeated eviction, as its operator would. Raises Failed."""
-    for node in lab.health().nodes:
-        if node.standby:
-            lab.exec(lab.any_node(), ["crm_standby", "--node", node.name, "--delete"])
-
-
-def forget_evictions(lab: ClusterUnderTest) -> None:
-    """Clear the sentinels' history, because a third eviction would put a node in standby. Not every lab has any."""
+def forget_penalties(lab: ClusterUnderTest) -> None:
+    """End the sentinels' bans, and let the next fault count as a first one. Not every lab has sentinels."""
     for node in lab.nodes:
         lab.exec(node, ["quorate-sentinel", "clear-history"], check=False)
 
@@ -68,8 +49,7 @@ def _has_open_decision(lab: ClusterUnderTest, node: str) -> bool:
 def _recovery_problem(lab: ClusterUnderTest) -> str:
     """Clean up failures and wait for *lab* to serve. Return why it does not, or an empty string."""
     try:
-        forget_stops(lab)
-        end_standby(lab)
+        forget_penalties(lab)
         lab.cleanup()
         health.wait_serving(lab, health.RECOVERY_TIMEOUT)
     except (Failed, OSError, Unavailable) as failure:
@@ -127,7 +107,7 @@ class LabRestorer:
                 if not all_closed:
                     warning = "warning: a sentinel still has an open decision, so it will act on no other node"
                     self._progress.note(warning)
-                forget_evictions(self._lab)
+                forget_penalties(self._lab)
         if reason:
             self._rebuild(reason)
         return reason

@@ -246,12 +246,6 @@ TIMEOUTS = StateFile(
     lifetime="Until the stop.",
     if_lost="The time for which an overloaded service is tolerated starts again.",
 )
-STOPPED_MEMBER = StateFile(
-    "{run}/{id}.stopped",
-    purpose="When and why the majority has stopped this member. Its start is refused while that cause remains.",
-    lifetime="Until a cleanup of the resource, or a reboot.",
-    if_lost="The member starts, and is stopped again if it still holds up its cluster.",
-)
 START_FAILED = StateFile(
     "{run}/{id}.start-failed",
     purpose="The last start failed, so another failure delays the retry.",

@@ -7,6 +7,8 @@ PyMySQL's own timeouts apply to each read, so a server that trickles could hold 
 from __future__ import annotations
 
 import ssl
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 import pymysql
@@ -52,8 +54,29 @@ def query(
             are the subclasses for an error that it returned.
         OcfError: This process cannot open a socket.
     """
+    with session(
+        host, address, user, deadline, password=password, database=database, tls=tls, multi_statements=multi_statements
+    ) as execute:
+        for earlier in before:
+            execute(earlier, deadline)
+        return execute(statement, deadline)
+
+
+@contextmanager
+def session(
+    host: Host,
+    address: str | tuple[str, int],
+    user: str,
+    deadline: Deadline,
+    *,
+    password: bytes = b"",
+    database: str = "",
+    tls: ssl.SSLContext | None = None,
+    multi_statements: bool = False,
+) -> Iterator[Callable[[str, Deadline], list[list[str]]]]:
+    """Log in, and yield a function that runs a statement before its own deadline. See :func:`query` for the rest."""
     session_type = _UnixSocketSession if isinstance(address, str) else _Session
-    session = session_type(
+    client = session_type(
         user=user.encode("utf-8", "surrogateescape"),
         password=password,
         database=database or None,
@@ -67,24 +90,34 @@ def query(
         use_unicode=False,
         defer_connect=True,
     )
-    with Connection(host, address, deadline) as connection, session:
+    with Connection(host, address, deadline) as connection, client:
         socket = _DeadlineSocket(connection)
         if tls:
-            session.ctx = _DeadlineTlsContext(tls)
-        try:
-            session.connect(socket)
-            for earlier in before:
-                _execute(session, earlier)
-            return _execute(session, statement)
-        except HealthCheckError:
-            raise
-        except Exception as error:
-            # A malformed packet can cause almost any exception in PyMySQL.
-            raise _translate(error, connection.label, socket.last_read) from None
+            client.ctx = _DeadlineTlsContext(tls)
+
+        def execute(statement: str, until: Deadline) -> list[list[str]]:
+            connection.deadline = until
+            with _translated_errors(connection.label, socket):
+                return _execute(client, statement)
+
+        with _translated_errors(connection.label, socket):
+            client.connect(socket)
+        yield execute
 
 
-def _execute(session: _Session, statement: str) -> list[list[str]]:
-    cursor = session.cursor()
+@contextmanager
+def _translated_errors(label: str, socket: _DeadlineSocket) -> Iterator[None]:
+    try:
+        yield
+    except HealthCheckError:
+        raise
+    except Exception as error:
+        # A malformed packet can cause almost any exception in PyMySQL.
+        raise _translate(error, label, socket.last_read) from None
+
+
+def _execute(client: _Session, statement: str) -> list[list[str]]:
+    cursor = client.cursor()
     cursor.execute(statement)
     has_more_results = True
     while has_more_results:

@@ -147,6 +147,7 @@ incidents:
   - test_incidents.py::test_bugs_found_by_random_faults[hang-galera-without-outage]
   - test_incidents.py::test_bugs_found_by_random_faults[kill-galera-on-all-without-stall]
   - test_incidents.py::test_bugs_found_by_random_faults[power-off-on-two-without-stall]
+  - test_lost_routes.py
   - test_mirrors.py
   - test_recovery.py
   - test_surviving_brokers.py

@@ -226,17 +226,18 @@ class TestRepairs(DeployedCloud):
 
     def test_a_failed_start_is_retried_but_a_sick_member_stays_out(self, machines: Machines) -> None:
         lab = machines.lab
-        stop = Stop(cause="cpu", evidence="It waits for the CPU", times={}, is_repeated=True)
+        # The containers share this clock with their host.
+        stop = Stop(cause="cpu", evidence="It waits for the CPU", times={"cpu": time.monotonic()}, ban=3600)
         lab.exec("n3", ["tee", STOPPED_MEMBER.path("galera")], stdin=json.dumps(asdict(stop)))
         lab.exec("n3", ["systemctl", "kill", "--signal=KILL", "mariadb"])
-        wait_for_exit_reason(lab, "Stopped twice as sick")
+        wait_for_exit_reason(lab, "Stopped as sick")
         lab.exec("n1", ["systemctl", "mask", "--now", "nova-api"])
         wait_until("a start fails", lambda: any("nova-api_start" in str(failure) for failure in lab.health().failures))
         lab.exec("n1", ["systemctl", "unmask", "nova-api"])
 
         machines.describe(guide_topology().replace("{options: {", "{options: {batch-limit: 77, "))
         output = machines.run("deploy", "--yes", "--timeout=120", rc=1)
-        assert "Stopped twice as sick" in output
+        assert "Stopped as sick" in output
         assert pids(machines, "nova-api")["n1"] != "0\n"
         assert pids(machines, "mariadb")["n3"] == "0\n"
 

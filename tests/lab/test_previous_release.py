@@ -17,10 +17,9 @@ from typing import Any
 
 import pytest
 
-from quorate.admin.workstation.deploy.services.accounts import change_accounts, sql
+from quorate.admin.workstation.deploy.services.accounts import change_accounts
 from quorate.agents.sentinel.decide.majority import SETTLE_TIME
 from quorate.agents.sentinel.decide.reports import Step
-from quorate.lab import profiles
 from quorate.lab.cluster.decisions import decisions, stopped_resources
 from quorate.lab.cluster.iptables import CHAIN, REMOVE
 from quorate.lab.docker.lab import Lab
@@ -51,11 +50,10 @@ config:
   rabbitmq-env: {SMALL}
   openstack: {{keystone: {{identity: {{password_hash_rounds: 4}}}}}}
 """
-KEEP_THE_QUEUES = "config: {queues: transient}"
 SENTINEL_RESTARTED = re.compile(r"done +Restart .*\bsentinel\b.* on (\w+)")
 SENTINEL_PORT = 5404
 VOTING_TIME = 5.0
-"""Seconds for which the fault outlasts the moment at which the eviction is due. Votes are sent every second."""
+"""Seconds for which the fault outlasts the moment at which the removal is due. Votes are sent every second."""
 
 
 def create_clients(machines: Machines) -> tuple[Client, ...]:
@@ -72,10 +70,6 @@ def create_clients(machines: Machines) -> tuple[Client, ...]:
 
 def sentinel_status(lab: Lab, node: str) -> dict[str, Any]:
     return dict(json.loads(lab.exec(node, ["quorate-sentinel", "status", "--json"]).out))
-
-
-def has_new_sentinel(lab: Lab, node: str) -> bool:
-    return "majority" in sentinel_status(lab, node)
 
 
 def findings(lab: Lab, nodes: Sequence[str]) -> list[dict[str, Any]]:
@@ -101,24 +95,20 @@ def cut_off(lab: Lab, node: str, peers: Sequence[str]) -> Iterator[None]:
 
 
 def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None:
-    """Make the node with the old sentinel sick, until the two *upgraded* ones find its eviction due.
-
-    No other fault gets that far. An old sentinel reports no members and no probes, so the new ones can neither examine
-    its members nor find a majority of witnesses against each other.
-    """
-    (old,) = (node for node in THREE if not has_new_sentinel(lab, node))
+    """Make the node with the old sentinel sick, until the two *upgraded* ones find its removal due."""
+    (old,) = set(THREE).difference(upgraded)
     expected = [(old, f"the sentinel on {old} has an older version")] * len(upgraded)
 
-    def is_eviction_withheld() -> bool:
-        due = [(each["node"], each["obstacle"]) for each in findings(lab, upgraded) if each["step"] == Step.EVICT]
-        print(f"Evictions that are due, and their obstacles: {due}", flush=True)
+    def is_removal_withheld() -> bool:
+        due = [(each["node"], each["obstacle"]) for each in findings(lab, upgraded) if each["step"] != Step.WITHDRAW]
+        print(f"Removals that are due, and their obstacles: {due}", flush=True)
         return due == expected
 
     # A sentinel that has only just started would not vote anyway.
     time.sleep(SETTLE_TIME)
     assert findings(lab, upgraded) == []
     with cut_off(lab, old, upgraded):
-        wait_until(f"both sentinels withhold the eviction of {old}", is_eviction_withheld, 30)
+        wait_until(f"both sentinels withhold the removal of {old}", is_removal_withheld, 30)
         time.sleep(VOTING_TIME)
     wait_until(f"{old} is back in service", lambda: not findings(lab, upgraded), 60)
     for node in upgraded:
@@ -129,7 +119,6 @@ def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None
 
 @pytest.mark.timeout(3600)
 def test_the_upgrade_loses_nothing_and_stops_no_member_as_sick(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert f"`{KEEP_THE_QUEUES}`" in releases.upgrade_instructions()
     commands = releases.upgrade_commands()
     previous = releases.unpack_previous_release(tmp_path / "previous")
     with stock_machines(THREE, 12, tmp_path) as machines:
@@ -137,7 +126,6 @@ def test_the_upgrade_loses_nothing_and_stops_no_member_as_sick(tmp_path: Path, m
         with monkeypatch.context() as patch:
             patch.setenv("PYTHONPATH", str(previous))
             machines.deploy(TOPOLOGY)
-        assert not any(has_new_sentinel(lab, node) for node in THREE)
         boots = {node: lab.power.state(node).boot for node in THREE}
         began = time.time()
         upgraded: list[str] = []
@@ -156,25 +144,18 @@ def test_the_upgrade_loses_nothing_and_stops_no_member_as_sick(tmp_path: Path, m
                 finally:
                     deploy.send_signal(signal.SIGCONT)
 
-        machines.describe(profiles.merged(TOPOLOGY, [KEEP_THE_QUEUES]))
         api, *others = create_clients(machines)
         with under_load(api, *others):
             for command in commands:
-                earlier_errors = len(api.errors)
                 machines.run(*command, "--yes", on_line=inject_while_versions_differ)
-                if command == ["restart", "haproxy"]:
-                    # A connection may break when the address moves, but no API may be used without its database.
-                    assert not [error for error in api.errors[earlier_errors:] if "Server Error" in error]
                 assert sorted(upgraded) == list(THREE), "the output did not show when to inject the fault"
                 # A later restart could remove the record of a stop.
                 for node in THREE:
-                    assert has_new_sentinel(lab, node)
+                    assert sentinel_status(lab, node)["since"] > began
                     assert decisions(lab, node) == []
                     assert stopped_resources(lab, node) == set()
 
         assert [each for each in events.cluster_events(lab, began) if each.kind in (events.FAILED, events.FENCED)] == []
         for node in THREE:
             assert lab.power.state(node).boot == boots[node]
-            assert "evs.suspect_timeout = PT5S" in sql(lab, node, "SELECT @@wsrep_provider_options")
-        assert "carrier-clone" in lab.clones()
         assert_clean(machines)

@@ -15,6 +15,8 @@ class FakeAmqpBroker:
     Attributes:
         received: The methods, message properties and bodies from all connections.
         instead: The reply to send in place of the usual one, by the type of the client's method.
+        exchanges: The exchanges that exist. A message for any other closes the channel.
+        unroutable: The exchanges that return each message.
         writes: How often the clients have written to their sockets.
         read_delay: The seconds that each few bytes of a reply take.
     """
@@ -23,6 +25,8 @@ class FakeAmqpBroker:
         self.received: list[Any] = []
         self.instead: dict[type, list[Any]] = {}
         self.connections: list[_Connection] = []
+        self.exchanges = {"", "amq.topic"}
+        self.unroutable: set[str] = set()
         self.writes = 0
         self.read_delay = 0.0
         self.version = "3.10.8"
@@ -32,12 +36,33 @@ class FakeAmqpBroker:
     def all(self, kind: type) -> list[Any]:
         return [each for each in self.received if isinstance(each, kind)]
 
+    def lose_bindings(self) -> None:
+        """Stop routing through the existing exchanges. Binding them again does not help, but new ones work."""
+        self.unroutable = self.exchanges - {""}
+
+    def answer(self, method: Any) -> list[Any]:
+        if type(method) in self.instead:
+            return self.instead[type(method)]
+        is_declaration = isinstance(method, spec.Exchange.Declare)
+        if is_declaration and not method.passive:
+            self.exchanges.add(method.exchange)
+        elif isinstance(method, spec.Exchange.Delete):
+            self.exchanges.discard(method.exchange)
+        elif isinstance(method, spec.Queue.Delete):
+            self.exchanges -= {f"{method.queue}.topic", f"{method.queue}.fanout"}
+        elif is_declaration or isinstance(method, spec.Basic.Publish):
+            if method.exchange not in self.exchanges:
+                return [spec.Channel.Close(404, f"no exchange '{method.exchange}'", *divmod(method.INDEX, 1 << 16))]
+            if not is_declaration and method.exchange in self.unroutable:
+                return RETURNED if method.mandatory else REPLIES[spec.Basic.Publish]
+        return REPLIES.get(type(method), [])
+
     def _accept(self) -> _Connection:
         self.connections.append(_Connection(self._host, self))
         return self.connections[-1]
 
 
-REPLIES = {
+REPLIES: dict[type, list[Any]] = {
     spec.Connection.StartOk: [spec.Connection.Tune(2047, 131072, 60)],
     spec.Connection.Open: [spec.Connection.OpenOk()],
     spec.Connection.Close: [spec.Connection.CloseOk()],
@@ -50,7 +75,14 @@ REPLIES = {
         frame.Header(1, 1, spec.BasicProperties()),
         frame.Body(1, b"."),
     ],
+    spec.Exchange.Bind: [spec.Exchange.BindOk()],
 }
+RETURNED = [
+    spec.Basic.Return(312, "NO_ROUTE", "x", "q"),
+    frame.Header(1, 1, spec.BasicProperties()),
+    frame.Body(1, b"."),
+    spec.Basic.Ack(1),
+]
 
 
 class _Connection(FakeSocket):
@@ -58,11 +90,13 @@ class _Connection(FakeSocket):
         super().__init__(host.clock, [])
         self._broker = broker
         self._queue = ""
+        self._is_channel_closed = False
         self.closed = False
 
     def reply(self, *items: Any) -> None:
         """Send methods or frames to the client."""
         for item in items:
+            self._is_channel_closed |= isinstance(item, spec.Channel.Close)
             self._pending += self._frame(item).marshal()
 
     def _frame(self, item: Any) -> Any:
@@ -86,7 +120,8 @@ class _Connection(FakeSocket):
                 if isinstance(item.method, spec.Queue.Declare):
                     self._queue = item.method.queue
                 self._broker.received.append(item.method)
-                self.reply(*(REPLIES | self._broker.instead).get(type(item.method), []))
+                if item.channel_number == 0 or not self._is_channel_closed:
+                    self.reply(*self._broker.answer(item.method))
             else:
                 self._broker.received.append(item.properties if isinstance(item, frame.Header) else item.fragment)
 

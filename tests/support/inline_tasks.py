@@ -10,5 +10,5 @@ from quorate.agents.sentinel.background import Tasks
 class InlineTasks(Tasks):
     """A task has ended when :meth:`start` returns."""
 
-    def start(self, key: Hashable, function: Callable[[], object]) -> None:
+    def start(self, key: Hashable, function: Callable[[], object], *, interval: float = 0.0) -> None:
         self._run(key, function)

@@ -11,7 +11,8 @@ from quorate.admin.installer import deb
 from quorate.admin.installer.tree import Files
 from quorate.lab import paths
 
-PREVIOUS_VERSION = "0.3.0"
+PREVIOUS_VERSION = "0.4.0"
+PREVIOUS_COMMIT = "8e8500d7"
 NEXT_VERSION = f"{__version__}.1"
 
 
@@ -29,11 +30,12 @@ def next_release() -> Files:
 def unpack_previous_release(directory: Path) -> Path:
     """Write it from Git's history to the new *directory*, and return the entry for PYTHONPATH that runs it."""
     git = ["git", "-C", str(paths.PROJECT)]
-    search = ["log", "-1", "--format=%H", f"--grep=^Release {PREVIOUS_VERSION}$"]
-    commit = subprocess.check_output([*git, *search], text=True).strip()
-    assert commit, f"this clone lacks the release {PREVIOUS_VERSION}: run `git fetch --unshallow`"
+    is_known = subprocess.run([*git, "cat-file", "-e", PREVIOUS_COMMIT], check=False).returncode == 0
+    assert is_known, f"this clone lacks the release {PREVIOUS_VERSION}: run `git fetch --unshallow`"
     directory.mkdir()
-    subprocess.run(["tar", "-xC", directory], input=subprocess.check_output([*git, "archive", commit]), check=True)
+    subprocess.run(
+        ["tar", "-xC", directory], input=subprocess.check_output([*git, "archive", PREVIOUS_COMMIT]), check=True
+    )
     return directory / ".src"
 
 

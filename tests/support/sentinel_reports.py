@@ -32,15 +32,16 @@ UNREACHABLE = Probe(Reach.UNREACHABLE)
 
 
 def vote(node: str, step: Step = Step.STOP, cause: Cause = Cause.DISK) -> Finding:
-    """Return a vote to stop SERVICE on *node*, or to evict *node*."""
-    service = WHOLE_NODE if step == Step.EVICT else SERVICE
+    """Return a vote to stop SERVICE on *node*, or to cut off or evict *node*."""
+    service = SERVICE if step == Step.STOP else WHOLE_NODE
     return Finding(node=node, service=service, step=step, cause=cause, evidence="It is sick", witnesses=())
 
 
 class Reports:
     """The reports of the nodes n1, n2 and so on during an investigation. Each begins with a healthy SERVICE."""
 
-    def __init__(self, size: int = 3) -> None:
+    def __init__(self, size: int = 3, *, can_be_cut_off: bool = True) -> None:
+        self.can_be_cut_off = can_be_cut_off
         self.nodes = tuple(f"n{number}" for number in range(1, size + 1))
         self.current = {node: NodeReport(instances={}, hears=frozenset(self.nodes) - {node}) for node in self.nodes}
         self.silent: dict[str, NodeReport] = {}
@@ -56,7 +57,9 @@ class Reports:
         )
 
     def add_cluster(self, service: str, nodes: tuple[str, ...]) -> None:
-        member = Member(nodes=nodes, since=LONG_AGO, examination=Examination(is_current=True))
+        member = Member(
+            nodes=nodes, since=LONG_AGO, examination=Examination(is_current=True), can_be_cut_off=self.can_be_cut_off
+        )
         instance = Report(service, Verdict(READY), is_steady=True, member=member)
         for node in nodes:
             self.change(node, instances={**self.current[node].instances, service: instance})
@@ -80,6 +83,10 @@ class Reports:
         for node in by or self.current:
             if node != target.node:
                 self.change(node, probes={**self.current[node].probes, target: result})
+
+    def repeat_segments(self, sender: str, receiver: str, share: float) -> None:
+        target = Target(receiver, SERVICE, Path.CLUSTER)
+        self.change(sender, retransmissions={**self.current[sender].retransmissions, target: share})
 
     def hold_up(self) -> None:
         """Let the clients of all members wait."""

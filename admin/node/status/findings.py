@@ -15,6 +15,7 @@ class Step(StrEnum):
 
     WITHDRAW = "withdraw"
     STOP = "stop"
+    CUT_OFF = "cut off"
     EVICT = "evict"
 
 
@@ -47,7 +48,7 @@ class Finding:
 
 @dataclass(frozen=True)
 class Decision:
-    """A stop or an eviction at the Unix time *at*. It *is_open* until the node is fully back."""
+    """A stop, a cut-off or an eviction at the Unix time *at*. It *is_open* until the node is fully back."""
 
     node: str
     service: str = ""

@@ -103,6 +103,8 @@ def _advice(finding: Finding) -> str:
         return "correct the cause on {node}, or take it out yourself; see 'A node is sick' in the troubleshooting guide"
     if finding.step is Step.WITHDRAW:
         return "correct the cause on {node}; it then gets its clients back by itself"
+    if finding.step is Step.CUT_OFF:
+        return "correct the cause on {node}; the sentinels cut it off, and readmit it or have it fenced after its ban"
     return f"wait a few seconds for the sentinels to {finding.step} it, and then correct the cause on {{node}}"
 
 

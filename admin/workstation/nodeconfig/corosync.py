@@ -13,8 +13,10 @@ from quorate.lib.errors import Problem
 
 CONFIGURATION = "/etc/corosync/corosync.conf"
 AUTHKEY = "/etc/corosync/authkey"
-TOKEN_MS = 1000
-"""The token timeout with which docs/results was measured. Corosync's default is 3000."""
+QUICK_TOKEN = {"token": 1000}
+"""For a cluster whose clients wait until Corosync has dropped a dead node. Corosync's default is 3000 ms."""
+PATIENT_TOKEN = {"token": 5000, "token_retransmits_before_loss_const": 20}
+"""For a cluster whose sentinels cut that node off. Neither a pause of 5 s nor lost packets then break the ring."""
 DEFAULT_TOKEN_COEFFICIENT_MS = 650
 PING_INTERVAL_MS = 200
 """The shortest interval that knet's timers allow."""
@@ -38,7 +40,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "transport": "knet",
         "crypto_cipher": "aes256",
         "crypto_hash": "sha256",
-        "token": TOKEN_MS,
+        **(PATIENT_TOKEN if topology.cuts_off_sick_nodes else QUICK_TOKEN),
     } | site.config.options("corosync")
     ids = secrets.node_ids([node.name for node in topology.nodes])
     # With a second link, knet must give up the first one early, so that the token gets through on the second.

@@ -16,13 +16,16 @@ from quorate.agents.network.haproxy import WRITER_STATE
 from quorate.agents.network.writer import BACKEND_ID
 from quorate.cib.topology.model import Listener
 from quorate.lib.errors import Problem
+from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.system.addresses import excludes, split_port
 
 CONFIGURATION = "/etc/haproxy/haproxy.cfg"
 _ADMIN_SOCKET = "/run/haproxy/admin.sock"
 """``quorate deploy`` and the guides' commands use this one, so it exists even if the agent has another."""
 
-_BIND = re.compile(r" +bind ([\[\]\da-f.:]+:\d+) (maxconn \d+(?: transparent)?(?: ssl crt /[\w./+@-]+)?)", re.ASCII)
+_BIND = re.compile(
+    r" +bind ([\[\]\da-f.:]+:\d+) (maxconn \d+(?: transparent)?(?: ssl crt /[\w./+@-]+)?)(?: name https?)?", re.ASCII
+)
 _UPLOADS = ("glance-api", "dashboard")
 """The services that receive images, which can take any time."""
 _MAXCONN_STEP = 8000
@@ -62,6 +65,12 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         ]
         for service in http
     }
+    # The sentinels send requests to these through each floating address.
+    tested = {
+        service.name
+        for service in http
+        if addresses[service.name] and issubclass(service.agent, Daemon) and service.agent.ignores_empty_connections
+    }
     if site.database is None:
         database_listeners = 0
     elif database_address:
@@ -100,6 +109,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         majority=majority_check(galera_members) if galera_members > 1 else None,
         database_address=database_address,
         addresses=addresses,
+        tested=tested,
         amqp=amqp_proxy.brokers(site) if site.manages_brokers else None,
         broker_parts=_BROKER_PARTS,
         uploads=_UPLOADS,

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pika import spec
 
+from quorate.agents.rabbitmq.checks.route_record import RouteRecord
 from quorate.agents.rabbitmq.checks.status_cache import read_links
 from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, PROBE_PREFIX
@@ -21,8 +22,11 @@ from quorate.lib.system.disk import DiskProbe
 from quorate.lib.system.secret_file import read_private
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from quorate.agents.rabbitmq.server.broker import MayChange
     from quorate.lib.system.host import Host
+    from quorate.lib.system.process import Process
 
 
 # Seconds for closing a connection.
@@ -36,21 +40,36 @@ STUCK_TIME = 15.0
 # Seconds after which a working queue is replaced, because nothing else repairs its missing replicas.
 QUEUE_LIFETIME = 600.0
 
+LOST_ROUTES = "The broker has lost bindings or queues from its tables, so it drops confirmed messages until it restarts"
+
 
 class ReadinessCheck:
     """Checks *broker* over one connection, because RabbitMQ logs each new one. The results go to *gauges*.
 
-    Each connection has a new queue, which this broker leads. The sentinel's is replicated like OpenStack's, so a slow
+    The check declares its own queue, which this broker leads. The sentinel's is replicated like OpenStack's, so a slow
     mirror delays it. Any other is exclusive, because a monitor must not restart this broker for a slow peer.
     RabbitMQ does not store a transient queue's messages, which is why the disk is checked separately.
+
+    Only the sentinel's queue has a route (see :mod:`quorate.lib.probes.amqp`). A route is tested once more before it is
+    replaced, also after a reconnect or the sentinel's restart. Once it is lost, every check fails until the broker's
+    Erlang VM, which *main_process* returns, has restarted.
     """
 
-    def __init__(self, broker: Broker, may_change: MayChange, gauges: dict[str, float]) -> None:
+    def __init__(
+        self,
+        broker: Broker,
+        may_change: MayChange,
+        gauges: dict[str, float],
+        main_process: Callable[[], Process | None],
+    ) -> None:
         self._broker = broker
         self._may_change = may_change
         self._gauges = gauges
         self._disk = DiskProbe(broker.env().directory)
+        self._is_sentinel = broker.context.action == ACTION
         self._session: amqp.Session | None = None
+        self._route = RouteRecord(broker.state.route, main_process)
+        self._last_working_queue = ""
         self._count_at = 0.0
         self._user = ""
         # The links to the peers: at the last count, and when the queue was declared or last worked.
@@ -64,6 +83,8 @@ class ReadinessCheck:
         if not self._may_change("send a test message"):
             raise Unverified("Messages are not verified while the resource is unmanaged")
         self._count_members()
+        if self._route.is_lost():
+            raise LocalFault(LOST_ROUTES)
         # Each step gets time of its own, so that it is not blamed for the slowness of the one before.
         at_least = deadline.length / 2
         # A monitor could not exit during a stall that all nodes share, and its timeout would restart every broker.
@@ -72,7 +93,7 @@ class ReadinessCheck:
         self._send_message(Deadline(deadline.clock, max(deadline.remaining(), at_least)))
 
     def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
-        """Close the connection, which deletes the queue. Wait at most *timeout* seconds for the broker."""
+        """Close the connection, but keep the route. Wait at most *timeout* seconds for the broker."""
         if self._session is not None:
             self._session.close(Deadline(self._broker.host.clock, timeout))
             self._session = None
@@ -97,13 +118,11 @@ class ReadinessCheck:
         if not path:
             raise Unverified("Messages are not verified: set parameter credentials_file")
         try:
-            is_delivered = False
-            if self._session is not None:
-                is_delivered = self._try_current_queue(self._session, deadline)
-            if not is_delivered:
-                self.close(timeout=0)
-                self._session = self._connect(self._login(path), deadline)
-                self._session.round_trip(deadline)
+            self._round_trip(path, deadline)
+        except amqp.Unrouted:
+            self._route.record_loss()
+            self.close()
+            raise LocalFault(LOST_ROUTES) from None
         except amqp.Blocked as error:
             self._late_since = None
             raise OcfError(DEGRADED, error.detail) from None
@@ -115,7 +134,7 @@ class ReadinessCheck:
                 if self._session is not None and self._late_since is None:
                     self._late_since = deadline.clock.monotonic()
                 detail = error.detail
-                if self._session is not None and self._broker.context.action == ACTION:
+                if self._session is not None and self._is_sentinel:
                     detail = f"the broker or a replica of its queue did not answer within {deadline.length:.1f} s"
                 raise HealthCheckError(f"No test message was confirmed: {detail}", timed_out=True) from None
             self.close()
@@ -123,11 +142,31 @@ class ReadinessCheck:
         self._record_alarm(False)
         self._late_since = None
         self._working_links = self._links
-        if deadline.clock.monotonic() >= self._renew_at:
-            self.close()
+
+    def _round_trip(self, credentials_file: str, deadline: Deadline) -> None:
+        """Get a message through the current queue, or through a new one. Raises HealthCheckError or Unverified."""
+        if self._session is None and self._is_sentinel and self._route.is_from_running_broker():
+            self._session = self._connect(self._login(credentials_file), self._route.queue, deadline, is_declared=True)
+            # Another broker may lead that queue by now.
+            self._renew_at = 0.0
+        if self._session is not None:
+            is_delivered = self._try_current_queue(self._session, deadline)
+            if is_delivered:
+                self._last_working_queue = self._route.queue
+                if deadline.clock.monotonic() < self._renew_at:
+                    return
+            self._session.delete_route()
+            self.close(timeout=CLOSE_TIMEOUT if is_delivered else 0)
+        queue = f"{PROBE_PREFIX}{self._broker.node()}-{os.urandom(6).hex()}"
+        self._session = self._connect(self._login(credentials_file), queue, deadline, is_declared=False)
+        self._renew_at = deadline.clock.monotonic() + QUEUE_LIFETIME
+        if self._is_sentinel:
+            self._route.record_declaration(queue)
+        self._session.round_trip(deadline)
+        self._last_working_queue = queue
 
     def _try_current_queue(self, session: amqp.Session, deadline: Deadline) -> bool:
-        """Make a round trip. Return False if the queue is gone or stuck. Raises HealthCheckError.
+        """Make a round trip. Return False if the queue is gone, stuck, or old and failing. Raises HealthCheckError.
 
         A queue that is only slow is kept, because declaring another one would wait for the same peer.
         """
@@ -135,6 +174,7 @@ class ReadinessCheck:
             now = deadline.clock.monotonic()
             has_lost_peer = bool(self._working_links - self._links)
             is_overdue = self._late_since is not None and now - self._late_since >= STUCK_TIME
+            is_old = now >= self._renew_at
             try:
                 session.round_trip(deadline.within(FAILOVER_TIME))
                 return True
@@ -142,34 +182,37 @@ class ReadinessCheck:
                 self._late_since = None
                 if deadline.passed():
                     raise
+            except amqp.Unrouted:
+                raise
             except HealthCheckError as error:
-                # The queue expires during a long alarm.
-                if isinstance(error, amqp.Closed) and error.code == spec.NOT_FOUND:
+                if _is_route_deleted(error) or (is_old and not error.timed_out):
                     return False
                 if not error.timed_out or deadline.passed():
                     raise
-                if has_lost_peer or is_overdue:
+                if (has_lost_peer or is_overdue or is_old) and not session.suspects_route:
                     return False
                 self._count_at = now
                 self._count_members()
 
-    def _connect(self, login: Login, deadline: Deadline) -> amqp.Session:
+    def _connect(self, login: Login, queue: str, deadline: Deadline, *, is_declared: bool) -> amqp.Session:
         broker = self._broker
         self._user = login.username
         self._working_links = self._links
-        self._renew_at = deadline.clock.monotonic() + QUEUE_LIFETIME
+        previous = self._route.queue
         return amqp.Session(
             broker.host,
             broker.endpoint(),
             login,
-            queue=f"{PROBE_PREFIX}{broker.node()}-{os.urandom(6).hex()}",
+            queue=queue,
             deadline=deadline,
             choose_type=partial(self._queue_type, login),
             on_alarm=self._record_alarm,
+            is_declared=is_declared,
+            incomplete_route="" if previous == self._last_working_queue else previous,
         )
 
     def _queue_type(self, login: Login, major_version: int) -> QueueType:
-        if self._broker.context.action != ACTION:
+        if not self._is_sentinel:
             return QueueType.EXCLUSIVE
         if login.queue_type:
             return login.queue_type
@@ -184,14 +227,25 @@ class ReadinessCheck:
             raise Unverified(f"Messages are not verified: {error.reason}") from None
 
 
+def _is_route_deleted(error: HealthCheckError) -> bool:
+    """The queue expires during a long alarm, and an operator can delete any part of the route.
+
+    A queue that is missing for Basic.Get may also be a lost record. The next message tells which it is.
+    """
+    return isinstance(error, amqp.Closed) and error.code == spec.NOT_FOUND and error.method != spec.Basic.Get.INDEX
+
+
 def _explain(error: amqp.Closed, user: str) -> OcfError:
-    if error.code in (spec.ACCESS_REFUSED, spec.NOT_ALLOWED):
+    if error.is_about_account:
         # Clients may have other accounts.
         fix = f"correct the account in credentials_file, or repair the user {user} with rabbitmqctl"
         return Unverified(f"Messages are not verified: {fix}; {error.detail}")
-    if error.code == spec.INTERNAL_ERROR and error.refuses_vhost:
+    if error.code == spec.INTERNAL_ERROR and error.method == spec.Connection.Open.INDEX:
         # RabbitMQ has given up restarting it (rabbit_reader:is_vhost_alive).
         return LocalFault(f"A virtual host is down on this broker: {error.detail}")
+    if error.code == spec.NOT_FOUND and error.method == spec.Exchange.Declare.INDEX:
+        # Only amqp.BUILT_IN_EXCHANGE is declared passively. Nothing declares it again, so this needs no record.
+        return LocalFault(f"The broker has lost exchanges from its tables: {error.detail}")
     return OcfError(DEGRADED, f"The broker refused a test message: {error.detail}")
 
 

@@ -10,18 +10,24 @@ from quorate.lib.system.addresses import is_ipv6
 TIMEOUT = 2.0
 
 
-def evaluate(broker: Broker, code: str, *, caller: str) -> str:
-    """Return the printed result of *code*, or "". erl_call reads the cookie from HOME, and knows neither TLS nor IPv6.
+def is_usable(broker: Broker) -> bool:
+    """Return whether :func:`evaluate` is allowed and can reach *broker*. erl_call knows neither TLS nor IPv6."""
+    address, _ = broker.endpoint("distribution_port")
+    return broker.params.flag("inject_code") and not broker.params.number("tls_port") and not is_ipv6(address)
+
+
+def evaluate(broker: Broker, code: str, *, caller: str, timeout: float = TIMEOUT) -> str:
+    """Return the printed result of *code*, or "". erl_call reads the cookie from HOME.
 
     caller: A fixed node name, because the broker keeps an atom for each one. Concurrent calls need different names.
     """
+    if not is_usable(broker):
+        return ""
     params = broker.params
     address, port = broker.endpoint("distribution_port")
-    if not params.flag("inject_code") or params.number("tls_port") or is_ipv6(address):
-        return ""
     return broker.host.run(
         ["erl_call", "-address", f"{address}:{port}", "-h", caller, "-e"],
-        timeout=TIMEOUT,
+        timeout=timeout,
         user=params.text("user"),
         env={"PATH": PATH, "HOME": params.text("home")},
         stdin=f"{code}\n".encode(),

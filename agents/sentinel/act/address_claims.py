@@ -1,23 +1,24 @@
-"""Keep new clients away from the copy of a floating address on a lost node that has not been fenced.
+"""Keep new clients away from the copy of a floating address on a node that is lost or withdrawn, and not fenced.
 
 That node's kernel answers ARP even if no process runs there. So each sentinel loads nftables rules in advance, and the
 majority's holder of the address triggers them with a claim: a gratuitous ARP request, or an unsolicited neighbour
 advertisement, with a marker that names the lost node. For CLAIM_LIFETIME, that node's kernel then does not advertise
 the address on the interface where the claim arrived. To every other host, a claim is an ordinary announcement.
+
+The rules for IPv4 are in the family ``netdev``, because IPaddr2's monitor announces the address through a raw socket.
 """
 
 from __future__ import annotations
 
 import hashlib
-import json
 import socket
 import struct
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
 from ipaddress import ip_address
 from time import monotonic
 
-from quorate.agents.sentinel.observe.links import BROADCAST, FloatingAddress
+from quorate.agents.sentinel.observe.floating_addresses import FloatingAddress, HeldAddress, held_addresses
+from quorate.agents.sentinel.observe.links import BROADCAST
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf.log import Log
 from quorate.lib.system import nftables
@@ -31,7 +32,7 @@ CHECK_INTERVAL = 30.0
 COMMAND_TIMEOUT = 2.0
 
 _COMMAND_NOT_FOUND = 127
-_FAMILIES = {"arp": nftables.NFPROTO_ARP, "inet": nftables.NFPROTO_INET}
+_FAMILIES = {"netdev": nftables.NFPROTO_NETDEV, "inet": nftables.NFPROTO_INET}
 _ETHERTYPE_ARP = 0x0806
 # RFC 826: Ethernet, IPv4, the lengths of their addresses, and "request".
 _ARP_REQUEST = struct.pack("!HHBBH", 1, 0x0800, 6, 4, 1)
@@ -41,13 +42,6 @@ _LINK_ADDRESS_OPTION = b"\x02\x01"
 _NONCE_OPTION = b"\x0e\x01"
 
 
-@dataclass(frozen=True)
-class _HeldAddress:
-    ip: str
-    interface: str
-    mac: bytes
-
-
 class AddressClaims:
     """Makes *node* obey claims, and sends its own. No method raises, and a lasting error is logged once."""
 
@@ -55,22 +49,31 @@ class AddressClaims:
         self._cluster = cluster
         self._log = log
         self._node = node
-        self._ips: set[str] = set()
+        self._interfaces: dict[str, tuple[str, int]] = {}
         self._is_loaded = False
         self._check_at = 0.0
         self._warnings: set[str] = set()
 
     def prepare(self, addresses: Collection[FloatingAddress]) -> None:
         """Load the rules for *addresses*. This runs ``nft`` only if they have changed or the rules are missing."""
-        ips = {address.ip for address in addresses}
+        # A chain of the family netdev needs its interface, and ends with it.
+        indexes = {name: index for index, name in socket.if_nameindex()}
+        names = {address.ip: address.interface() for address in addresses}
+        interfaces = {ip: (name, indexes[name]) for ip, name in names.items() if name in indexes}
         now = monotonic()
-        if ips == self._ips and (not ips or now < self._check_at):
+        is_unchanged = interfaces == self._interfaces
+        if is_unchanged and (not interfaces or now < self._check_at):
             return
         self._check_at = now + CHECK_INTERVAL
-        if ips == self._ips and self._is_loaded and all(nftables.snapshot(TABLE, _FAMILIES[_family(ip)]) for ip in ips):
+        if (
+            is_unchanged
+            and self._is_loaded
+            and all(nftables.snapshot(TABLE, _FAMILIES[_family(ip)]) for ip in interfaces)
+        ):
             return
-        self._ips = ips
-        result = self._cluster.run(["nft", "; ".join(_commands(ips, self._node))], COMMAND_TIMEOUT)
+        self._interfaces = interfaces
+        commands = _commands({ip: names[ip] for ip in interfaces}, self._node)
+        result = self._cluster.run(["nft", "; ".join(commands)], COMMAND_TIMEOUT)
         self._is_loaded = result.rc == 0
         if result.rc == _COMMAND_NOT_FOUND:
             self._warn("nft is missing, so new clients can reach this node while it is lost: install nftables")
@@ -81,35 +84,43 @@ class AddressClaims:
     def announce(self, addresses: Collection[FloatingAddress], lost: Collection[str]) -> None:
         """Claim those *addresses* that this host has from the *lost* nodes. Runs ``ip`` unless either is empty.
 
-        Call it every second, and only with quorum. Otherwise both sides of a partition silence each other.
+        Call it every second, and only for a majority. Otherwise both sides of a partition silence each other.
         """
         if not addresses or not lost:
             return
         for address in self._held({address.ip for address in addresses}) or ():
-            send = _claim_ipv6 if is_ipv6(address.ip) else _claim_ipv4
-            try:
-                for node in lost:
-                    send(address, _marker(node))
-            except OSError as error:
-                self._warn(f"Cannot claim {address.ip} on {address.interface}: {error}")
+            for node in lost:
+                self._claim(address.ip, address.interface, node)
+
+    def announce_copy(self, address: FloatingAddress, holder: str) -> None:
+        """Claim *address* from *holder*, for a stand-in that a majority has chosen."""
+        self._claim(address.ip, address.interface(), holder)
+
+    def _claim(self, ip: str, interface: str, node: str) -> None:
+        try:
+            with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as frames:
+                frames.bind((interface, 0))
+                mac = frames.getsockname()[4]
+                if is_ipv6(ip):
+                    _claim_ipv6(ip, interface, mac, _marker(node))
+                else:
+                    packed = ip_address(ip).packed
+                    request = _ARP_REQUEST + mac + packed + _marker(node) + packed
+                    frames.sendto(request, (interface, _ETHERTYPE_ARP, 0, 0, BROADCAST))
+        except OSError as error:
+            self._warn(f"Cannot claim {ip} on {interface}: {error}")
 
     def close(self) -> None:
         """Remove the rules, unless this host may still have an address: an eviction can end the sentinel too."""
-        if self._is_loaded and self._held(self._ips) == []:
+        if self._is_loaded and self._held(self._interfaces) == []:
             self.prepare(())
 
-    def _held(self, ips: Collection[str]) -> list[_HeldAddress] | None:
+    def _held(self, ips: Collection[str]) -> list[HeldAddress] | None:
         """Return those of *ips* that are on an Ethernet interface, or None if that is unknown."""
-        result = self._cluster.run(["ip", "-json", "address", "show"], COMMAND_TIMEOUT)
         try:
-            return [
-                _HeldAddress(entry["local"], link["ifname"], bytes.fromhex(link["address"].replace(":", "")))
-                for link in json.loads(result.out)
-                for entry in link.get("addr_info", ())
-                if link.get("link_type") == "ether" and entry.get("local") in ips
-            ]
-        except (KeyError, ValueError):
-            self._warn(f"Cannot list this node's addresses: ip exited with {result.rc}. {result.err.strip()}")
+            return held_addresses(self._cluster, ips)
+        except OSError as error:
+            self._warn(f"Cannot list this node's addresses: {error}")
             return None
 
     def _warn(self, message: str) -> None:
@@ -123,53 +134,47 @@ def _marker(node: str) -> bytes:
     return b"\x02" + hashlib.sha256(node.encode()).digest()[:5]
 
 
-def _commands(ips: Collection[str], node: str) -> list[str]:
-    """Return the nft commands that replace the tables, or remove them if there are no *ips*."""
+def _commands(interfaces: Mapping[str, str], node: str) -> list[str]:
+    """Return the nft commands that replace the tables, given each address's interface. With none, they are removed."""
     commands = []
     for family in _FAMILIES:
         commands += [f"add table {family} {TABLE}", f"delete table {family} {TABLE}"]
-    for family in sorted({_family(ip) for ip in ips}):
-        commands.append(f"add table {family} {TABLE}")
-        for hook in ("input", "output"):
-            commands.append(f"add chain {family} {TABLE} {hook} {{ type filter hook {hook} priority -10; }}")
-    for number, ip in enumerate(sorted(ips)):
-        commands += _address_rules(ip, f"claimed_{number}", _marker(node))
+    for number, (ip, interface) in enumerate(sorted(interfaces.items())):
+        commands += _address_rules(ip, interface, f"claimed_{number}", _marker(node))
     return commands
 
 
 def _family(ip: str) -> str:
-    return "inet" if is_ipv6(ip) else "arp"
+    return "inet" if is_ipv6(ip) else "netdev"
 
 
-def _address_rules(ip: str, name: str, marker: bytes) -> list[str]:
+def _address_rules(ip: str, interface: str, name: str, marker: bytes) -> list[str]:
     """Return the commands for one address. The set *name* has the interfaces on which it is claimed."""
     if is_ipv6(ip):
+        hooks = ("input", "output")
         # nft 1.0.6 has no names for the target and the options. No router forwards a packet with this hop limit.
         advertisement = f"icmpv6 type nd-neighbor-advert @th,64,128 0x{ip_address(ip).packed.hex()}"
         claim = f"ip6 hoplimit 255 {advertisement} @th,272,48 0x{marker.hex()}"
         silenced = [advertisement, f"icmpv6 type nd-neighbor-solicit ip6 saddr {ip}"]
     else:
+        hooks = (f'ingress device "{interface}"', f'egress device "{interface}"')
         claim = f"arp daddr ether {marker.hex(':')} arp daddr ip {ip}"
         silenced = [f"arp saddr ip {ip}"]
     table = f"{_family(ip)} {TABLE}"
     return [
+        f"add table {table}",
+        f"add chain {table} {name}_in {{ type filter hook {hooks[0]} priority -10; }}",
+        f"add chain {table} {name}_out {{ type filter hook {hooks[1]} priority -10; }}",
         f"add set {table} {name} {{ type iface_index; flags dynamic, timeout; timeout {CLAIM_LIFETIME}s; size 256; }}",
-        f"add rule {table} input {claim} update @{name} {{ meta iif }} drop",
-        *(f"add rule {table} output {match} meta oif @{name} drop" for match in silenced),
+        f"add rule {table} {name}_in {claim} update @{name} {{ meta iif }} drop",
+        *(f"add rule {table} {name}_out {match} meta oif @{name} drop" for match in silenced),
     ]
 
 
-def _claim_ipv4(address: _HeldAddress, marker: bytes) -> None:
-    ip = ip_address(address.ip).packed
-    packet = _ARP_REQUEST + address.mac + ip + marker + ip
-    with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as sock:
-        sock.sendto(packet, (address.interface, _ETHERTYPE_ARP, 0, 0, BROADCAST))
-
-
-def _claim_ipv6(address: _HeldAddress, marker: bytes) -> None:
-    options = _LINK_ADDRESS_OPTION + address.mac + _NONCE_OPTION + marker
-    all_nodes = ("ff02::1", 0, 0, socket.if_nametoindex(address.interface))
+def _claim_ipv6(ip: str, interface: str, mac: bytes, marker: bytes) -> None:
+    options = _LINK_ADDRESS_OPTION + mac + _NONCE_OPTION + marker
+    all_nodes = ("ff02::1", 0, 0, socket.if_nametoindex(interface))
     with socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6) as sock:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 0)
-        sock.sendto(_ADVERTISEMENT + ip_address(address.ip).packed + options, all_nodes)
+        sock.sendto(_ADVERTISEMENT + ip_address(ip).packed + options, all_nodes)

@@ -12,7 +12,7 @@ from quorate.lib.ocf.log import Log
 
 UNREACHABLE = NodeAttribute(
     "quorate-unreachable",
-    purpose="The other nodes cannot reach this node, one of its instances, or the network of a floating address on it. "
+    purpose="The other nodes cannot reach this node, one of its instances, or a floating address on it. "
     "Their sentinels set the attribute. It is in the CIB, where a location rule makes the floating addresses prefer "
     "the other nodes.",
     lifetime="Until they have reached it again for some seconds.",

@@ -9,7 +9,6 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
-from functools import partial
 from xml.etree import ElementTree
 
 from quorate.agents.sentinel.act import aliases
@@ -26,8 +25,6 @@ COMMAND_TIMEOUT = 5.0
 RETRY_INTERVAL = 10.0
 # Seconds by which all survivors but one delay the update of the aliases, so that they repeat it only if it has failed.
 ALIAS_BACKUP_DELAY = 2.0
-# Seconds for which a stopped member that cannot be reached is blocked, so that no peer waits for a new connection.
-MEMBER_BLOCK_TIME = 15.0
 
 
 class LostNodeHandler:
@@ -59,8 +56,6 @@ class LostNodeHandler:
         self._await_peers = await_peers
         self._on_absence = on_absence
         self._absent: dict[int, str] = {}
-        # The ports of the databases and brokers, for each node that is evicted.
-        self._evicted: dict[str, Collection[int]] = {}
         self._avoid = avoid
         # Their names by node id.
         self._lost: dict[int, str] = {}
@@ -84,27 +79,6 @@ class LostNodeHandler:
     def set_peers(self, peers: Mapping[str, str]) -> None:
         """Replace the peers. This does not wait for the lock, which is held while commands run."""
         self._peers = peers
-
-    def expect_eviction(self, node: str, ports: Collection[int]) -> None:
-        """When *node* is lost, block it on *ports* too, and until it is fenced. Its members still run until then."""
-        self._evicted[node] = ports
-
-    def disconnect_member(self, node: str, ports: Collection[int]) -> None:
-        """Close the connections on *ports* to a killed member on *node*, and reject new ones for MEMBER_BLOCK_TIME.
-
-        This returns only after that time. Raises OSError.
-        """
-        addresses = self._addresses(node)
-        on_ports = " or ".join(f"sport = :{port} or dport = :{port}" for port in ports)
-        for address in addresses:
-            self._isolation.block(node, address, ports)
-            self._cluster.run(
-                ["ss", "--tcp", "--kill", f"dst {bracketed(address)} and ( {on_ports} )"], COMMAND_TIMEOUT
-            )
-        time.sleep(MEMBER_BLOCK_TIME)
-        with self._lock:
-            if node not in self._lost.values():
-                self._isolation.unblock(addresses)
 
     def _run(self) -> None:
         while True:
@@ -130,8 +104,6 @@ class LostNodeHandler:
         self._set_absent({})
 
     def _set_absent(self, absent: dict[int, str]) -> None:
-        for returned in set(self._absent.values()) - set(absent.values()):
-            self._evicted.pop(returned, None)
         self._absent = absent
         self._on_absence(list(absent.values()))
 
@@ -157,7 +129,6 @@ class LostNodeHandler:
 
     def close(self) -> None:
         """Remove all firewall rules for lost nodes."""
-        self._evicted.clear()
         try:
             self._isolation.unblock(self._isolation.blocked_addresses())
         except OSError as error:
@@ -200,29 +171,11 @@ class LostNodeHandler:
         has_blocked = False
         for node, address in targets:
             has_blocked |= self._isolation.block(node, address)
-            self._isolation.block(node, address, self._evicted.get(node, ()))
         self.connected -= gone
         if has_blocked:
             self._await_peers(gone)
         for node, address in targets:
             self._close_connections(node, address)
-        for node in self._evicted.keys() & lost:
-            _call_later(RULE_LIFETIME / 2, partial(self._keep_blocked, node))
-
-    def _keep_blocked(self, node: str) -> None:
-        """Renew the block of the evicted *node* until it is fenced or back."""
-        with self._lock:
-            if node not in self._evicted or node not in self._lost.values():
-                return
-            try:
-                states = ElementTree.fromstring(self._cluster.query()).iterfind("status/node_state")
-                if any(state.get("uname") == node and state.get("expected") == "down" for state in states):
-                    return
-                for address in self._addresses(node):
-                    self._isolation.renew(node, address, self._evicted.get(node, ()))
-            except (OSError, ElementTree.ParseError) as error:
-                self._log.warning(f"Cannot renew the block of the evicted node {node}: {error}")
-        _call_later(RULE_LIFETIME / 2, partial(self._keep_blocked, node))
 
     def _addresses(self, node: str) -> list[str]:
         # The peers may have been replaced since the caller looked.

@@ -1,18 +1,20 @@
-"""The majority's rule: withdraw a sick instance, stop a member that holds up its cluster, or evict a node.
+"""Turn the suspicions of :mod:`.rule` into withdrawals, cut-offs and evictions. There is no I/O here.
 
-Every sentinel calls :func:`judge` with the reports that it has. It withdraws what the result names, and publishes its
-votes for the other two steps. Those are carried out when :func:`agreed` finds enough votes.
+Every sentinel calls :func:`judge` with the reports that it has, and withdraws what the result names. The two further
+steps need the votes of all other nodes.
 
-Invariants of a stop and an eviction:
-    1. A majority of the configured nodes has voted for it. The vote of the affected node does not count.
-    2. All other nodes hear each other and are not starved. Each of their members has all acknowledged data, and
-       those are a majority of each cluster. So no second node is affected until the first is fully back.
-    3. A sentinel votes against only one node within SETTLE_TIME, and not in that time after its start. Two majorities
-       share a voter, so late or lost reports cannot remove two nodes.
-    4. A cause that appears on another member before the stopped one is fully back follows the clients, and is shared.
-    5. Nothing happens while any sentinel has a restriction, such as maintenance. No node is evicted without fencing.
-
-:mod:`quorate.agents.common.stopped_member` and :mod:`quorate.agents.sentinel.act.sick_nodes` prevent loops.
+Invariants:
+    1. Each service is withdrawn on at most one node, and each cluster has at most one member banned.
+    2. A member is cut off only while the other members' own work waits. They are a majority of the configured members,
+       hear each other, and have just confirmed that they have all acknowledged data.
+    3. A sentinel votes against only one member of a cluster within WINDOW, and not in that time after its start. So
+       late or lost reports cannot remove two members.
+    4. A ban ends when its time is over and the node answers in time. It also ends if no majority holds it.
+    5. A penalty that closely follows another one of the same service lasts twice as long, on whichever node. So a cause
+       that stays, or that follows the clients, interrupts them ever more rarely.
+    6. A node is evicted only after it has failed its peers' plain requests for EVICT_AFTER, and if every cluster can do
+       without it.
+    7. Nothing but a withdrawal happens while a sentinel has a restriction, such as maintenance.
 """
 
 from __future__ import annotations
@@ -20,304 +22,333 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
-from quorate.agents.sentinel.decide import evidence
-from quorate.agents.sentinel.decide.evidence import Harm, Suspicion, is_majority
-from quorate.agents.sentinel.decide.reports import NEVER, NOT_READY, WHOLE_NODE, Finding, Path, Situation, Step, Target
-from quorate.lib.ocf.symptoms import Cause
+from quorate.agents.common.engine import Request
+from quorate.agents.sentinel.decide import rule
+from quorate.agents.sentinel.decide.reports import (
+    NEVER,
+    READY,
+    WHOLE_NODE,
+    Finding,
+    Penalty,
+    Situation,
+    Step,
+    is_majority,
+)
+from quorate.agents.sentinel.decide.rule import CUT_OFF_AFTER, WINDOW, WITHDRAW_AFTER, Suspicion
 
-WITHDRAW_AFTER = 2.0
-"""Seconds for which evidence must last before a withdrawal. The evidence itself takes a second or more to appear."""
-RETURN_AFTER = 5.0
-"""Seconds without evidence after which a withdrawal ends."""
-LINK_RETURN_AFTER = 12.0
-"""The same for a link, whose state is unknown for some seconds after a sentinel has stalled or restarted."""
-STOP_AFTER = {Harm.ALL_CLIENTS: 3.0, Harm.LED_DATA: 6.0}
-FLOW_CONTROL_STOP_AFTER = 20.0
-"""Applies if nothing explains a member's flow control. It may only be the last to finish a large transaction."""
-CPU_STOP_AFTER = {Harm.ALL_CLIENTS: 6.0, Harm.LED_DATA: 10.0}
-"""Applies if a member still answers. On hosts that are all busy, any of them can be unlucky for a few seconds."""
-EVICT_AFTER = 6.0
-"""Seconds that a node gets to carry out a stop."""
-SETTLE_TIME = 15.0
-"""Seconds after which a sentinel or a member that has started counts as back."""
-MAX_STEP = 1.0
-"""The most seconds that one observation stands for, so that a stall of the observer adds no evidence."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Case:
-    """The evidence against one target over time. Seconds without evidence are subtracted, so a gap resets nothing.
-
-    Attributes:
-        suspicion: The latest evidence, from the time *seen_at*.
-        seconds: For how long there has been evidence.
-        progress: The share of the time until a stop that has passed.
-        stop_seconds: For how long a majority has asked the node for a stop.
-        follows_clients: See invariant 4.
-    """
-
-    suspicion: Suspicion
-    seen_at: float
-    seconds: float = 0.0
-    progress: float = 0.0
-    stop_seconds: float = 0.0
-    is_withdrawn: bool = False
-    follows_clients: bool = False
+FIRST_LENGTH = {Step.WITHDRAW: WINDOW, Step.CUT_OFF: 60.0}
+LONGEST_PENALTY = 3600.0
+RELAPSE_TIME = {Step.WITHDRAW: 60.0, Step.CUT_OFF: 3600.0}
+"""Seconds after the end of a penalty within which the next one is a relapse."""
+EVICT_AFTER = 60.0
 
 
 @dataclass(frozen=True, kw_only=True)
 class Judgement:
-    """The result of :func:`judge` at the time *at*, and its memory for the next call.
+    """The result of :func:`judge`, and its memory for the next call. The mappings are by service.
 
     Attributes:
         started_at: When this sentinel started.
-        findings: All that is withdrawn, each with the furthest step that is due.
-        votes: The stops and evictions that nothing forbids.
-        dispensable: The withdrawn members that do harm and could be stopped safely, even if that is not due yet.
-        voted_against: The node of the last vote, which was cast at *voted_at*.
+        due: The cut-offs and the eviction that are due. Those without an obstacle are this sentinel's votes.
+        to_confirm: The services whose members should confirm their data, because such a step may soon be due.
+        voted: The node against which this sentinel has last voted, and when.
+        useless: The node that fails its peers' plain requests, with the first and the last time of that.
     """
 
     started_at: float
-    at: float = NEVER
-    findings: tuple[Finding, ...] = ()
-    votes: tuple[Finding, ...] = ()
-    dispensable: frozenset[Target] = frozenset()
-    cases: Mapping[Target, Case] = field(default_factory=dict)
-    voted_against: str = ""
-    voted_at: float = NEVER
+    withdrawals: Mapping[str, Penalty] = field(default_factory=dict)
+    bans: Mapping[str, Penalty] = field(default_factory=dict)
+    suspicions: tuple[Suspicion, ...] = ()
+    due: tuple[Finding, ...] = ()
+    to_confirm: frozenset[str] = frozenset()
+    voted: Mapping[str, tuple[str, float]] = field(default_factory=dict)
+    useless: tuple[str, float, float] = ("", NEVER, NEVER)
+
+    def votes(self) -> tuple[Finding, ...]:
+        return tuple(finding for finding in self.due if not finding.obstacle)
+
+    def penalties(self) -> tuple[Penalty, ...]:
+        """Return the bans and the withdrawals that are in force."""
+        return tuple(each for each in (*self.bans.values(), *self.withdrawals.values()) if each.ended_at is None)
+
+    def bans_in_force(self) -> dict[str, Penalty]:
+        return {service: ban for service, ban in self.bans.items() if ban.ended_at is None}
+
+    def findings(self) -> list[Finding]:
+        """Return the furthest step for each service on a node. A node's withdrawal hides those of its services."""
+        in_force = [penalty.finding for penalty in self.penalties()]
+        whole = {finding.node for finding in in_force if finding.service == WHOLE_NODE}
+        findings: dict[tuple[str, str], Finding] = {}
+        for finding in (*self.due, *in_force):
+            if not (finding.step is Step.WITHDRAW and finding.service and finding.node in whole):
+                findings.setdefault((finding.node, finding.service), finding)
+        return list(findings.values())
 
 
-def judge(situation: Situation, previous: Judgement, removed: Collection[Finding] = ()) -> Judgement:
-    """Decide what to withdraw, stop or evict.
+def judge(situation: Situation, previous: Judgement) -> Judgement:
+    """Decide what to withdraw, cut off or evict. *previous* is the last result, or a new one after a start."""
+    suspicions = tuple(each for each in rule.suspicions(situation) if each.node not in situation.absent)
+    judgement = replace(previous, suspicions=suspicions, useless=_useless(situation, previous, suspicions))
+    judgement = replace(judgement, withdrawals=_withdrawals(situation, judgement))
+    judgement = replace(judgement, bans=_bans(situation, judgement))
+    due = []
+    to_confirm = set()
+    for service in situation.clusters.keys() - judgement.bans_in_force().keys():
+        if suspicion := _strongest(situation, suspicions, service):
+            waits = [
+                rule.waiting_time(situation, node, service, suspicion.node)
+                for node in _others(situation, service, suspicion.node)
+            ]
+            if suspicion.is_own_report or any(waits):
+                to_confirm.add(service)
+            if suspicion.seconds >= CUT_OFF_AFTER and _does_harm(situation, service, suspicion.node, waits):
+                obstacle = next(_cut_off_obstacles(situation, judgement, service, suspicion), "")
+                due.append(_finding(situation, replace(suspicion, service=service), Step.CUT_OFF, obstacle))
+    if eviction := _eviction(situation, judgement):
+        due.append(eviction)
+        to_confirm.update(() if situation.eviction_obstacle else situation.clusters)
+    voted = {finding.service: (finding.node, situation.now) for finding in due if not finding.obstacle}
+    return replace(judgement, due=tuple(due), to_confirm=frozenset(to_confirm), voted={**previous.voted, **voted})
 
-    Args:
-        previous: The last result, or a new Judgement after the sentinel's start.
-        removed: The earlier stops and evictions whose nodes are not fully back.
-    """
-    cases = _updated_cases(situation, previous, removed)
-    harmful = {
-        target
-        for target, case in cases.items()
-        if case.seen_at == situation.now and case.suspicion.harm != Harm.OWN_CLIENTS
+
+def agreed(situation: Situation, service: str) -> Finding | None:
+    """Return the step against a member of *service*, or against a WHOLE_NODE, for which all other nodes vote."""
+    votes = {
+        voter: vote for voter, report in situation.reports.items() for vote in report.votes if vote.service == service
     }
-    findings = []
-    dispensable = set()
-    for target, case in cases.items():
-        step = Step.WITHDRAW
-        obstacle = ""
-        if target in harmful:
-            step = _due_step(situation, case)
-            obstacle = next(_obstacles(situation, previous, case, step=step, harmful=harmful), "")
-            if case.is_withdrawn and not obstacle:
-                dispensable.add(target)
-        if case.is_withdrawn:
-            findings.append(_finding(case.suspicion, step, obstacle))
-    evicted = {finding.node: finding for finding in findings if finding.step == Step.EVICT and not finding.obstacle}
-    findings = [*evicted.values(), *(finding for finding in findings if finding.node not in evicted)]
-    votes = tuple(
-        finding
-        for finding in findings
-        if finding.step != Step.WITHDRAW and not finding.obstacle and finding.node != situation.node
-    )
-    return Judgement(
-        started_at=previous.started_at,
-        at=situation.now,
-        findings=tuple(findings),
-        votes=votes,
-        dispensable=frozenset(dispensable),
-        cases=cases,
-        voted_against=votes[0].node if votes else previous.voted_against,
-        voted_at=situation.now if votes else previous.voted_at,
-    )
+    for vote in votes.values():
+        others = _others(situation, service, vote.node)
+        if all(voter in votes and votes[voter].node == vote.node for voter in others):
+            return replace(vote, witnesses=tuple(others))
+    return None
 
 
-def agreed(situation: Situation) -> list[Finding]:
-    """Return the stops and evictions for which a majority has voted, with the voters as their witnesses."""
-    ballots: dict[tuple[str, str, Step], dict[str, Finding]] = {}
-    for voter, report in situation.reports.items():
-        for vote in report.votes:
-            if voter != vote.node:
-                ballots.setdefault((vote.node, vote.service, vote.step), {}).setdefault(voter, vote)
-    return [
-        replace(votes[min(votes)], witnesses=tuple(sorted(votes)))
-        for votes in ballots.values()
-        if is_majority(votes, situation.nodes)
-    ]
+def pardoned(judgement: Judgement, now: float) -> Judgement:
+    """Return *judgement* without its relapses, and with the time of each penalty over."""
 
+    def shortened(penalties: Mapping[str, Penalty], step: Step) -> dict[str, Penalty]:
+        in_force = {service: each for service, each in penalties.items() if each.ended_at is None}
+        # With half of the first length, the next penalty is a first one.
+        return {service: replace(each, until=now, length=FIRST_LENGTH[step] / 2) for service, each in in_force.items()}
 
-def is_fully_back(situation: Situation, judgement: Judgement, node: str) -> bool:
-    """Return whether all members of *node* have been running for SETTLE_TIME and work, and nothing is suspected."""
-    if _missing_part(situation, node) or any(target.node == node for target in judgement.cases):
-        return False
-    return not any(
-        instance.member and (instance.verdict.state == NOT_READY or instance.member.wait >= evidence.SLOW_WORK)
-        for instance in situation.reports[node].instances.values()
-    )
-
-
-def _updated_cases(situation: Situation, previous: Judgement, removed: Collection[Finding]) -> dict[Target, Case]:
-    now = situation.now
-    elapsed = min(now - previous.at, MAX_STEP)
-    current: dict[Target, Suspicion] = {}
-    for suspicion in sorted(evidence.suspicions(situation), key=_stop_after):
-        current.setdefault(suspicion.target, suspicion)
-    stops = {target for target in current if _is_asked_to_stop(situation, target)}
-    cases = {}
-    for target, case in previous.cases.items():
-        if target in current:
-            cases[target] = _strengthened(case, current[target], now=now, elapsed=elapsed, is_asked=target in stops)
-        elif now - case.seen_at < (LINK_RETURN_AFTER if target.path == Path.LINK else RETURN_AFTER):
-            cases[target] = _weakened(case, elapsed)
-    for target, suspicion in current.items():
-        if target not in cases:
-            cases[target] = Case(suspicion=suspicion, seen_at=now)
-        if _follows(suspicion, removed):
-            cases[target] = replace(cases[target], follows_clients=True)
-    return cases
-
-
-def _is_asked_to_stop(situation: Situation, target: Target) -> bool:
-    """A vote for the eviction counts too, because the voters do not move on to it at the same moment."""
-    voters = [
-        voter
-        for voter, report in situation.reports.items()
-        for vote in report.votes
-        if voter != target.node and vote.node == target.node and vote.service in (target.service, WHOLE_NODE)
-    ]
-    return is_majority(voters, situation.nodes)
-
-
-def _strengthened(case: Case, suspicion: Suspicion, *, now: float, elapsed: float, is_asked: bool) -> Case:
-    seconds = case.seconds + elapsed
-    withdraw_after = _stop_after(suspicion) / 2 if suspicion.cause == Cause.CPU else WITHDRAW_AFTER
-    progress = min(1.0, case.progress + elapsed / _stop_after(suspicion))
     return replace(
-        case,
-        suspicion=suspicion,
-        seen_at=now,
-        seconds=seconds,
-        progress=0.0 if suspicion.harm == Harm.OWN_CLIENTS else progress,
-        stop_seconds=case.stop_seconds + (elapsed if is_asked else 0.0),
-        is_withdrawn=case.is_withdrawn or seconds >= withdraw_after,
+        judgement,
+        withdrawals=shortened(judgement.withdrawals, Step.WITHDRAW),
+        bans=shortened(judgement.bans, Step.CUT_OFF),
     )
 
 
-def _weakened(case: Case, elapsed: float) -> Case:
-    return replace(
-        case,
-        seconds=max(0.0, case.seconds - elapsed),
-        progress=max(0.0, case.progress - elapsed / _stop_after(case.suspicion)),
-    )
+def _others(situation: Situation, service: str, node: str) -> list[str]:
+    return sorted(set(situation.clusters.get(service, situation.nodes)) - {node})
 
 
-def _stop_after(suspicion: Suspicion) -> float:
-    if suspicion.cause == Cause.FLOW_CONTROL:
-        return FLOW_CONTROL_STOP_AFTER
-    if suspicion.cause == Cause.CPU:
-        return CPU_STOP_AFTER[suspicion.harm]
-    return STOP_AFTER.get(suspicion.harm, float("inf"))
-
-
-def _follows(suspicion: Suspicion, removed: Collection[Finding]) -> bool:
-    target = suspicion.target
-    return any(
-        earlier.node != target.node and earlier.service == target.service and earlier.cause == suspicion.cause
-        for earlier in removed
-        if earlier.step == Step.STOP
-    )
-
-
-def _due_step(situation: Situation, case: Case) -> Step:
-    target = case.suspicion.target
-    if case.progress < 1:
-        return Step.WITHDRAW
-    if target.service == WHOLE_NODE:
-        return Step.EVICT
-    cannot_stop = case.stop_seconds >= EVICT_AFTER or evidence.is_starved(situation, target.node)
-    return Step.EVICT if cannot_stop and situation.can_fence else Step.STOP
-
-
-def _finding(suspicion: Suspicion, step: Step, obstacle: str) -> Finding:
-    service = suspicion.target.service
-    text = suspicion.evidence
-    if step == Step.EVICT and service != WHOLE_NODE:
-        text = f"Its {service} holds up the other members, and the node is too slow to stop it. {text}"
-        service = WHOLE_NODE
+def _finding(situation: Situation, suspicion: Suspicion, step: Step, obstacle: str = "") -> Finding:
+    member = situation.member(suspicion.node, suspicion.service)
+    detail = member.confirmation.detail if member and member.confirmation else ""
+    if member and not detail:
+        detail = situation.reports[suspicion.node].services[suspicion.service].verdict.reason
     return Finding(
-        node=suspicion.target.node,
-        service=service,
+        node=suspicion.node,
+        service=suspicion.service,
         step=step,
-        cause=suspicion.cause,
-        evidence=text,
+        cause=suspicion.request.name.lower(),
+        evidence=f"{suspicion.evidence}. {detail}" if detail not in suspicion.evidence else suspicion.evidence,
         witnesses=suspicion.witnesses,
-        obstacle="" if step == Step.WITHDRAW else obstacle,
+        obstacle=obstacle,
     )
 
 
-def _obstacles(
-    situation: Situation, previous: Judgement, case: Case, *, step: Step, harmful: Collection[Target]
-) -> Iterator[str]:
-    """Yield each reason for which a stop or an eviction would break an invariant."""
-    target = case.suspicion.target
-    others = [node for node in situation.nodes if node != target.node]
-    for report in situation.reports.values():
-        if report.restriction:
-            yield report.restriction
-    for node, report in (*situation.reports.items(), *situation.silent.items()):
-        if report.is_older_version:
-            yield f"the sentinel on {node} has an older version"
-    if step == Step.EVICT and not situation.can_fence:
-        yield "fencing is disabled"
-    suspect = situation.reports.get(target.node) or situation.silent.get(target.node)
-    members = (suspect or situation.reports[situation.node]).members()
-    for service, member in members.items():
-        is_affected = step == Step.EVICT or service == target.service
-        if is_affected and not is_majority(others, member.nodes):
-            yield f"{service} cannot do without {target.node}"
-    for node in others:
-        if problem := _missing_part(situation, node) or _weakness(situation, node, others):
-            yield problem
-    yield from _signs_of_a_second_node(situation, previous, case, harmful)
+def _next_penalty(finding: Finding, last: Penalty | None, now: float) -> Penalty:
+    length = FIRST_LENGTH[finding.step]
+    if last and last.ended_at is not None and now - last.ended_at < RELAPSE_TIME[finding.step]:
+        length = min(2 * last.length, LONGEST_PENALTY)
+    return Penalty(finding=finding, length=length, until=now + length, confirmed_at=now)
 
 
-def _signs_of_a_second_node(
-    situation: Situation, previous: Judgement, case: Case, harmful: Collection[Target]
-) -> Iterator[str]:
-    target = case.suspicion.target
-    for other in sorted(harmful):
-        if other.node != target.node:
-            yield f"{other.node} seems to be sick too"
-    if case.follows_clients:
-        yield "another member was just stopped for the same cause, so it seems to follow the clients"
-    if situation.now - previous.started_at < SETTLE_TIME:
+def _held_by_peers(situation: Situation, step: Step) -> dict[str, dict[str, Penalty]]:
+    """Return the peers' penalties by service and holder, except those that a node holds against itself."""
+    held: dict[str, dict[str, Penalty]] = {}
+    for holder, report in situation.reports.items():
+        for penalty in report.penalties:
+            if penalty.finding.step is step and holder not in (situation.node, penalty.finding.node):
+                held.setdefault(penalty.finding.service, {})[holder] = penalty
+    return held
+
+
+def _is_young(situation: Situation, judgement: Judgement) -> bool:
+    return situation.now - judgement.started_at < WINDOW
+
+
+# --- withdrawing
+
+
+def _withdrawals(situation: Situation, judgement: Judgement) -> dict[str, Penalty]:
+    now = situation.now
+    penalties = dict(judgement.withdrawals)
+    if _is_young(situation, judgement):
+        for service, held in _held_by_peers(situation, Step.WITHDRAW).items():
+            penalties.setdefault(service, held[min(held)])
+    for suspicion in judgement.suspicions:
+        last = penalties.get(suspicion.service)
+        finding = _finding(situation, suspicion, Step.WITHDRAW)
+        if last is None or last.ended_at is not None:
+            penalties[suspicion.service] = _next_penalty(finding, last, now)
+        elif last.finding.node == suspicion.node:
+            if last.confirmed_at < now:
+                penalties[suspicion.service] = replace(last, finding=finding, until=now + last.length, confirmed_at=now)
+        elif suspicion.service == WHOLE_NODE and now - last.confirmed_at >= WINDOW:
+            # A node that is sick now matters more than one that may relapse.
+            penalties[WHOLE_NODE] = _next_penalty(finding, None, now)
+    for service, penalty in penalties.items():
+        has_left = penalty.finding.node in situation.absent or penalty.finding.node not in situation.nodes
+        if penalty.ended_at is None and (now >= penalty.until or has_left):
+            penalties[service] = replace(penalty, ended_at=now)
+    return penalties
+
+
+# --- cutting off
+
+
+def _strongest(situation: Situation, suspicions: Collection[Suspicion], service: str) -> Suspicion | None:
+    """Return the strongest evidence against a member of *service*, or that which the peers have against its node."""
+    relevant = [
+        each
+        for each in suspicions
+        if each.node in situation.clusters[service]
+        if each.service == service or (each.service == WHOLE_NODE and not each.is_own_report)
+    ]
+    return max(relevant, key=lambda suspicion: suspicion.seconds, default=None)
+
+
+def _does_harm(situation: Situation, service: str, node: str, waits: Collection[float]) -> bool:
+    if situation.member(node, service) and situation.reports[node].services[service].verdict.is_broken:
+        return True
+    members = (situation.member(other, service) for other in _others(situation, service, node))
+    clients_wait = any(member and member.confirmation and member.confirmation.clients_wait for member in members)
+    return clients_wait or (bool(waits) and min(waits) >= WITHDRAW_AFTER)
+
+
+def _cut_off_obstacles(situation: Situation, judgement: Judgement, service: str, suspicion: Suspicion) -> Iterator[str]:
+    node = suspicion.node
+    yield from _obstacles(situation, judgement, service, node)
+    member = situation.member(node, service)
+    answers = not any(each.node == node and each.request is Request.PLAIN for each in judgement.suspicions)
+    if member and member.confirmation and member.confirmation.task and answers:
+        yield f"it {member.confirmation.task}"
+    if any(each.node != node and each.service == service for each in judgement.suspicions):
+        yield f"another member of {service} seems to be sick too"
+
+
+def _obstacles(situation: Situation, judgement: Judgement, service: str, node: str) -> Iterator[str]:
+    """Yield each reason for which the removal of *service* on *node* would break an invariant."""
+    yield from _restrictions(situation, node)
+    if _is_young(situation, judgement):
         yield f"the sentinel on {situation.node} has only just started"
-    if previous.voted_against != target.node and situation.now - previous.voted_at < SETTLE_TIME:
-        yield f"{previous.voted_against} may just have been removed"
+    voted_against, voted_at = judgement.voted.get(service, (node, NEVER))
+    if voted_against != node and situation.now - voted_at < WINDOW:
+        yield f"{voted_against} may just have been removed"
+    others = _others(situation, service, node)
+    if not is_majority(others, situation.clusters.get(service, situation.nodes)):
+        yield f"{service or 'the cluster'} cannot do without {node}"
+    for other in others:
+        member = situation.member(other, service)
+        if other not in situation.reports:
+            yield f"the sentinel on {other} does not report"
+        elif unheard := set(others) - situation.reports[other].hears - {other}:
+            yield f"{other} does not hear {min(unheard)}"
+        elif service and not (member and member.confirmation and member.confirmation.is_current):
+            yield f"{service} on {other} is not known to have all data"
 
 
-def _missing_part(situation: Situation, node: str) -> str:
-    """Return which part of *node* is absent or has only just started, or ""."""
-    if node not in situation.reports:
-        return f"the sentinel on {node} does not report"
-    members = situation.reports[node].members()
-    for service, nodes in situation.clusters().items():
-        if node not in nodes:
-            continue
-        if service not in members:
-            return f"{service} is not running on {node}"
-        if situation.now - members[service].since < SETTLE_TIME:
-            return f"{service} on {node} has only just started"
-    return ""
+def _restrictions(situation: Situation, suspect: str) -> Iterator[str]:
+    """A sick node's own restriction does not count, because it may only say that its Pacemaker hangs."""
+    return (report.restriction for node, report in situation.reports.items() if report.restriction and node != suspect)
 
 
-def _weakness(situation: Situation, node: str, remaining: Collection[str]) -> str:
-    """Return why *node* might be unable to carry on with the other *remaining* nodes, or ""."""
-    report = situation.reports[node]
-    if unheard := set(remaining) - report.hears - {node}:
-        return f"{node} does not hear {min(unheard)}"
-    if report.starvation >= 1:
-        return f"{node} is short of CPU time too"
-    for service, member in report.members().items():
-        if member.examination is None or not member.examination.is_current:
-            return f"{service} on {node} is not known to have all data"
-    return ""
+def _bans(situation: Situation, judgement: Judgement) -> dict[str, Penalty]:
+    bans = dict(judgement.bans)
+    held = _held_by_peers(situation, Step.CUT_OFF)
+    for service in situation.clusters.keys() | bans.keys() | held.keys():
+        ban = bans.get(service)
+        if ban and ban.ended_at is None:
+            bans[service] = _continued(situation, judgement, ban, held.get(service, {}))
+        elif begun := _begun(situation, judgement, service, held.get(service, {})):
+            bans[service] = begun
+        elif ban and not ban.has_returned:
+            bans[service] = replace(ban, has_returned=_has_returned(situation, ban))
+    return bans
+
+
+def _begun(situation: Situation, judgement: Judgement, service: str, held: Mapping[str, Penalty]) -> Penalty | None:
+    """Return the ban that begins now, given those that the peers hold."""
+    now = situation.now
+    last = judgement.bans.get(service)
+    has_just_ended = last is not None and last.ended_at is not None and now - last.ended_at < WINDOW
+    voted_against, voted_at = judgement.voted.get(service, ("", NEVER))
+    for ban in held.values():
+        # A peer has seen all votes, even if this sentinel has since taken back its own.
+        has_voted = voted_against == ban.finding.node and now - voted_at < WINDOW
+        if ban.finding.node == situation.node or (
+            (has_voted or _is_young(situation, judgement)) and not has_just_ended
+        ):
+            return replace(ban, confirmed_at=now)
+    finding = agreed(situation, service)
+    if finding and finding.node != situation.node and not next(_restrictions(situation, finding.node), ""):
+        return _next_penalty(finding, last, now)
+    return None
+
+
+def _continued(situation: Situation, judgement: Judgement, ban: Penalty, held: Mapping[str, Penalty]) -> Penalty:
+    now = situation.now
+    node, service = ban.finding.node, ban.finding.service
+    holders = {holder for holder, other in held.items() if other.finding.node == node}
+    if node == situation.node:
+        # Only the other nodes decide. A sentinel that hears none of them keeps what it knew last.
+        if holders:
+            return replace(ban, until=max(held[holder].until for holder in holders), confirmed_at=now)
+        return replace(ban, ended_at=now) if len(situation.reports) > 1 else ban
+    running = [holder for holder in (*holders, situation.node) if situation.member(holder, service)]
+    if is_majority(running, situation.clusters.get(service, ())):
+        ban = replace(ban, confirmed_at=now)
+    is_pardoned = node in situation.reports and service in situation.reports[node].pardons
+    if is_pardoned or node in situation.absent:
+        ban = replace(ban, until=min(ban.until, now))
+    is_sick = node in situation.absent or judgement.useless[0] == node
+    is_sick |= any(each.node == node and each.service == service for each in judgement.suspicions)
+    has_lapsed = now - ban.confirmed_at >= WINDOW or node not in situation.nodes or any(_restrictions(situation, node))
+    return replace(ban, ended_at=now) if has_lapsed or (now >= ban.until and not is_sick) else ban
+
+
+def _has_returned(situation: Situation, ban: Penalty) -> bool:
+    node, service = ban.finding.node, ban.finding.service
+    member = situation.member(node, service)
+    if member is None:
+        return node not in situation.nodes
+    is_ready = situation.reports[node].services[service].verdict.state == READY
+    return situation.now - member.since >= (WINDOW if is_ready else EVICT_AFTER)
+
+
+# --- evicting
+
+
+def _useless(situation: Situation, previous: Judgement, suspicions: Collection[Suspicion]) -> tuple[str, float, float]:
+    now = situation.now
+    node, since, seen_at = previous.useless
+    failing = [each.node for each in suspicions if each.service == WHOLE_NODE and not each.is_own_report]
+    if node in failing:
+        return node, since, now
+    if now - seen_at < WINDOW and node not in situation.absent:
+        return previous.useless
+    return (failing[0], now, now) if failing else ("", NEVER, NEVER)
+
+
+def _eviction(situation: Situation, judgement: Judgement) -> Finding | None:
+    node, since, seen_at = judgement.useless
+    if seen_at < situation.now or seen_at - since < EVICT_AFTER:
+        return None
+    obstacles = [situation.eviction_obstacle, *_obstacles(situation, judgement, WHOLE_NODE, node)]
+    for service, members in situation.clusters.items():
+        obstacles += _obstacles(situation, judgement, service, node) if node in members or not members else ()
+    suspicion = next(each for each in judgement.suspicions if each.node == node and each.service == WHOLE_NODE)
+    suspicion = replace(suspicion, evidence=f"It has been useless for {seen_at - since:.0f} s. {suspicion.evidence}")
+    return _finding(situation, suspicion, Step.EVICT, next(filter(None, obstacles), ""))

@@ -13,12 +13,22 @@ Times are seconds on this node's monotonic clock.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
-from quorate.agents.sentinel.decide import evidence
-from quorate.agents.sentinel.decide.evidence import Harm
-from quorate.agents.sentinel.decide.majority import SETTLE_TIME, Judgement
-from quorate.agents.sentinel.decide.reports import NEVER, NOT_CHECKED, NOT_READY, READY, Report, Situation, Verdict
+from quorate.agents.sentinel.decide import rule
+from quorate.agents.sentinel.decide.majority import Judgement
+from quorate.agents.sentinel.decide.reports import (
+    NEVER,
+    NOT_CHECKED,
+    NOT_READY,
+    READY,
+    WHOLE_NODE,
+    Finding,
+    NodeReport,
+    Report,
+    Situation,
+    Verdict,
+)
 
 ONSET = 0.5
 """A check that timed out is taken to have met its fault within this many seconds of its start."""
@@ -99,16 +109,41 @@ def is_failure_shared(agent: str, situation: Situation, judgement: Judgement) ->
 
     While one member holds up its cluster, the checks on the healthy nodes succeed and fail by chance.
     """
-    # A suspect that could not be removed must not cover up other faults for ever.
-    suspects = {
-        target.node
-        for target, case in judgement.cases.items()
-        if case.suspicion.harm != Harm.OWN_CLIENTS and case.seconds < SETTLE_TIME
-    }
-    if suspects:
-        return situation.node not in suspects
-    needed = {agent} if agent in situation.clusters() else set(DATABASES)
-    return not needed.isdisjoint(evidence.held_up(situation))
+    needed = {agent} if agent in situation.clusters else set(DATABASES)
+    suspects = {each.node for each in judgement.suspicions if each.service in (WHOLE_NODE, *needed)}
+    return situation.node not in suspects and not needed.isdisjoint(rule.held_up(situation, ONSET))
+
+
+def needs_attention(report: NodeReport) -> bool:
+    """Return whether *report* shows anything to which the other sentinels may have to react at once."""
+    is_late = any(lateness.is_current for lateness in report.lateness.values())
+    is_failing = any(each.withdrawn or each.verdict.state == NOT_READY for each in report.instances.values())
+    return is_late or is_failing or bool(report.penalties or report.stand_ins)
+
+
+def withdrawn_pairs(
+    situation: Situation,
+    judgement: Judgement,
+    findings: Collection[Finding],
+    *,
+    recent: Mapping[str, NodeReport],
+    services: Collection[str],
+) -> frozenset[tuple[str, str]]:
+    """Return the (service, node) pairs that get no traffic, given the peers' *recent* reports and all *services*."""
+    pairs = {(service, node) for node in situation.lost for service in services}
+    for finding in findings:
+        pairs.update((service, finding.node) for service in ([finding.service] if finding.service else services))
+    for node, report in {**recent, **situation.reports}.items():
+        pairs.update((instance.agent, node) for instance in report.instances.values() if instance.withdrawn)
+    for service, ban in judgement.bans.items():
+        node = ban.finding.node
+        # A member that was banned rejoins without clients.
+        if not ban.has_returned and situation.member(node, service):
+            pairs.add((service, node))
+        # The block of an NDB data node also hits the SQL node beside it.
+        members = (situation.member(other, service) for other in situation.reports if ban.ended_at is None)
+        pairs.update((member.client_service, node) for member in members if member and member.client_service)
+    return frozenset(pairs)
 
 
 def outage(agent: str, own: Collection[Report], peers: Collection[Report]) -> str:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import cached_property
+from typing import NamedTuple
 
-from quorate.lib.ocf.symptoms import Cause, Examination
+from quorate.agents.common.engine import Confirmation, Request
 
 READY = "ready"
 NOT_READY = "not ready"
@@ -30,21 +32,19 @@ NOT_CHECKED = Verdict(UNKNOWN, "Not checked yet")
 
 @dataclass(frozen=True, kw_only=True)
 class Member:
-    """An instance as a member of a database or broker cluster.
+    """A running instance as a member of a database or broker cluster.
 
     Attributes:
-        nodes: The configured members that can stand in for each other, including this one. Empty if none can.
+        nodes, client_service, test_queue: See :class:`quorate.agents.common.engine.Engine`.
         since: When its sentinel began to watch this process.
-        wait: The longest time that a client's work has taken there in the last few seconds.
-        leads_data: It leads queues or partitions, so the other members' clients wait whenever its own do.
-        examination: None unless the sentinels are investigating.
+        confirmation: Its state a moment ago. None unless a cut-off or an eviction may soon be due.
     """
 
     nodes: tuple[str, ...]
     since: float
-    wait: float = 0.0
-    leads_data: bool = False
-    examination: Examination | None = None
+    client_service: str = ""
+    test_queue: str = ""
+    confirmation: Confirmation | None = None
 
 
 @dataclass(frozen=True)
@@ -55,9 +55,9 @@ class Report:
         agent: The name of the resource agent.
         withdrawn: Whether the instance has withdrawn itself.
         ready_at: When the last successful check began.
-        port: The TCP port on which the peers may open empty connections, or 0.
+        port: The TCP port on which the peers may open connections at will, or 0.
         writer: A proxy's choice of a database server. See :func:`quorate.agents.network.writer.choose`.
-        is_steady: No check has failed for so long that the peers should have been able to connect.
+        scheme: ``http`` or ``https`` if that port is one of an API or a web site, or else "".
     """
 
     agent: str
@@ -66,44 +66,32 @@ class Report:
     ready_at: float = NEVER
     port: int = 0
     writer: str | None = ""
-    is_steady: bool = False
+    scheme: str = ""
     member: Member | None = None
 
 
-class Path(StrEnum):
-    """What a probe tests: a service's port for clients, that for its members, or the network of a floating address."""
+class Target(NamedTuple):
+    """One kind of *request* to a *service* on a *node*, or through the floating *address* that this node holds.
 
-    CLIENT = "client"
-    CLUSTER = "cluster"
-    LINK = "link"
-
-
-@dataclass(frozen=True, order=True)
-class Target:
-    """A *service* on a *node*. That is the name of an agent, a text such as "link eth1", or WHOLE_NODE."""
+    A service is the name of an agent, or a text with a space, such as "link eth1".
+    """
 
     node: str
     service: str
-    path: Path = Path.CLIENT
+    request: Request = Request.PLAIN
+    address: str = ""
 
 
-class Reach(StrEnum):
-    CONNECTED = "connected"
-    REFUSED = "refused"
-    UNREACHABLE = "unreachable"
+class Lateness(NamedTuple):
+    """For how many *seconds* of the window a target has failed or been late. It *is_current* if that goes on."""
 
-
-@dataclass(frozen=True)
-class Probe:
-    """One node's test of a target. *seconds* is how long it waited for an answer, or None if it sent no request."""
-
-    reach: Reach
-    seconds: float | None = None
+    seconds: float = 0.0
+    is_current: bool = False
 
 
 class Step(StrEnum):
     WITHDRAW = "withdraw"
-    STOP = "stop"
+    CUT_OFF = "cut off"
     EVICT = "evict"
 
 
@@ -112,17 +100,44 @@ class Finding:
     """The *step* that is due for a *service* on a sick *node*.
 
     Attributes:
-        witnesses: The nodes whose observations show it.
-        obstacle: Why a stop or an eviction is only reported, or "". The service is withdrawn in any case.
+        cause: The kind of request that fails or is late.
+        witnesses: The nodes whose measurements show it.
+        obstacle: Why the step is only reported, or "".
     """
 
     node: str
     service: str
     step: Step
-    cause: Cause
+    cause: str
     evidence: str
     witnesses: tuple[str, ...]
     obstacle: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Penalty:
+    """A withdrawal or a ban, which lasts for *length* seconds and at least *until* that time.
+
+    Attributes:
+        confirmed_at: For a withdrawal, when there was last evidence. For a ban, when a majority last held it.
+        ended_at: None while it is in force. It is kept afterwards, so that a relapse is recognised.
+        has_returned: After a ban, the member has run for long enough to get clients again.
+    """
+
+    finding: Finding
+    length: float
+    until: float
+    confirmed_at: float
+    ended_at: float | None = None
+    has_returned: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class StandIn:
+    """The *node* that is to answer for a floating address, which Pacemaker still has on the withdrawn *holder*."""
+
+    node: str
+    holder: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -131,30 +146,40 @@ class NodeReport:
 
     Attributes:
         instances: Its reports by resource id.
-        probes: Its tests of the other nodes.
-        loss: The share of its pings that each peer leaves unanswered, from 0 to 1, where that is known.
+        lateness: All targets that it measures.
         hears: The peers whose datagrams it receives.
+        restriction: Why it allows no step beyond a withdrawal, or "".
+        votes: The cut-offs and the eviction to which it agrees.
+        penalties: The withdrawals and bans that it holds.
+        blocks: The services whose banned member it has blocked.
+        pardons: The services for which an operator has just ended the ban of its own node.
+        holds: The floating addresses that Pacemaker has on its node.
+        stand_ins: Its vote for each floating address that needs a stand-in.
         connected: The Corosync ids of the nodes that it has not seen leave, or has yet to block.
-        starvation: How late its own work was, as the severity of a symptom. It is 0 unless it is investigating.
-        restriction: Why it allows no stop and no eviction, or "".
-        votes: The stops and evictions to which it agrees.
-        exclusion: Its vote to keep a node out of Corosync.
-        is_older_version: It has version 0.3, which reports no members and obeys no votes.
+        is_older_version: It has version 0.4.0, which sends only *instances*, *hears*, *restriction* and *connected*.
     """
 
     instances: Mapping[str, Report]
-    probes: Mapping[Target, Probe] = field(default_factory=dict)
-    loss: Mapping[str, float] = field(default_factory=dict)
+    lateness: Mapping[Target, Lateness] = field(default_factory=dict)
     hears: frozenset[str] = frozenset()
-    connected: frozenset[int] = frozenset()
-    starvation: float = 0.0
     restriction: str = ""
     votes: tuple[Finding, ...] = ()
-    exclusion: Finding | None = None
+    penalties: tuple[Penalty, ...] = ()
+    blocks: frozenset[str] = frozenset()
+    pardons: frozenset[str] = frozenset()
+    holds: frozenset[str] = frozenset()
+    stand_ins: Mapping[str, StandIn] = field(default_factory=dict)
+    connected: frozenset[int] = frozenset()
     is_older_version: bool = False
 
+    @cached_property
+    def services(self) -> dict[str, Report]:
+        """Its instances by the name of their agent."""
+        return {report.agent: report for report in self.instances.values()}
+
+    @cached_property
     def members(self) -> dict[str, Member]:
-        """Return its members of clusters by the name of their agent."""
+        """Its members of clusters by the name of their agent."""
         return {report.agent: report.member for report in self.instances.values() if report.member}
 
 
@@ -167,11 +192,9 @@ class Situation:
         nodes: All nodes that are configured to run one.
         reports: The current reports, including its own.
         silent: The last report of each node that has fallen silent, but has not left Corosync.
-        late: Those of the silent nodes whose last report is only a few seconds old.
-        lagging: The nodes whose last report is only a few seconds old, and has ended a silence.
         absent: The nodes that have left Corosync.
         lost: Those of them that have not left cleanly.
-        can_fence: Whether fencing is enabled.
+        eviction_obstacle: Why this sentinel agrees to no eviction, or "".
     """
 
     now: float
@@ -179,21 +202,24 @@ class Situation:
     nodes: tuple[str, ...]
     reports: Mapping[str, NodeReport]
     silent: Mapping[str, NodeReport] = field(default_factory=dict)
-    late: frozenset[str] = frozenset()
-    lagging: frozenset[str] = frozenset()
     absent: frozenset[str] = frozenset()
     lost: frozenset[str] = frozenset()
-    can_fence: bool = True
+    eviction_obstacle: str = ""
 
-    def members(self, service: str) -> dict[str, Member]:
-        """Return the members of *service* that have a current report, by node."""
-        members = {node: report.members().get(service) for node, report in self.reports.items()}
-        return {node: member for node, member in members.items() if member}
+    def member(self, node: str, service: str) -> Member | None:
+        """Return the member of *service* in the current report of *node*, if there is one."""
+        return self.reports[node].members.get(service) if node in self.reports else None
 
+    @cached_property
     def clusters(self) -> dict[str, frozenset[str]]:
-        """Return the configured nodes of each service that forms a cluster."""
+        """The configured nodes of each service that forms a cluster."""
         clusters: dict[str, frozenset[str]] = {}
         for report in (*self.reports.values(), *self.silent.values()):
-            for service, member in report.members().items():
+            for service, member in report.members.items():
                 clusters[service] = clusters.get(service, frozenset()).union(member.nodes)
         return clusters
+
+
+def is_majority(part: Collection[str], configured: Collection[str]) -> bool:
+    """Return whether *part* has more than half of the *configured* nodes."""
+    return 2 * len(set(part).intersection(configured)) > len(configured)

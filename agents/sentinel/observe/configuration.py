@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 
 from quorate.agents.capacity import last_backup
 from quorate.agents.network.steering import steered_services
-from quorate.agents.sentinel.observe.links import floating_addresses
+from quorate.agents.sentinel.observe.floating_addresses import floating_addresses
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.system.cib import fencing_enabled, unmanaged_reason
 

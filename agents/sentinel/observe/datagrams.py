@@ -2,6 +2,7 @@
 
 The key derives from Corosync's, which only root on a cluster node can read. Nothing is encrypted, and the reasons are
 redacted. Times are sent as ages, so the clocks need not agree. A later version may append fields to any list.
+It needs a new key for a new step or request, because a datagram with an unknown one is discarded.
 """
 
 from __future__ import annotations
@@ -12,23 +13,23 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from quorate.agents.common.engine import Confirmation, Request
 from quorate.agents.sentinel.decide.reports import (
     NEVER,
     NOT_READY,
     READY,
     UNKNOWN,
     Finding,
+    Lateness,
     Member,
     NodeReport,
-    Path,
-    Probe,
-    Reach,
+    Penalty,
     Report,
+    StandIn,
     Step,
     Target,
     Verdict,
 )
-from quorate.lib.ocf.symptoms import Cause, Examination, Symptom
 
 MAX_REASON = 240
 """Characters."""
@@ -48,14 +49,11 @@ class Datagram:
     """The *report* of *node*.
 
     Attributes:
-        unix_time: When it was sent. Version 0.3 has only this against a replay.
-        stamp: None from version 0.3.
         echoes: The last stamp that the sender has received from each peer.
     """
 
     node: str
-    unix_time: float
-    stamp: Stamp | None
+    stamp: Stamp
     echoes: Mapping[str, Stamp]
     report: NodeReport
 
@@ -65,21 +63,27 @@ def encode(key: bytes, datagram: Datagram, now: float) -> bytes:
     report = datagram.report
     message = {
         "node": datagram.node,
-        "time": datagram.unix_time,
-        "stamp": [datagram.stamp.run, datagram.stamp.time] if datagram.stamp else None,
+        # Version 0.4.0 requires these two keys.
+        "time": 0,
+        "votes": [],
+        "stamp": [datagram.stamp.run, datagram.stamp.time],
         "echoes": {node: [stamp.run, stamp.time] for node, stamp in datagram.echoes.items()},
         "instances": {name: _encode_instance(instance, now) for name, instance in report.instances.items()},
-        "probes": [
-            [target.node, target.service, target.path, probe.reach, probe.seconds]
-            for target, probe in report.probes.items()
+        "lateness": [
+            [node, service, request.name, address, *lateness]
+            for (node, service, request, address), lateness in report.lateness.items()
         ],
-        "loss": report.loss,
         "hears": sorted(report.hears),
-        "connected": sorted(report.connected),
-        "starvation": round(report.starvation, 2),
         "restriction": report.restriction,
-        "votes": [vars(vote) for vote in report.votes],
-        "exclusion": vars(report.exclusion) if report.exclusion else None,
+        "steps": [_encode_finding(vote) for vote in report.votes],
+        "penalties": [
+            [_encode_finding(each.finding), each.length, round(each.until - now, 1)] for each in report.penalties
+        ],
+        "blocks": sorted(report.blocks),
+        "pardons": sorted(report.pardons),
+        "holds": sorted(report.holds),
+        "stand_ins": {address: [each.node, each.holder] for address, each in report.stand_ins.items()},
+        "connected": sorted(report.connected),
     }
     body = json.dumps(message, separators=(",", ":")).encode()
     return _sign(key, body) + body
@@ -94,25 +98,12 @@ def decode(key: bytes, data: bytes, now: float) -> Datagram:
         message = json.loads(body)
         return Datagram(
             node=str(message["node"]),
-            unix_time=float(message["time"]),
-            stamp=_decode_stamp(message["stamp"]) if message.get("stamp") else None,
+            stamp=_decode_stamp(message["stamp"]),
             echoes={node: _decode_stamp(stamp) for node, stamp in message.get("echoes", {}).items()},
             report=_decode_report(message, now),
         )
     except (AttributeError, LookupError, OverflowError, TypeError, RecursionError):
         raise ValueError("malformed") from None
-
-
-def decode_finding(fields: Mapping[str, Any]) -> Finding:
-    """Return the finding with these JSON *fields*. Raises KeyError, TypeError or ValueError."""
-    return Finding(
-        node=str(fields["node"]),
-        service=str(fields["service"]),
-        step=Step(fields["step"]),
-        cause=Cause(fields["cause"]),
-        evidence=str(fields["evidence"]),
-        witnesses=tuple(map(str, fields["witnesses"])),
-    )
 
 
 def _sign(key: bytes, body: bytes) -> bytes:
@@ -125,21 +116,45 @@ def _decode_stamp(fields: list[Any]) -> Stamp:
 
 
 def _decode_report(message: Mapping[str, Any], now: float) -> NodeReport:
-    probes = {}
-    for node, service, path, reach, seconds, *_ in message.get("probes", ()):
-        target = Target(str(node), str(service), Path(path))
-        probes[target] = Probe(Reach(reach), None if seconds is None else float(seconds))
     return NodeReport(
         instances={name: _decode_instance(fields, now) for name, fields in message["instances"].items()},
-        probes=probes,
-        loss={node: float(share) for node, share in message.get("loss", {}).items()},
-        hears=frozenset(map(str, message.get("hears", ()))),
-        connected=frozenset(map(int, message.get("connected", ()))),
-        starvation=float(message.get("starvation", 0)),
-        restriction=str(message.get("restriction", "")),
-        is_older_version="votes" not in message,
-        votes=tuple(map(decode_finding, message.get("votes", ()))),
-        exclusion=decode_finding(message["exclusion"]) if message.get("exclusion") else None,
+        lateness={
+            Target(str(node), str(service), Request[request], str(address)): Lateness(float(seconds), bool(is_current))
+            for node, service, request, address, seconds, is_current, *_ in message.get("lateness", ())
+        },
+        hears=frozenset(map(str, message["hears"])),
+        restriction=str(message["restriction"]),
+        votes=tuple(map(_decode_finding, message.get("steps", ()))),
+        penalties=tuple(
+            Penalty(finding=_decode_finding(finding), length=float(length), until=now + remaining, confirmed_at=now)
+            for finding, length, remaining, *_ in message.get("penalties", ())
+        ),
+        blocks=frozenset(map(str, message.get("blocks", ()))),
+        pardons=frozenset(map(str, message.get("pardons", ()))),
+        holds=frozenset(map(str, message.get("holds", ()))),
+        stand_ins={
+            address: StandIn(node=str(node), holder=str(holder))
+            for address, (node, holder, *_) in message.get("stand_ins", {}).items()
+        },
+        connected=frozenset(map(int, message["connected"])),
+        is_older_version="lateness" not in message,
+    )
+
+
+def _encode_finding(finding: Finding) -> list[Any]:
+    evidence = finding.evidence[: 2 * MAX_REASON]
+    return [finding.node, finding.service, finding.step, finding.cause, evidence, finding.witnesses]
+
+
+def _decode_finding(fields: list[Any]) -> Finding:
+    node, service, step, cause, evidence, witnesses, *_ = fields
+    return Finding(
+        node=str(node),
+        service=str(service),
+        step=Step(step),
+        cause=str(cause),
+        evidence=str(evidence),
+        witnesses=tuple(map(str, witnesses)),
     )
 
 
@@ -148,57 +163,63 @@ def _encode_instance(report: Report, now: float) -> list[Any]:
         report.agent,
         report.verdict.state,
         report.verdict.reason[:MAX_REASON],
-        Cause.BROKEN if report.verdict.is_broken else "",
+        report.verdict.is_broken,
         report.withdrawn,
         None if report.ready_at == NEVER else round(now - report.ready_at, 3),
         report.port,
         report.writer,
-        report.is_steady,
+        # Version 0.4.0 reads these two.
+        False,
+        None,
+        report.scheme,
         _encode_member(report.member, now) if report.member else None,
     ]
 
 
 def _decode_instance(fields: list[Any], now: float) -> Report:
-    agent, state, reason, fault, withdrawn, age, port, writer, *newer = fields
-    # Version 0.3 sends neither of these.
-    is_steady, member, *_ = (*newer, None, None)
+    agent, state, reason, is_broken, withdrawn, age, port, writer, _, _, *newer = fields
+    scheme, member, *_ = newer or ("", None)
     return Report(
         str(agent),
-        Verdict(state if state in (READY, NOT_READY) else UNKNOWN, str(reason), is_broken=bool(fault)),
+        Verdict(state if state in (READY, NOT_READY) else UNKNOWN, str(reason), is_broken=bool(is_broken)),
         withdrawn=bool(withdrawn),
         ready_at=NEVER if age is None else now - age,
         port=port if isinstance(port, int) and port in range(65536) else 0,
         writer=writer if isinstance(writer, str) else None,
-        is_steady=bool(is_steady),
+        scheme=str(scheme),
         member=_decode_member(member, now) if member else None,
     )
 
 
 def _encode_member(member: Member, now: float) -> list[Any]:
-    examination = _encode_examination(member.examination) if member.examination else None
-    return [member.nodes, round(now - member.since, 1), round(member.wait, 2), member.leads_data, examination]
+    state = member.confirmation
+    confirmation = state and [
+        state.is_current,
+        state.identity,
+        state.task,
+        state.clients_wait,
+        state.detail[:MAX_REASON],
+    ]
+    return [member.nodes, round(now - member.since, 1), member.client_service, member.test_queue, confirmation]
 
 
 def _decode_member(fields: list[Any], now: float) -> Member:
-    nodes, age, wait, leads_data, examination, *_ = fields
+    nodes, age, client_service, test_queue, confirmation, *_ = fields
     return Member(
         nodes=tuple(map(str, nodes)),
         since=now - age,
-        wait=float(wait),
-        leads_data=bool(leads_data),
-        examination=_decode_examination(examination) if examination else None,
+        client_service=str(client_service),
+        test_queue=str(test_queue),
+        confirmation=_decode_confirmation(confirmation) if confirmation else None,
     )
 
 
-def _encode_examination(examination: Examination) -> list[Any]:
-    symptoms = [[each.cause, each.evidence[:MAX_REASON], round(each.severity, 2)] for each in examination.symptoms]
-    return [examination.is_current, examination.task, symptoms]
-
-
-def _decode_examination(fields: list[Any]) -> Examination:
-    is_current, task, symptoms, *_ = fields
-    return Examination(
+def _decode_confirmation(fields: list[Any]) -> Confirmation:
+    is_current, identity, task, clients_wait, detail, *_ = fields
+    return Confirmation(
         is_current=bool(is_current),
+        identity=str(identity),
         task=str(task),
-        symptoms=tuple(Symptom(Cause(cause), str(text), float(severity)) for cause, text, severity, *_ in symptoms),
+        clients_wait=bool(clients_wait),
+        detail=str(detail),
     )

@@ -1,4 +1,4 @@
-"""Exchange reports between the sentinels, in one UDP datagram per peer and second.
+"""Exchange reports between the sentinels, in one UDP datagram per peer and second, or four while anything is late.
 
 Nothing here blocks, so a hung peer cannot delay a sentinel. A datagram is current only if it echoes a recent one of the
 receiver. That rules out replays and late votes without comparing the nodes' clocks. A starved sentinel is too slow for
@@ -26,8 +26,6 @@ COROSYNC_CONF = "/etc/corosync/corosync.conf"
 COROSYNC_KEY = "/etc/corosync/authkey"
 LIFETIME = 4.0
 """Seconds after which a report, or the echo in it, is outdated."""
-MAX_CLOCK_OFFSET = 300.0
-"""Seconds by which the clock of a peer with version 0.3 may differ."""
 MAX_DATAGRAM = 65535
 MAX_BATCH = 64
 """The number of datagrams that are read at once, so that a flood does not stop the sentinel."""
@@ -47,13 +45,11 @@ class Received:
     """The last datagram of a peer, which arrived at the monotonic time *at*.
 
     Attributes:
-        pause: Seconds since the previous datagram of the same run of its sentinel, or 0.
         has_recent_echo: Whether it was current when it arrived.
     """
 
     at: float
     datagram: Datagram
-    pause: float
     has_recent_echo: bool
 
 
@@ -69,10 +65,10 @@ class Exchange:
 
     def __init__(self, clock: Clock, key: bytes, node: str, peers: Mapping[str, str], port: int) -> None:
         self._clock = clock
-        self._key = key
+        self.key = key
         self._node = node
         self._address = peers[node]
-        self._port = port
+        self.port = port
         self._run = os.urandom(8).hex()
         self._received: dict[str, Received] = {}
         self._echoes: dict[str, Stamp] = {}
@@ -90,29 +86,23 @@ class Exchange:
         if peers.get(self._node) != self._address:
             raise ValueError(f"the address of {self._node} is no longer {self._address}")
         self.addresses = {name: address for name, address in peers.items() if name != self._node}
-        self._received = {name: received for name, received in self._received.items() if name in peers}
+        self._received = {name: received for name, received in self._received.copy().items() if name in peers}
 
     def send(self, report: NodeReport) -> None:
         """Send *report* to every peer. Errors are ignored, because what a peer misses is unknown to it."""
         now = self._clock.monotonic()
-        datagram = Datagram(
-            node=self._node,
-            unix_time=self._clock.time(),
-            stamp=Stamp(self._run, now),
-            echoes=self._echoes,
-            report=report,
-        )
-        data = encode(self._key, datagram, now)
+        datagram = Datagram(node=self._node, stamp=Stamp(self._run, now), echoes=self._echoes, report=report)
+        data = encode(self.key, datagram, now)
         for address in self.addresses.values():
             with suppress(OSError):
-                self.socket.sendto(data, (address, self._port))
+                self.socket.sendto(data, (address, self.port))
 
     def receive(self) -> None:
         """Read the waiting datagrams, and ignore those that are invalid or older than one already read."""
         for _ in range(MAX_BATCH):
             now = self._clock.monotonic()
             try:
-                datagram = decode(self._key, self.socket.recv(MAX_DATAGRAM), now)
+                datagram = decode(self.key, self.socket.recv(MAX_DATAGRAM), now)
             except BlockingIOError:
                 return
             except (OSError, ValueError):
@@ -138,31 +128,21 @@ class Exchange:
         last = self._received.get(datagram.node)
         previous = last.datagram if last and now - last.at <= LIFETIME else None
         is_recent = self._is_recent(datagram, now)
-        if last and _is_same_run(datagram, last.datagram):
+        if last and datagram.stamp.run == last.datagram.stamp.run:
             is_valid = _is_later(datagram, last.datagram)
-            pause = now - last.at
         else:
             is_valid = is_recent and (previous is None or _is_later(datagram, previous))
-            pause = 0.0
         if is_valid:
-            self._received[datagram.node] = Received(now, datagram, pause=pause, has_recent_echo=is_recent)
+            self._received[datagram.node] = Received(now, datagram, has_recent_echo=is_recent)
         # A peer needs an echo before it can send a valid datagram. A replay must not replace that of a working peer.
-        if datagram.stamp and (is_valid or previous is None):
+        if is_valid or previous is None:
             self._echoes[datagram.node] = datagram.stamp
 
     def _is_recent(self, datagram: Datagram, now: float) -> bool:
-        if datagram.stamp is None:
-            return abs(datagram.unix_time - self._clock.time()) < MAX_CLOCK_OFFSET
         echo = datagram.echoes.get(self._node)
         return echo is not None and echo.run == self._run and now - echo.time <= LIFETIME
 
 
-def _is_same_run(datagram: Datagram, previous: Datagram) -> bool:
-    return datagram.stamp is not None and previous.stamp is not None and datagram.stamp.run == previous.stamp.run
-
-
 def _is_later(datagram: Datagram, previous: Datagram) -> bool:
-    if datagram.stamp and previous.stamp:
-        # A restart of the sentinel does not reset the monotonic clock, and a reboot takes longer than LIFETIME.
-        return datagram.stamp.time > previous.stamp.time
-    return datagram.unix_time > previous.unix_time
+    # A restart of the sentinel does not reset the monotonic clock, and a reboot takes longer than LIFETIME.
+    return datagram.stamp.time > previous.stamp.time

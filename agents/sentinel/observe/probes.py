@@ -1,195 +1,148 @@
-"""Test the instances on the other nodes as their clients do, so that nothing depends on what a sick node says.
-
-Normally this only opens connections. While the sentinels investigate, it also times a request to each member.
-"""
+"""Send requests again and again, each kind in a thread of its own, and tell at any moment how late each one is."""
 
 from __future__ import annotations
 
 import errno
-import select
-import socket
+import math
+import random
+import threading
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import ExitStack, suppress
-from functools import partial
-from typing import TYPE_CHECKING
+from collections.abc import Hashable, Mapping
+from dataclasses import dataclass, field
 
-from quorate.agents.common.clustered import Clustered
-from quorate.agents.network.haproxy import Haproxy
-from quorate.agents.sentinel.background import Tasks
-from quorate.agents.sentinel.decide.evidence import SLOW_WORK, is_struggling
-from quorate.agents.sentinel.decide.reports import Path, Probe, Reach, Situation, Target
+from quorate.agents.common.engine import Probe
+from quorate.agents.sentinel.decide.reports import Target
 from quorate.lib.ocf.log import Log
-from quorate.lib.probes.haproxy import Server
-from quorate.lib.probes.tcp import LOCAL_ERRORS, Connection, HealthCheckError, NotConnectedError
-from quorate.lib.system.addresses import is_ipv6
+from quorate.lib.probes.mysql import LoginRefused
+from quorate.lib.probes.tcp import HealthCheckError, NotConnectedError
+from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
 
-if TYPE_CHECKING:
-    from quorate.lib.system.host import Host
+INTERVAL = 0.25
+"""Seconds between two requests, and between those to any target that is late."""
+TIMEOUT = 8.0
+"""Seconds after which a connection is replaced. A request counts as late long before."""
+RETRY_INTERVAL = 1.0
+"""Seconds between two attempts while a service refuses the request, because it may log each."""
+UNPROVEN_INTERVAL = 5.0
 
-CONNECT_INTERVAL = 2.0
-TIMEOUT = 0.95
-"""Seconds for a connection or a request."""
-REQUEST_LIFETIME = 2.0
-CONNECTION_LIFETIME = 5.0
 
-Endpoint = tuple[str, int]
+@dataclass(frozen=True, kw_only=True)
+class Plan:
+    """How to measure one target. Its thread is replaced when a field changes that is compared.
+
+    Attributes:
+        key: All that the *probe* depends on.
+        allowance: Seconds of a request that do not count, because the server has work to do for it.
+        is_expected: The service is known to run, so its refusal is a failure. Otherwise a refusal is no measurement.
+        is_guess: The target may not be meant to answer this node, so it counts only once it has.
+    """
+
+    key: Hashable
+    probe: Probe = field(compare=False)
+    interval: float = INTERVAL
+    allowance: float = 0.0
+    is_expected: bool = field(default=False, compare=False)
+    is_guess: bool = field(default=False, compare=False)
+
+
+class Prober:
+    """The thread that follows one *plan*. *proven* has the keys of the plans that have ever been answered."""
+
+    def __init__(self, plan: Plan, name: str, log: Log, proven: set[Hashable]) -> None:
+        self.plan = plan
+        self._log = log
+        self._proven = proven
+        self._sent_at: float | None = None
+        self._last: tuple[float, float] | None = None
+        self._is_refused = False
+        self._closed = threading.Event()
+        threading.Thread(target=self._run, name=name, daemon=True).start()
+
+    def delay(self, now: float, counts_from: float) -> float | None:
+        """Return how long the last request took or the current one has waited, or None if that is unknown.
+
+        A failure is infinitely late. The time before *counts_from* is left out.
+        """
+        sent_at, last = self._sent_at, self._last
+        if self._is_unproven() or (self._is_refused and not self.plan.is_expected):
+            return None
+        if self._is_refused:
+            return math.inf
+        periods = [period for period in (last, None if sent_at is None else (sent_at, now)) if period]
+        delays = (end - max(start, counts_from) - self.plan.allowance for start, end in periods)
+        return max(0.0, *delays) if periods else None
+
+    def close(self) -> None:
+        """End the thread after its current request."""
+        self._closed.set()
+
+    def _is_unproven(self) -> bool:
+        return self.plan.is_guess and self.plan.key not in self._proven
+
+    def _run(self) -> None:
+        # Requests that cost the server CPU time are spread out. The others share a wake-up.
+        self._closed.wait(random.uniform(0, self.plan.interval - INTERVAL))
+        last_error = ""
+        while not self._closed.is_set():
+            pause = RETRY_INTERVAL
+            try:
+                self._send_requests()
+            except (OcfError, LoginRefused):
+                self._last, self._is_refused = None, False
+            except HealthCheckError as error:
+                self._is_refused = not _is_silence(error)
+                self._last = None if self._is_refused else (time.monotonic(), math.inf)
+                pause = RETRY_INTERVAL if self._is_refused else INTERVAL
+            except Exception as error:
+                self._last, self._is_refused = None, False
+                if repr(error) != last_error:
+                    last_error = repr(error)
+                    self._log.error(f"The probe '{threading.current_thread().name}' has failed: {last_error}")
+            self._sent_at = None
+            self._closed.wait(UNPROVEN_INTERVAL if self._is_unproven() else pause)
+
+    def _send_requests(self) -> None:
+        self._sent_at = time.monotonic()
+        with self.plan.probe(Deadline(time, TIMEOUT)) as send:
+            while True:
+                sent_at = self._sent_at = time.monotonic()
+                send(Deadline(time, TIMEOUT))
+                now = time.monotonic()
+                self._last, self._sent_at, self._is_refused = (sent_at, now), None, False
+                self._proven.add(self.plan.key)
+                is_on_time = now - sent_at < INTERVAL + self.plan.allowance
+                if self._closed.wait(INTERVAL - now % INTERVAL + (self.plan.interval - INTERVAL if is_on_time else 0)):
+                    return
+
+
+def _is_silence(error: HealthCheckError) -> bool:
+    """Return whether *error* shows that nothing has answered, and not that the service is stopped or starting."""
+    if isinstance(error, NotConnectedError):
+        return error.code not in (errno.ECONNREFUSED, errno.ECONNRESET)
+    return error.timed_out
 
 
 class Probes:
-    """The latest tests of the peers. They run in the background."""
+    """The probers of all targets, for use by one thread."""
 
-    def __init__(self, host: Host, log: Log) -> None:
-        self._host = host
-        self._tasks = Tasks(log)
-        self._connect_at = 0.0
-        self._connections: dict[Target, Probe] = {}
-        self._connections_until = 0.0
-        self._requests: dict[Target, tuple[float, Probe]] = {}
+    def __init__(self, log: Log) -> None:
+        self._log = log
+        self._probers: dict[Target, Prober] = {}
+        self._proven: set[Hashable] = set()
 
-    def results(self, now: float) -> dict[Target, Probe]:
-        """Return the results that are still current at the monotonic time *now*."""
-        results = dict(self._connections) if now <= self._connections_until else {}
-        for target, (until, probe) in self._requests.copy().items():
-            # A broker gets its request on another port, so its answer does not show that clients can connect.
-            hides_failure = probe.reach == Reach.CONNECTED and results.get(target, probe).reach != Reach.CONNECTED
-            if now <= until:
-                results[target] = Probe(results[target].reach, probe.seconds) if hides_failure else probe
-        return results
+    def follow(self, plans: Mapping[Target, Plan]) -> None:
+        """Measure exactly the targets of *plans* from now on."""
+        for target, prober in list(self._probers.items()):
+            if plans.get(target) == prober.plan:
+                prober.plan = plans[target]
+            else:
+                self._probers.pop(target).close()
+        for target in plans.keys() - self._probers.keys():
+            name = f"{target.service} {target.request.name.lower()} {target.address or target.node}"
+            self._probers[target] = Prober(plans[target], name, self._log, self._proven)
 
-    def test_connections(
-        self, situation: Situation, addresses: Mapping[str, str], proxies: Collection[Haproxy]
-    ) -> None:
-        """Connect to the instances on the nodes in *addresses* for which *proxies* have no result, if that is due."""
-        if situation.now >= self._connect_at:
-            self._connect_at = situation.now + CONNECT_INTERVAL
-            test = partial(self._test_connections, _endpoints(situation, addresses), addresses, proxies)
-            self._tasks.start("connect to the peers", test)
-
-    def send_requests(self, situation: Situation, addresses: Mapping[str, str], members: Collection[Clustered]) -> None:
-        """Send a request to each peer of the local *members* on the nodes in *addresses*."""
-        own = situation.reports[situation.node].members()
-        for agent in members:
-            for node, address in agent.peers().items():
-                if node not in addresses:
-                    continue
-                if agent.answers_peers:
-                    self._start(Target(node, agent.name), partial(agent.probe_peer, address))
-                # The servers log these connections, so they are made only while their clients wait.
-                if agent.cluster_ports() and agent.name in own and own[agent.name].wait >= SLOW_WORK:
-                    endpoint = (address, agent.cluster_ports()[0])
-                    self._start(Target(node, agent.name, Path.CLUSTER), partial(self._connect, endpoint))
-        if any(is_struggling(situation, node) for node in addresses):
-            # These requests cost CPU time, so they are sent only if some node may be unable to check its own APIs.
-            for target, endpoint in _endpoints(situation, addresses).items():
-                if target.service not in situation.clusters():
-                    self._start(target, partial(self._send_http_request, endpoint))
-
-    def _start(self, target: Target, request: Callable[[Deadline], None]) -> None:
-        def run() -> None:
-            probe = timed(request)
-            self._requests[target] = (time.monotonic() + REQUEST_LIFETIME, probe)
-
-        self._tasks.start(f"probe the {target.path} port of {target.service} on {target.node}", run)
-
-    def _connect(self, endpoint: Endpoint, deadline: Deadline) -> None:
-        Connection(self._host, endpoint, deadline).close()
-
-    def _send_http_request(self, endpoint: Endpoint, deadline: Deadline) -> None:
-        with Connection(self._host, endpoint, deadline) as connection:
-            connection.send(b"HEAD / HTTP/1.0\r\n\r\n")
-            connection.receive(4096)
-
-    def _test_connections(
-        self, endpoints: Mapping[Target, Endpoint], nodes: Collection[str], proxies: Collection[Haproxy]
-    ) -> None:
-        reaches: dict[Target, Reach] = {}
-        for proxy in proxies:
-            with suppress(HealthCheckError):
-                reaches |= seen_by_proxy(proxy.servers(Deadline(self._host.clock, TIMEOUT)))
-        untested = {target: endpoint for target, endpoint in endpoints.items() if target not in reaches}
-        connected = connect_all(untested.values(), TIMEOUT)
-        reaches |= {target: connected[endpoint] for target, endpoint in untested.items()}
-        self._connections = {target: Probe(reach) for target, reach in reaches.items() if target.node in nodes}
-        self._connections_until = time.monotonic() + CONNECTION_LIFETIME
-
-
-def _endpoints(situation: Situation, addresses: Mapping[str, str]) -> dict[Target, Endpoint]:
-    endpoints = {}
-    for node, address in addresses.items():
-        # A node that has never reported is tried on the ports that this one has.
-        report = situation.reports.get(node) or situation.silent.get(node) or situation.reports[situation.node]
-        for instance in report.instances.values():
-            if instance.port:
-                endpoints[Target(node, instance.agent)] = (address, instance.port)
-    return endpoints
-
-
-def timed(request: Callable[[Deadline], None]) -> Probe:
-    """Send *request*, and return how long it took. An error from the server is an answer too."""
-    started = time.monotonic()
-    try:
-        request(Deadline(time, TIMEOUT))
-    except NotConnectedError as error:
-        return Probe(_reach(error.code))
-    except HealthCheckError:
-        pass
-    return Probe(Reach.CONNECTED, round(time.monotonic() - started, 3))
-
-
-def seen_by_proxy(servers: Iterable[Server]) -> dict[Target, Reach]:
-    """Return what HAProxy's last checks of the databases and brokers show. Those of HTTP services are too rare.
-
-    See check_status in https://docs.haproxy.org/2.6/management.html#9.1.
-    """
-    reaches = {}
-    for server in servers:
-        if server.is_http:
-            continue
-        check = server.check.removeprefix("* ")
-        target = Target(server.name, server.service)
-        if check == "L4TOUT":
-            reaches[target] = Reach.UNREACHABLE
-        elif check == "L4CON":
-            reaches[target] = Reach.REFUSED
-        elif check.startswith(("L4OK", "L6", "L7")):
-            reaches.setdefault(target, Reach.CONNECTED)
-    return reaches
-
-
-def connect_all(endpoints: Collection[Endpoint], timeout: float) -> dict[Endpoint, Reach]:
-    """Connect to all (IP address, port) *endpoints* at once, and wait for at most *timeout* seconds.
-
-    Raises OSError if this process lacks descriptors, ports or memory.
-    """
-    reaches = {}
-    pending = {}
-    poll = select.poll()
-    with ExitStack() as stack:
-        for endpoint in endpoints:
-            client = stack.enter_context(socket.socket(socket.AF_INET6 if is_ipv6(endpoint[0]) else socket.AF_INET))
-            client.setblocking(False)
-            code = client.connect_ex(endpoint)
-            if code in LOCAL_ERRORS:
-                raise OSError(code, errno.errorcode[code])
-            reaches[endpoint] = _reach(code)
-            if code == errno.EINPROGRESS:
-                pending[client.fileno()] = (endpoint, client)
-                poll.register(client, select.POLLOUT)
-        end = time.monotonic() + timeout
-        while pending:
-            events = poll.poll(max(0.0, end - time.monotonic()) * 1000)
-            if not events:
-                break
-            for descriptor, _ in events:
-                poll.unregister(descriptor)
-                endpoint, client = pending.pop(descriptor)
-                reaches[endpoint] = _reach(client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
-    return reaches
-
-
-def _reach(code: int | None) -> Reach:
-    if code == 0:
-        return Reach.CONNECTED
-    return Reach.REFUSED if code in (errno.ECONNREFUSED, errno.ECONNRESET) else Reach.UNREACHABLE
+    def delays(self, now: float, counts_from: float) -> dict[Target, float]:
+        """Return the known results of :meth:`Prober.delay`."""
+        delays = {target: prober.delay(now, counts_from) for target, prober in self._probers.items()}
+        return {target: delay for target, delay in delays.items() if delay is not None}

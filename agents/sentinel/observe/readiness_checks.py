@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
 
+from quorate.agents.common.clustered import Clustered
+from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.sentinel.decide.readiness import Tracker
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Member, Report, Verdict
+from quorate.agents.sentinel.decide.rule import LATE
 from quorate.lib.ocf import readiness
 from quorate.lib.ocf.agent import Agent, Context
 from quorate.lib.ocf.daemon import Daemon
@@ -29,10 +33,6 @@ RETURN_INTERVAL = 1.0
 """The most seconds between two checks while an instance is returning to service."""
 MAX_OVERRUN = 5.0
 """Seconds after which an overdue check makes the readiness unknown."""
-STEADY_AFTER = 6.0
-"""Seconds for which the peers' probes may still show the time before an instance began to work."""
-WAIT_MEMORY = 3.0
-"""Seconds for which the duration of a check is remembered. A slow member lets some checks through at once."""
 
 
 def create_agent(host: Host, log: Log, agent_class: type[Agent], record: WatchRecord) -> Agent:
@@ -70,7 +70,7 @@ class CheckedInstance:
 
     Attributes:
         wake: Set it to get the next check at once.
-        writer: See :class:`Report`.
+        port, scheme, writer: See :class:`Report`.
         stop_reason: Why the sentinel has killed the instance, or "".
     """
 
@@ -80,15 +80,15 @@ class CheckedInstance:
         self.tracker = Tracker()
         self.wake = threading.Event()
         self.port = 0
+        self.scheme = ""
         self.writer: str | None = ""
         self.stop_reason = ""
         self._cluster_view = cluster_view
         self._clock = agent.host.clock
         self._is_closed = False
         self._valid_until = self._clock.monotonic() + MAX_OVERRUN
-        self._works_since = self._clock.monotonic()
         self._running_since: float | None = None
-        self._duration_by_end: dict[float, float] = {}
+        self._last_duration = 0.0
 
     def start(self, after_check: Callable[[CheckedInstance, bool], None]) -> None:
         """Begin the checks. Their thread passes this object, and whether its state has changed, to *after_check*."""
@@ -99,11 +99,14 @@ class CheckedInstance:
         self._is_closed = True
         self.wake.set()
 
-    def wait(self, now: float) -> float:
-        """Return the longest time in seconds that the running check or a recent one has taken."""
+    def delay(self, now: float) -> float | None:
+        """Return how long the last check took or the running one has, or None if that says nothing about clients."""
         started = self._running_since
-        recent = [duration for end, duration in self._duration_by_end.items() if now - end <= WAIT_MEMORY]
-        return max([0.0 if started is None else now - started, *recent])
+        if self.stop_reason or self.tracker.verdict.state == UNKNOWN:
+            return None
+        if self.tracker.verdict.state == NOT_READY:
+            return math.inf
+        return max(self._last_duration, 0.0 if started is None else now - started)
 
     def report(self, now: float, member: Member | None = None) -> Report:
         """Return the report on the instance that is sent to the peers."""
@@ -117,7 +120,7 @@ class CheckedInstance:
             ready_at=self.tracker.ready_at,
             port=self.port if self.agent.ignores_empty_connections else 0,
             writer=self.writer,
-            is_steady=self.tracker.verdict.state != NOT_READY and now - self._works_since >= STEADY_AFTER,
+            scheme=self.scheme,
             member=member,
         )
 
@@ -144,6 +147,9 @@ class CheckedInstance:
         interval = self.agent.readiness_interval
         if self.tracker.withdrawn and self.tracker.verdict.state == READY:
             interval = min(interval, RETURN_INTERVAL)
+        if self.tracker.verdict.state == READY and self._last_duration >= LATE and isinstance(self.agent, Clustered):
+            # One slow check must not stand for a whole second.
+            interval = 0.0
         was_woken = self.wake.wait(max(MIN_PAUSE, started + interval - self._clock.monotonic()))
         if was_woken:
             self._clock.sleep(max(0.0, started + MIN_PAUSE - self._clock.monotonic()))
@@ -163,13 +169,13 @@ class CheckedInstance:
         ended = self._clock.monotonic()
         if self._is_closed:
             return False
-        if unmanaged or NOT_READY in (verdict.state, self.tracker.verdict.state):
-            self._works_since = ended
         # The DNS aliases need the port of every service. Galera runs a command for it, so it is asked only once.
         if agent.ignores_empty_connections or not self.port:
             agent.deadline = Deadline(self._clock, readiness.check_timeout(agent.params))
             with suppress(OcfError, OSError):
                 _, self.port = agent.listens_on() or ("", 0)
+                if isinstance(agent, HttpService) and agent.ignores_empty_connections:
+                    self.scheme = "https" if agent.health.endpoint().tls else "http"
         if peers and not self._comparable_peers():
             # A shared cause has shown itself during the check.
             peers = []
@@ -188,9 +194,7 @@ class CheckedInstance:
     def _assess(self, started: float) -> Verdict:
         self._running_since = started
         verdict = assess(self.agent)
-        ended = self._clock.monotonic()
-        recent = {end: duration for end, duration in self._duration_by_end.items() if ended - end <= WAIT_MEMORY}
-        self._duration_by_end = recent | {ended: ended - started}
+        self._last_duration = self._clock.monotonic() - started
         self._running_since = None
         return verdict
 

@@ -24,7 +24,7 @@ from quorate.admin.workstation.cluster_health import membership_problems
 from quorate.admin.workstation.deploy.cib import objects
 from quorate.admin.workstation.deploy.cib.objects import HOLD
 from quorate.admin.workstation.progress import Progress
-from quorate.agents.common.stopped_member import STOPPED_TWICE
+from quorate.agents.common.bans import BANNED
 from quorate.cib.canonical.normalize import configuration as configuration_of
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.plan import push
@@ -466,7 +466,7 @@ def starts_to_retry(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
 
 
 def _sick_members(status: ClusterStatus) -> set[tuple[str, str]]:
-    """Return the resource and node of each member that waits for an operator. A cleanup would release it.
+    """Return the resource and node of each member that is banned. A cleanup would release it.
 
     A cluster that is down needs all its members to start again, so those do not count.
     """
@@ -475,7 +475,7 @@ def _sick_members(status: ClusterStatus) -> set[tuple[str, str]]:
     return {
         (failure.resource, failure.node)
         for failure in status.failures
-        if STOPPED_TWICE in failure.reason and failure.resource in running
+        if BANNED in failure.reason and failure.resource in running
     }.difference(started)
 
 

@@ -1,11 +1,14 @@
-%% Return this broker's own alarms, each with the measured bytes and the limit. It asks no other broker.
+%% Return the brokers that have an alarm, except one for a resource of which this broker is short too.
+%% It asks no other broker, because each has a copy of the list.
 -module(read_alarms).
 -export([run/0]).
 
 run() ->
-  Alarms = rabbit_alarm:get_alarms(),
-  IsRaised = fun(Resource) -> lists:keymember({resource_limit, Resource, node()}, 1, Alarms) end,
-  Text = fun(Bytes) when is_number(Bytes) -> integer_to_list(trunc(Bytes)); (_) -> "0" end,
   {Used, Watermark} = vm_memory_monitor:get_memory_use(bytes),
-  [{memory, IsRaised(memory), Text(Used), Text(Watermark)},
-   {disk, IsRaised(disk), Text(rabbit_disk_monitor:get_disk_free()), Text(rabbit_disk_monitor:get_disk_free_limit())}].
+  Free = rabbit_disk_monitor:get_disk_free(),
+  IsShort = fun
+    (memory) -> is_number(Watermark) andalso 2 * Used > Watermark;
+    (_) -> is_number(Free) andalso Free < 2 * rabbit_disk_monitor:get_disk_free_limit()
+  end,
+  Nodes = [atom_to_list(Node) || {{resource_limit, Resource, Node}, _} <- rabbit_alarm:get_alarms(), not IsShort(Resource)],
+  lists:flatten(["answer=", lists:join(",", Nodes), ";"]).

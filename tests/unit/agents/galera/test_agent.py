@@ -566,7 +566,7 @@ def test_crashed_server_is_evicted_at_once_and_rejoins(cluster: FakeCluster, sur
     before = cluster.clock.now
     stopped(survivor, "n1")
     assert f"evs.evict={DEAD}'" in survivor.sent_sql()
-    assert survivor.log.lines == ["INFO: notify: evicted the crashed server on n1"]
+    assert survivor.log.lines == ["INFO: Evicted the server on n1"]
     # Galera propagated the eviction to n3 before its notification arrived.
     third = member(cluster, "n3", THIRD, ALIVE)
     stopped(third, "n1")
@@ -613,7 +613,7 @@ def test_rejected_eviction_is_logged_and_not_confirmed(cluster: FakeCluster, sur
     cluster.write("n1", "quorate-galera-crashed", DEAD)
     survivor.reject_queries()
     stopped(survivor, "n1")
-    assert "Galera will time them out: " in str(survivor.log.lines)
+    assert "Galera will time it out: " in str(survivor.log.lines)
     assert ("quorate-galera-evicted", "n2") not in cluster.views["n2"]
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-import os
+import threading
 
 import pytest
 
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.rabbitmq.checks import alarms, examination, mirrors
+from quorate.agents.rabbitmq.checks import alarms, erl_call, mirrors
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.symptoms import Cause, Examination
 from quorate.lib.probes.tcp import HealthCheckError
@@ -102,38 +102,88 @@ def test_peer_with_twice_its_limit_free_does_not_hide_a_disk_alarm() -> None:
     assert alarms.disk_symptom(100, 50, has_alarm=False).severity == 0.25
 
 
-def test_mirrors_are_read_every_two_seconds_until_they_are_current() -> None:
+def answer_slowly(member: Member, monkeypatch: pytest.MonkeyPatch, seconds: float, output: str) -> None:
+    """Let each command take *seconds*, and print *output*."""
+
+    def run(argv: list[str], **_: object) -> Result:
+        member.host.ran.append(argv)
+        member.host.clock.sleep(seconds)
+        return Result(0, output, "")
+
+    monkeypatch.setattr(member.host, "run", run)
+
+
+@pytest.mark.parametrize("later", [BEHIND, Result(1, "", "")], ids=["behind", "unknown"])
+def test_answer_is_not_kept_while_the_examinations_continue(later: Result) -> None:
+    """Regression: the first "current" lasted, so the broker with the only copy of a message could be killed."""
+    member = Member()
+    member.host.commands["erl_call"] = CURRENT
+    for _ in range(40):
+        assert member.examine().is_current
+        member.host.clock.sleep(mirrors.ERL_CALL_INTERVAL / 2)
+    assert len(member.host.ran) == 20
+    member.host.commands["erl_call"] = later
+    assert not member.examine().is_current
+
+
+def test_mirrors_that_catch_up_are_current_within_a_second() -> None:
     member = Member()
     member.host.commands["erl_call"] = BEHIND
     assert not member.examine().is_current
     member.host.commands["erl_call"] = CURRENT
-    assert not member.examine().is_current
-    for _ in range(30):
-        member.host.clock.sleep(2)
-        assert member.examine().is_current
-    assert len(member.host.ran) == 2
+    member.host.clock.sleep(1)
+    assert member.examine().is_current
 
 
-@pytest.mark.parametrize("event", ["closed", "minority", "restart", "gap"])
-def test_mirrors_are_read_again_if_they_may_be_new(event: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_age_of_an_answer_counts_from_its_question(monkeypatch: pytest.MonkeyPatch) -> None:
     member = Member()
-    process = member.agent.processes.main()
-    assert process
-    monkeypatch.setattr(type(member.agent.processes), "main", lambda _: process)
+    answer_slowly(member, monkeypatch, mirrors.MAX_AGE, CURRENT.out)
+    assert not member.examine().is_current
+    assert len(member.host.ran) == 1
+
+
+def test_answer_lasts_during_the_next_question_until_it_is_too_old(monkeypatch: pytest.MonkeyPatch) -> None:
+    member = Member()
+    member.host.commands["erl_call"] = CURRENT
+    watch = mirrors.MirrorWatch(member.agent.broker)
+    assert watch.is_current(10)
+    answered = threading.Event()
+    monkeypatch.setattr(erl_call, "evaluate", lambda *_, caller: CURRENT.out if answered.wait(10) else "")
+    try:
+        member.host.clock.sleep(mirrors.MAX_AGE - 0.5)
+        assert watch.is_current(0)
+        member.host.clock.sleep(1)
+        assert not watch.is_current(0)
+    finally:
+        answered.set()
+
+
+@pytest.mark.parametrize(("answer", "questions"), [(mirrors.CURRENT, 12), (mirrors.BEHIND, 5)])
+def test_rabbitmqctl_is_repeated_in_time_only_while_the_mirrors_are_current(
+    monkeypatch: pytest.MonkeyPatch, answer: str, questions: int
+) -> None:
+    member = Member(tls_port="5671")
+    answer_slowly(member, monkeypatch, 1.5, answer)
+    end = Deadline(member.host.clock, 30)
+    while not end.passed():
+        assert member.examine().is_current == (answer == mirrors.CURRENT)
+        member.host.clock.sleep(0.5)
+    assert len(member.host.ran) == questions
+
+
+@pytest.mark.parametrize("event", ["closed", "minority"])
+def test_mirrors_are_read_again_at_once_if_they_may_be_new(event: str) -> None:
+    member = Member()
     member.host.commands["erl_call"] = CURRENT
     assert member.examine().is_current
     if event == "closed":
         del member.host.sockets["127.0.0.1", 5672]
         member.examine()
         member.host.serve(("127.0.0.1", 5672))
-    elif event == "minority":
+    else:
         member.agent.state.minority.write()
         member.examine()
         member.agent.state.minority.remove()
-    elif event == "restart":
-        process.start += 1
-    else:
-        member.host.clock.sleep(examination.MAX_GAP + 1)
     member.host.commands["erl_call"] = BEHIND
     assert not member.examine().is_current
 
@@ -153,11 +203,9 @@ def test_rabbitmq_4_is_not_asked_for_mirrors() -> None:
     assert not member.host.ran
 
 
-@pytest.mark.parametrize(("age", "is_current"), [(599, False), (601, True)])
-def test_without_injected_code_the_age_of_the_broker_decides(age: int, is_current: bool) -> None:
-    member = Member(inject_code="false")
-    process = member.agent.processes.main()
-    assert process
-    member.host.files.put("/proc/uptime", f"{process.start / os.sysconf('SC_CLK_TCK') + age} 0")
+@pytest.mark.parametrize(("mirror", "is_current"), [("all", False), ("none", True)])
+def test_without_injected_code_mirrors_are_unknown_at_any_age(mirror: str, is_current: bool) -> None:
+    member = Member(inject_code="false", mirror=mirror)
+    member.host.files.put("/proc/uptime", "1000000 0")
     assert member.examine().is_current == is_current
     assert not member.host.ran

@@ -76,7 +76,7 @@ def test_only_a_virtual_host_that_is_down_needs_a_restart(
     assert assess(agent).state == READY
 
 
-@pytest.mark.parametrize(("reply", "connections_used"), [([], 1), ([spec.Basic.Nack(1)], 2)], ids=["late", "rejected"])
+@pytest.mark.parametrize(("reply", "connections_used"), [([], 1), ([spec.Basic.Nack(1)], 3)], ids=["late", "rejected"])
 def test_only_a_timeout_keeps_the_connection(site: Site, reply: list[object], connections_used: int) -> None:
     site.broker.instead[spec.Basic.Publish] = reply
     agent = site.agent()
@@ -130,7 +130,7 @@ def test_only_the_sentinel_uses_a_replicated_queue(site: Site, version: str, lin
     assess(site.agent())
     site.monitor()
     of_sentinel, of_monitor = site.broker.all(spec.Queue.Declare)
-    assert of_sentinel.arguments == {"x-queue-type": kind, "x-expires": 30000}
+    assert of_sentinel.arguments == {"x-queue-type": kind, "x-expires": 120000}
     assert of_sentinel.durable == (kind == "quorum")
     assert not of_sentinel.exclusive
     assert of_monitor.exclusive
@@ -157,7 +157,7 @@ def test_stuck_queue_is_replaced_within_one_check(site: Site, event: str) -> Non
     elif event == "time passes":
         host.clock.sleep(STUCK_TIME)
     else:
-        site.broker.connections[0].reply(spec.Channel.Close(404, "NOT_FOUND", 60, 70))
+        site.broker.connections[0].reply(spec.Channel.Close(404, "NOT_FOUND", 60, 40))
     before = host.clock.monotonic()
     assert assess(agent).state == READY
     assert host.clock.monotonic() - before < 2

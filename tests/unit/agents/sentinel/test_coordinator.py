@@ -16,7 +16,7 @@ import pytest
 from quorate.agents.common import clustered, stopped_member
 from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.network.haproxy import Haproxy
-from quorate.agents.sentinel import coordinator
+from quorate.agents.sentinel import address_keeper, coordinator
 from quorate.agents.sentinel.coordinator import Coordinator
 from quorate.agents.sentinel.decide import evidence, majority, readiness
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Step
@@ -71,7 +71,7 @@ class Pacemaker(Cluster):
         self.may_answer.set()
 
     def run(self, argv: list[str], timeout: float) -> Result:
-        if argv[0] == "attrd_updater":
+        if argv[0] == "attrd_updater" and "--node" in argv:
             change = self.marked.add if "--update" in argv else self.marked.discard
             change(argv[argv.index("--node") + 1])
         if argv[0] == "cibadmin":
@@ -115,6 +115,8 @@ class Node:
             name = "small"
             parameters = (
                 clustered.PEERS,
+                Parameter("socket", default="", shortdesc="Admin socket"),
+                Parameter("port", "integer", "3306", shortdesc="Port"),
                 Parameter("check_timeout", "time", "1s", shortdesc="Timeout"),
             )
             readiness_interval = 0.05
@@ -228,7 +230,7 @@ def short_times(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(coordinator, "read_key", lambda files: b"key")
     # The load of the test machine must not become evidence.
     monkeypatch.setattr(coordinator, "SILENT_AFTER", 60.0)
-    monkeypatch.setattr(majority, "EVICT_AFTER", 60.0)
+    monkeypatch.setattr(majority, "CUT_OFF_AFTER", 60.0)
     monkeypatch.setattr(members.Examiner, "_measure_cpu", lambda self: None)
     monkeypatch.setattr(members.Examiner, "_measure_disk", lambda self: None)
 
@@ -539,8 +541,8 @@ def test_only_a_ready_instance_has_an_age(site: Site) -> None:
 def test_unreachable_instance_is_withdrawn_and_its_node_is_marked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name in ("Links", "AddressClaims"):
-        monkeypatch.setattr(coordinator, name, MagicMock())
+    monkeypatch.setattr(coordinator, "Links", lambda *_: MagicMock(gateways=dict))
+    monkeypatch.setattr(address_keeper, "AddressClaims", MagicMock())
     with closing(Site(tmp_path, THREE_PEERS)) as site, ExitStack() as stack:
         for node in site.nodes:
             listener = stack.enter_context(socket.create_server((THREE_PEERS[node.pacemaker.name], 0), backlog=4096))

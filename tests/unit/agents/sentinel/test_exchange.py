@@ -14,6 +14,7 @@ from quorate.agents.sentinel.decide.reports import (
     NOT_READY,
     READY,
     UNKNOWN,
+    Failures,
     Finding,
     Member,
     NodeReport,
@@ -21,6 +22,7 @@ from quorate.agents.sentinel.decide.reports import (
     Probe,
     Reach,
     Report,
+    StandIn,
     Step,
     Target,
     Verdict,
@@ -31,12 +33,12 @@ from quorate.agents.sentinel.observe.exchange import (
     COROSYNC_KEY,
     LIFETIME,
     MAX_BATCH,
-    MAX_CLOCK_OFFSET,
     Exchange,
     read_key,
 )
 from quorate.lib.ocf.symptoms import Cause, Examination, Symptom
 from tests.support.fake_host import FakeClock, FakeHost
+from tests.support.sentinel_reports import vote
 
 KEY = b"corosync"
 PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
@@ -66,26 +68,18 @@ class Pair:
         assert select.select([self.n2.socket], [], [], 60)[0]
         sent = decode(KEY, self.n2.socket.recv(65535, socket.MSG_PEEK), 0)
         self.n2.receive()
-        assert sent.stamp
         self.echo = sent.stamp
         return sent
 
-    def datagram(self, report: NodeReport, *, key: bytes = KEY, node: str = "n2", offset: float = 0) -> bytes:
+    def datagram(self, report: NodeReport, *, key: bytes = KEY, node: str = "n2") -> bytes:
         now = self.clock.monotonic()
         datagram = Datagram(
             node=node,
-            unix_time=self.clock.time() + offset,
             stamp=Stamp("run", now),
             echoes={"n1": self.echo},
             report=report,
         )
         return encode(key, datagram, now)
-
-    def datagram_of_0_3(self, *, offset: float = 0) -> bytes:
-        instances = {"db": ["galera", NOT_READY, "hung", "disk", True, None, 0, ""]}
-        return signed(
-            json.dumps({"node": "n2", "time": self.clock.time() + offset, "instances": instances, "reaches": []})
-        )
 
     def deliver(self, *datagrams: bytes) -> dict[str, NodeReport]:
         for datagram in datagrams:
@@ -152,8 +146,6 @@ def test_forged_foreign_and_old_datagrams_are_ignored(pair: Pair) -> None:
         pair.datagram(BAD)[32:],
         pair.datagram(BAD, node="n1"),
         pair.datagram(BAD, node="unknown-node"),
-        pair.datagram_of_0_3(offset=-MAX_CLOCK_OFFSET),
-        pair.datagram_of_0_3(offset=MAX_CLOCK_OFFSET),
         b"",
     ):
         assert pair.deliver(datagram) == {}
@@ -168,13 +160,6 @@ def test_replay_neither_replaces_nor_prolongs_a_report(pair: Pair) -> None:
     pair.deliver(new)
     pair.clock.sleep(2)
     assert pair.n1.reports() == {}
-
-
-@pytest.mark.parametrize("offset", [-86400, 86400])
-def test_peer_with_a_wrong_clock_is_heard_without_a_gap(pair: Pair, offset: float) -> None:
-    pair.deliver(pair.datagram(GOOD))
-    pair.clock.sleep(1)
-    assert pair.deliver(pair.datagram(BAD, offset=offset)) == {"n2": BAD}
 
 
 def test_late_datagram_is_ignored(pair: Pair) -> None:
@@ -219,16 +204,43 @@ def test_replay_does_not_spoil_the_echo(pair: Pair) -> None:
     assert pair.greet().echoes["n2"].time == pair.clock.monotonic()
 
 
-def test_version_0_3_is_heard_and_forbids_stops(pair: Pair) -> None:
-    report = pair.deliver(pair.datagram_of_0_3())["n2"]
-    assert report.instances == BAD.instances
+def test_version_0_4_is_heard_and_recognised() -> None:
+    instance = ["galera", READY, "", "", False, 0.5, 0, "", True, [["n1", "n2", "n3"], 60.0, 0.01, False, None]]
+    body = {
+        "node": "n2",
+        "time": 1.8e9,
+        "stamp": ["run", 7.0],
+        "echoes": {},
+        "instances": {"db": instance},
+        "votes": [],
+    }
+    report = decode(KEY, signed(json.dumps(body)), 100).report
+    assert report.members() == {"galera": Member(nodes=("n1", "n2", "n3"), since=40.0, wait=0.01)}
     assert report.is_older_version
 
 
-def test_version_0_3_whose_clock_was_set_back_is_heard_again(pair: Pair) -> None:
-    pair.deliver(pair.datagram_of_0_3())
-    pair.clock.sleep(LIFETIME + 1)
-    assert "n2" in pair.deliver(pair.datagram_of_0_3(offset=-60))
+def test_version_0_4_gets_no_step_that_it_would_discard(pair: Pair) -> None:
+    report = NodeReport(instances={}, votes=(vote("n1"), vote("n1", Step.CUT_OFF)))
+    message = json.loads(pair.datagram(report)[32:])
+    assert [each["step"] for each in message["votes"]] == ["stop"]
+    assert "time" in message
+
+
+def test_measurements_and_votes_of_a_cut_off_arrive(pair: Pair) -> None:
+    member = Member(nodes=("n1", "n2"), since=pair.clock.monotonic(), can_be_cut_off=True, identity="uuid")
+    report = NodeReport(
+        instances={"db": Report("galera", member=member)},
+        retransmissions={Target("n1", "galera", Path.CLUSTER): 0.25},
+        holds=frozenset({"192.0.2.10"}),
+        failures={
+            Target("n1", "address 192.0.2.11"): Failures(port=80, through_holder=7, through_local=1, has_worked=True)
+        },
+        gateways={"gateway of link eth1": False},
+        stand_ins={"192.0.2.11": StandIn(node="n2", holder="n1")},
+        votes=(vote("n1", Step.CUT_OFF),),
+        blocks="n1",
+    )
+    assert pair.deliver(pair.datagram(report)) == {"n2": report}
 
 
 @pytest.mark.parametrize(
@@ -238,12 +250,12 @@ def test_version_0_3_whose_clock_was_set_back_is_heard_again(pair: Pair) -> None
         "[]",
         "[" * 5000,
         '{"node": "n2", "time": 0}',
-        '{"node": "n2", "time": null, "instances": {}}',
-        '{"node": "n2", "time": NaN, "instances": {}}',
-        '{"node": "n2", "time": ' + "9" * 400 + ', "instances": {}}',
-        '{"node": "n2", "time": 0, "instances": []}',
-        '{"node": "n2", "time": 0, "instances": {"db": ["galera"]}}',
-        '{"node": "n2", "time": 0, "instances": {"db": ["galera", "ready", "", "", false, "soon"]}}',
+        '{"node": "n2", "stamp": null, "instances": {}}',
+        '{"node": "n2", "stamp": ["run", NaN], "instances": {}}',
+        '{"node": "n2", "stamp": ["run", ' + "9" * 400 + '], "instances": {}}',
+        '{"node": "n2", "stamp": ["run", 0], "instances": []}',
+        '{"node": "n2", "stamp": ["run", 0], "instances": {"db": ["galera"]}}',
+        '{"node": "n2", "stamp": ["run", 0], "instances": {"db": ["galera", "ready", "", "", false, "soon"]}}',
     ],
     ids=range(10),
 )
@@ -254,7 +266,8 @@ def test_malformed_datagram_does_not_stop_the_sentinel(pair: Pair, body: str) ->
 
 
 def test_later_version_may_add_fields_and_states() -> None:
-    body = '{"node": "n2", "time": 0, "new": 1, "instances": {"db": ["galera", "new", "", "", false, null, 0, 7]}}'
+    instance = ["galera", "new", "", "", False, None, 0, 7, False, None, "new"]
+    body = json.dumps({"node": "n2", "stamp": ["run", 0, "new"], "new": 1, "instances": {"db": instance}})
     assert decode(KEY, signed(body), 0).report.instances == {"db": Report("galera", Verdict(UNKNOWN), writer=None)}
 
 

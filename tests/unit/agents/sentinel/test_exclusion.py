@@ -34,6 +34,12 @@ def lossy(share: float | None = LOSSY, size: int = 3) -> Reports:
     return reports
 
 
+def with_repeated_segments(reports: Reports) -> Reports:
+    for peer in set(reports.nodes) - {"n3"}:
+        reports.repeat_segments(peer, "n3", LOSSY)
+    return reports
+
+
 def after_loss(reports: Reports, now: float = 0.0) -> Situation:
     """Return the situation after n3 has left Corosync uncleanly."""
     remaining = {node: report for node, report in reports.current.items() if node != "n3"}
@@ -41,8 +47,8 @@ def after_loss(reports: Reports, now: float = 0.0) -> Situation:
 
 
 @pytest.mark.parametrize("size", [3, 5])
-def test_a_member_that_loses_packets_while_clients_wait_is_evicted_and_excluded(size: int) -> None:
-    reports = lossy(size=size)
+def test_a_member_that_loses_all_kinds_of_packets_is_evicted_and_excluded(size: int) -> None:
+    reports = with_repeated_segments(lossy(size=size))
     reports.hold_up()
     judgement = Judgement(started_at=LONG_AGO)
     for second in range(5):
@@ -58,9 +64,20 @@ def test_a_member_that_loses_packets_while_clients_wait_is_evicted_and_excluded(
     assert exclusion.finding == judgement.votes[0]
 
 
-def test_lost_pings_alone_only_begin_an_investigation() -> None:
-    assert needs_investigation(lossy().situation())
-    assert not suspicions(lossy().situation())
+def test_lost_pings_are_no_evidence_even_while_clients_wait() -> None:
+    reports = lossy()
+    assert not needs_investigation(reports.situation())
+    reports.hold_up()
+    assert not suspicions(reports.situation())
+
+
+def test_a_stop_for_lost_packets_excludes_no_node() -> None:
+    reports = lossy()
+    stop = vote("n3", Step.STOP, Cause.PACKET_LOSS)
+    for node in ("n1", "n2"):
+        reports.change(node, votes=(stop,))
+    assert updated(reports.situation(), None) is None
+    assert updated(replace(after_loss(reports), lost=frozenset()), None, [stop]) is None
 
 
 @pytest.mark.parametrize(
@@ -69,16 +86,15 @@ def test_lost_pings_alone_only_begin_an_investigation() -> None:
     ids=["one path", "little loss", "shared loss", "no comparison"],
 )
 def test_one_witness_is_not_enough(loss_of_n2: dict[str, float]) -> None:
-    reports = lossy()
-    reports.hold_up()
+    reports = with_repeated_segments(lossy())
     reports.change("n2", loss=loss_of_n2)
     assert not suspicions(reports.situation())
     assert updated(after_loss(reports), None) is None
 
 
 def test_a_state_transfer_excuses_the_loss() -> None:
-    reports = lossy()
-    reports.hold_up()
+    reports = with_repeated_segments(lossy())
+    assert suspicions(reports.situation())
     reports.change_member("n2", examination=Examination(is_current=True, task="is a donor"))
     assert not suspicions(reports.situation())
 

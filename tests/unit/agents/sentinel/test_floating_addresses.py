@@ -1,4 +1,4 @@
-"""The link probes and the address claims, on real interfaces: each host is a network namespace on one bridge."""
+"""The link probes, the address claims and the stand-ins, on real interfaces in network namespaces on one bridge."""
 
 from __future__ import annotations
 
@@ -10,12 +10,15 @@ from xml.etree.ElementTree import fromstring
 
 import pytest
 
-from quorate.agents.sentinel.act import address_claims
+from quorate.agents.sentinel.act import address_claims, stand_in
 from quorate.agents.sentinel.act.address_claims import AddressClaims
+from quorate.agents.sentinel.act.stand_in import Copies
 from quorate.agents.sentinel.observe import links
-from quorate.agents.sentinel.observe.links import FloatingAddress, Links, floating_addresses
+from quorate.agents.sentinel.observe.floating_addresses import FloatingAddress, floating_addresses, held_addresses
+from quorate.agents.sentinel.observe.links import Links
 from quorate.agents.sentinel.pacemaker import Cluster
 from tests.support.bridged_hosts import NODES, BridgedHosts
+from tests.support.waiting import until
 
 IPV4 = "192.0.2.10"
 IPV6 = "2001:db8::10"
@@ -143,14 +146,76 @@ def test_a_replay_proves_nothing_and_a_flood_accuses_no_peer(network: Network) -
 
 @pytest.mark.root
 @pytest.mark.parametrize("ip", [IPV4, IPV6])
-def test_the_route_gives_the_interface_and_pings_find_a_new_firewall_rule(network: Network, ip: str) -> None:
+def test_the_route_gives_the_interface_and_lost_pings_fail_no_link(network: Network, ip: str) -> None:
     network.add_own_addresses()
     network.addresses = [FloatingAddress(ip)]
-    network.drop("n2", "inet", "input", "icmp type echo-request")
     frames = {(f"link {ip}", "n2"): True, (f"link {ip}", "n3"): True}
-    assert network.run(4) == frames | {(f"link {ip} (IP)", "n3"): True}
-    network.drop("n3", "inet", "input", "iifname eth1")
-    assert network.run(5) == frames | {(f"link {ip} (IP)", "n3"): False}
+    assert network.run(4) == frames
+    network.drop("n3", "inet", "input", "icmp type echo-request")
+    assert network.run(5) == frames
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("ip", [IPV4, IPV6])
+@pytest.mark.parametrize("fault", ["firewall", "route"])
+def test_a_gateway_counts_once_it_has_answered(network: Network, ip: str, fault: str) -> None:
+    network.add_own_addresses()
+    network.addresses = [FloatingAddress(ip, "eth1")]
+    gateway = ip.removesuffix("10") + "3"
+    subject = f"{'IPv6 ' if ip == IPV6 else ''}gateway of link eth1"
+    network.sh("n1", f"ip route add default via {gateway}")
+    network.sh("n2", f"ip route add default via {ip.removesuffix('10')}99")
+    network.run(4)
+    assert network.links["n1"].gateways() == {subject: True}
+    assert network.links["n2"].gateways() == network.links["n3"].gateways() == {}
+    if fault == "firewall":
+        network.drop("n1", "inet", "input", "iifname eth1")
+    else:
+        network.sh("n1", f"ip route delete default via {gateway}")
+    network.run(5)
+    assert network.links["n1"].gateways() == {subject: False}
+
+
+@pytest.mark.root
+def test_a_copy_answers_is_not_taken_for_the_real_address_and_leaves_that_in_place(network: Network) -> None:
+    network.add_own_addresses()
+    copies = Copies(Cluster())
+    with network.on("n1"):
+        copies.renew(network.addresses)
+        assert [held.expires for held in held_addresses(Cluster(), [IPV4])] == [True]
+    assert network.resolve(IPV4) == "n1"
+    network.sh("n1", f"ip address add {IPV4}/24 dev eth1")
+    with network.on("n1"):
+        copies.renew(network.addresses)
+        copies.renew([])
+        assert [held.expires for held in held_addresses(Cluster(), [IPV4])] == [False]
+    assert network.resolve(IPV4) == "n1"
+
+
+@pytest.mark.root
+def test_a_copy_ends_by_itself(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(stand_in, "LIFETIME", 1)
+    with network.on("n1"):
+        Copies(Cluster()).renew(network.addresses)
+    assert IPV4 in network.sh("n1", "ip address")
+    until(lambda: IPV4 not in network.sh("n1", "ip address"), 10)
+
+
+@pytest.mark.root
+def test_a_claim_also_silences_a_raw_socket(network: Network) -> None:
+    """IPaddr2's monitor announces the address in that way, and would take the clients back."""
+    network.add_own_addresses()
+    holder = AddressClaims(Cluster(), Mock(), "n3")
+    for node in ("n1", "n3"):
+        network.sh(node, f"ip address add {IPV4} dev eth1")
+    network.resolve(IPV4)
+    with network.on("n3"):
+        holder.prepare(network.addresses)
+    with network.on("n1"):
+        AddressClaims(Cluster(), Mock(), "n1").announce(network.addresses, ["n3"])
+    with network.on("n3"):
+        holder.announce(network.addresses, ["n2"])
+    assert "02:00:00:00:00:01" in network.sh("n2", f"ip neighbour show {IPV4}")
 
 
 @pytest.mark.root
@@ -192,7 +257,7 @@ def test_a_claim_silences_the_named_node_for_a_while(
 
 
 @pytest.mark.root
-def test_the_rules_are_loaded_once_restored_after_a_flush_and_removed(network: Network) -> None:
+def test_the_rules_are_loaded_once_restored_when_they_are_lost_and_removed(network: Network) -> None:
     cluster = Mock(wraps=Cluster())
     claims = AddressClaims(cluster, Mock(), "n1")
     for script, runs in (("true", 1), ("true", 1), ("nft flush ruleset", 2)):
@@ -203,6 +268,11 @@ def test_the_rules_are_loaded_once_restored_after_a_flush_and_removed(network: N
             claims.announce(network.addresses, [])
         assert cluster.run.call_count == runs
         assert IPV4 in network.sh("n1", "nft list ruleset")
+    network.sh("n1", "ip link delete eth1")
+    network.connect("n1")
+    with network.on("n1"):
+        claims.prepare(network.addresses)
+    assert cluster.run.call_count == 3
     with network.on("n1"):
         claims.close()
     assert network.sh("n1", "nft list ruleset") == ""
@@ -211,7 +281,7 @@ def test_the_rules_are_loaded_once_restored_after_a_flush_and_removed(network: N
 def test_a_missing_nft_is_logged_once() -> None:
     log = Mock()
     claims = AddressClaims(Cluster(path="/nonexistent"), log, "n1")
-    claims.prepare([FloatingAddress(IPV4)])
-    claims.prepare([FloatingAddress(IPV6)])
+    claims.prepare([FloatingAddress(IPV4, "lo")])
+    claims.prepare([FloatingAddress(IPV6, "lo")])
     log.warning.assert_called_once()
     assert "install nftables" in log.warning.call_args.args[0]

@@ -243,7 +243,7 @@ def test_connections_are_closed_where_there_is_no_packet_filter() -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     cluster.iptables_result = Result(127, "", "iptables: no such file or directory")
     assert follow(cluster, view(1, 2), view(1), ports="25672") == [
-        "INFO: Cannot block lost node n2 on ports 25672: iptables: no such file or directory",
+        "INFO: Cannot block n2 on ports 25672: iptables: no such file or directory",
         "INFO: Closed 2 connections to lost node n2",
     ]
 
@@ -255,7 +255,7 @@ def test_connections_are_closed_where_the_packet_filter_cannot_be_used() -> None
         "WARNING: Cannot unblock rejoined nodes; the rules expire within 60 s: Permission denied",
         *2
         * [
-            "INFO: Cannot block lost node n2 on ports 25672: Permission denied",
+            "INFO: Cannot block n2 on ports 25672: Permission denied",
             "INFO: Closed 2 connections to lost node n2",
         ],
     ]

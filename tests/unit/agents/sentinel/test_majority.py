@@ -13,6 +13,8 @@ from quorate.agents.sentinel.decide.evidence import (
     CATCH_UP_TIME,
     CONTRAST,
     DELAYED_ANSWER,
+    LATE,
+    LOSSY,
     SLOW_ANSWER,
     SLOW_WORK,
     STALLED_DISK,
@@ -24,7 +26,7 @@ from quorate.agents.sentinel.decide.evidence import (
 )
 from quorate.agents.sentinel.decide.majority import (
     CPU_STOP_AFTER,
-    EVICT_AFTER,
+    CUT_OFF_AFTER,
     FLOW_CONTROL_STOP_AFTER,
     LINK_RETURN_AFTER,
     MAX_STEP,
@@ -57,7 +59,7 @@ TICK = MAX_STEP / 2
 STOP_TIME = STOP_AFTER[Harm.ALL_CLIENTS]
 MEMBER = Target("n3", SERVICE)
 LINK = Target("n3", "link eth1", Path.LINK)
-SLOWNESS = [Cause.UNRESPONSIVE, Cause.CPU, Cause.DISK, Cause.FLOW_CONTROL]
+SLOWNESS = [Cause.UNRESPONSIVE, Cause.PACKET_LOSS, Cause.CPU, Cause.DISK, Cause.FLOW_CONTROL]
 
 
 def sick(cause: Cause = Cause.DISK, node: str = "n3", size: int = 3) -> Reports:
@@ -72,14 +74,14 @@ def sick(cause: Cause = Cause.DISK, node: str = "n3", size: int = 3) -> Reports:
     return reports
 
 
-def unreachable(result: Probe = UNREACHABLE) -> Reports:
-    reports = Reports()
+def unreachable(result: Probe = UNREACHABLE, *, can_be_cut_off: bool = True) -> Reports:
+    reports = Reports(can_be_cut_off=can_be_cut_off)
     reports.probe(MEMBER, result)
     return reports
 
 
-def hung(result: Probe = SLOW) -> Reports:
-    reports = unreachable(result)
+def hung(result: Probe = SLOW, *, can_be_cut_off: bool = True) -> Reports:
+    reports = unreachable(result, can_be_cut_off=can_be_cut_off)
     reports.silence("n3")
     return reports
 
@@ -146,8 +148,48 @@ def test_each_cause_names_the_member_that_holds_up_the_others(cause: Cause, size
 @pytest.mark.parametrize("cause", Cause)
 def test_only_a_broken_member_is_suspected_while_another_serves_quickly(cause: Cause) -> None:
     reports = sick(cause)
-    reports.change_member("n2", wait=0.9 * SLOW_WORK)
+    reports.change_member("n1", wait=0.9 * LATE)
+    reports.change_member("n2", wait=0.9 * LATE)
     assert bool(suspected(reports)) == (cause == Cause.BROKEN)
+
+
+def test_one_member_that_waits_is_not_enough() -> None:
+    reports = sick()
+    reports.change_member("n2", wait=0.9 * SLOW_WORK)
+    assert not suspected(reports)
+
+
+def lossy_replication(*, senders: str, size: int = 3, share: float = LOSSY) -> Reports:
+    reports = Reports(size)
+    reports.change_member("n1", wait=LATE)
+    for peer in set(reports.nodes) - {"n3"}:
+        reports.repeat_segments(*((peer, "n3") if senders == "peers" else ("n3", peer)), share)
+    return reports
+
+
+@pytest.mark.parametrize("size", [3, 5])
+@pytest.mark.parametrize("senders", ["peers", "n3"])
+def test_member_whose_links_repeat_segments_is_stopped_without_a_reboot(senders: str, size: int) -> None:
+    reports = lossy_replication(senders=senders, size=size)
+    assert needs_investigation(reports.situation())
+    assert [(each.node, each.step, each.cause) for each in watch(reports).votes] == [
+        ("n3", Step.STOP, Cause.PACKET_LOSS)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("sender", "receiver", "share"), [("n2", "n3", 0.0), ("n1", "n2", LOSSY / 2)], ids=["one link", "all links"]
+)
+def test_repeated_segments_name_no_member(sender: str, receiver: str, share: float) -> None:
+    reports = lossy_replication(senders="peers")
+    reports.repeat_segments(sender, receiver, share)
+    assert not suspected(reports)
+
+
+def test_repeated_segments_that_delay_no_work_are_no_harm() -> None:
+    reports = lossy_replication(senders="peers")
+    reports.change_member("n1", wait=0.9 * LATE)
+    assert not suspected(reports)
 
 
 @pytest.mark.parametrize(
@@ -274,7 +316,7 @@ def test_quick_failure_is_investigated_only_if_the_member_is_broken(is_broken: b
     assert needs_investigation(reports.situation()) == is_broken
 
 
-def test_node_whose_sentinel_stopped_cleanly_is_neither_investigated_nor_evicted() -> None:
+def test_node_whose_sentinel_stopped_cleanly_is_neither_investigated_nor_cut_off() -> None:
     reports = hung(UNREACHABLE)
     assert needs_investigation(reports.situation())
     reports.silent["n3"] = replace(reports.silent["n3"], instances={})
@@ -306,8 +348,9 @@ def test_what_harms_only_its_own_clients_is_withdrawn_and_returns(reports: Repor
         pytest.param(sick(), STOP_TIME, Step.STOP, id="slow disk"),
         pytest.param(sick(Cause.FLOW_CONTROL), FLOW_CONTROL_STOP_AFTER, Step.STOP, id="flow control"),
         pytest.param(slow_leader(), STOP_AFTER[Harm.LED_DATA], Step.STOP, id="slow leader"),
-        pytest.param(hung(), STOP_TIME, Step.EVICT, id="hung node"),
-        pytest.param(ignored_stop(), max(STOP_TIME, EVICT_AFTER), Step.EVICT, id="ignored stop"),
+        pytest.param(hung(), STOP_TIME, Step.CUT_OFF, id="hung node"),
+        pytest.param(hung(can_be_cut_off=False), STOP_TIME, Step.EVICT, id="hung node with NDB"),
+        pytest.param(ignored_stop(), max(STOP_TIME, CUT_OFF_AFTER), Step.CUT_OFF, id="ignored stop"),
     ],
 )
 def test_vote_is_cast_when_its_time_has_passed(reports: Reports, seconds: float, step: Step) -> None:
@@ -328,13 +371,17 @@ def test_most_urgent_cause_decides() -> None:
     assert cast.evidence == "Its disk is slow"
 
 
-def test_stop_without_a_majority_does_not_become_an_eviction() -> None:
-    assert steps(watch(sick(), 2 * (STOP_TIME + EVICT_AFTER)).votes) == [Step.STOP]
+def test_stop_without_a_majority_does_not_become_a_cut_off() -> None:
+    assert steps(watch(sick(), 2 * (STOP_TIME + CUT_OFF_AFTER)).votes) == [Step.STOP]
 
 
-@pytest.mark.parametrize(("can_fence", "step"), [(True, Step.EVICT), (False, Step.STOP)])
-def test_starved_node_is_evicted_if_it_can_be_fenced(can_fence: bool, step: Step) -> None:
+@pytest.mark.parametrize(
+    ("can_be_cut_off", "can_fence", "step"),
+    [(True, False, Step.CUT_OFF), (True, True, Step.CUT_OFF), (False, True, Step.EVICT), (False, False, Step.STOP)],
+)
+def test_starved_node_is_removed_as_a_whole_if_possible(can_be_cut_off: bool, can_fence: bool, step: Step) -> None:
     reports = sick(Cause.CPU)
+    reports.change_member("n1", can_be_cut_off=can_be_cut_off)
     reports.change("n3", starvation=1.0)
     reports.can_fence = can_fence
     assert not watch(reports).votes
@@ -446,13 +493,25 @@ def test_two_sick_nodes_both_stay() -> None:
     assert_only_reported(watch(reports), "n5 seems to be sick too")
 
 
+def test_missing_member_of_another_service_forbids_a_cut_off_but_no_stop() -> None:
+    for reports, votes in ((sick(), [Step.STOP]), (unreachable(SLOW), [])):
+        without_broker = reports.current["n2"].instances
+        reports.add_cluster("rabbitmq", reports.nodes)
+        reports.change("n2", instances=without_broker)
+        if not votes:
+            reports.silence("n3")
+        judgement = watch(reports)
+        assert judgement.findings
+        assert steps(judgement.votes) == votes
+
+
 def test_no_eviction_without_fencing() -> None:
-    reports = hung()
+    reports = hung(can_be_cut_off=False)
     reports.can_fence = False
     assert_only_reported(watch(reports), "fencing is disabled")
 
 
-def test_indispensable_member_forbids_an_eviction_but_not_the_stop_of_another_service() -> None:
+def test_indispensable_member_forbids_a_cut_off_but_not_the_stop_of_another_service() -> None:
     reports = sick()
     reports.add_cluster("rabbitmq", ("n2", "n3"))
     assert steps(watch(reports).votes) == [Step.STOP]
@@ -503,21 +562,21 @@ def test_node_is_not_back_while_it_fails_waits_or_is_silent() -> None:
         assert not is_fully_back(reports.situation(), Judgement(started_at=LONG_AGO), "n3")
 
 
-def test_voter_follows_a_peer_that_has_moved_on_to_the_eviction() -> None:
+def test_voter_follows_a_peer_that_has_moved_on_to_the_cut_off() -> None:
     reports = ignored_stop()
-    judgement = watch(reports, EVICT_AFTER - TICK)
-    reports.change("n2", votes=(vote("n3", Step.EVICT),))
-    assert steps(watch(reports, EVICT_AFTER, judgement).votes) == [Step.EVICT]
+    judgement = watch(reports, CUT_OFF_AFTER - TICK)
+    reports.change("n2", votes=(vote("n3", Step.CUT_OFF),))
+    assert steps(watch(reports, CUT_OFF_AFTER, judgement).votes) == [Step.CUT_OFF]
 
 
-def test_restarted_sentinel_joins_the_eviction_of_a_hung_node() -> None:
+def test_restarted_sentinel_joins_the_cut_off_of_a_hung_node() -> None:
     reports = hung()
     reports.silent.clear()
-    reports.change("n2", votes=(vote("n3", Step.EVICT),))
-    assert steps(watch(reports).votes) == [Step.EVICT]
+    reports.change("n2", votes=(vote("n3", Step.CUT_OFF),))
+    assert steps(watch(reports).votes) == [Step.CUT_OFF]
 
 
-def test_node_that_hung_during_maintenance_is_evicted_afterwards() -> None:
+def test_node_that_hung_during_maintenance_is_cut_off_afterwards() -> None:
     reports = hung()
     reports.silent["n3"] = replace(reports.silent["n3"], restriction="maintenance")
     assert watch(reports, 2 * SETTLE_TIME).votes
@@ -569,20 +628,12 @@ def test_firewall_is_not_blamed_for_the_wait_of_a_schema_change() -> None:
     assert suspected(reports) == []
 
 
-def test_hung_node_with_an_older_sentinel_is_not_evicted() -> None:
-    reports = hung()
-    reports.silent["n3"] = replace(reports.silent["n3"], is_older_version=True)
-    judgement = watch(reports)
-    assert not judgement.votes
-    assert "older version" in judgement.findings[0].obstacle
-
-
-def test_hung_node_without_a_last_report_is_evicted_only_if_clients_wait() -> None:
+def test_hung_node_without_a_last_report_is_cut_off_only_if_clients_wait() -> None:
     reports = hung()
     reports.silent.clear()
     assert not watch(reports).votes
     reports.hold_up()
-    assert steps(watch(reports).votes) == [Step.EVICT]
+    assert steps(watch(reports).votes) == [Step.CUT_OFF]
 
 
 @pytest.mark.parametrize("has_flow_control", [False, True])
@@ -600,9 +651,9 @@ def starved() -> Reports:
     return reports
 
 
-def test_starved_node_that_holds_up_no_replication_is_evicted_only_late() -> None:
+def test_starved_node_that_holds_up_no_replication_is_cut_off_only_late() -> None:
     assert not watch(starved(), CPU_STOP_AFTER[Harm.LED_DATA] - 2 * TICK).votes
-    assert steps(watch(starved(), CPU_STOP_AFTER[Harm.LED_DATA] + 2 * TICK).votes) == [Step.EVICT]
+    assert steps(watch(starved(), CPU_STOP_AFTER[Harm.LED_DATA] + 2 * TICK).votes) == [Step.CUT_OFF]
 
 
 def test_the_only_node_with_members_is_not_starved_in_comparison_with_idle_ones() -> None:
@@ -636,11 +687,11 @@ def answering(on_n3: dict[str, Probe], elsewhere: dict[str, Probe] | None = None
     return reports
 
 
-def test_slow_node_is_evicted_without_a_report_from_its_sentinel() -> None:
+def test_slow_node_is_cut_off_without_a_report_from_its_sentinel() -> None:
     reports = answering({SERVICE: DELAYED, API: SLOW})
     reports.silence("n3")
     assert not watch(reports, CPU_STOP_AFTER[Harm.ALL_CLIENTS] - TICK).votes
-    assert steps(watch(reports, CPU_STOP_AFTER[Harm.ALL_CLIENTS] + TICK).votes) == [Step.EVICT]
+    assert steps(watch(reports, CPU_STOP_AFTER[Harm.ALL_CLIENTS] + TICK).votes) == [Step.CUT_OFF]
 
 
 def test_slow_node_stands_out_although_it_has_made_an_api_slow_on_all_nodes() -> None:

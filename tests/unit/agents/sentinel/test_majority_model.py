@@ -19,7 +19,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_sta
 from quorate.agents.sentinel.coordinator import SILENT_AFTER
 from quorate.agents.sentinel.decide.evidence import CATCH_UP_TIME, CONTRAST, Harm, needs_investigation
 from quorate.agents.sentinel.decide.majority import (
-    EVICT_AFTER,
+    CUT_OFF_AFTER,
     MAX_STEP,
     RETURN_AFTER,
     SETTLE_TIME,
@@ -98,8 +98,11 @@ class Node:
 
 
 class Controllers(RuleBasedStateMachine):
-    def __init__(self, size: int) -> None:
+    """A node that is cut off counts as evicted. test_cut_off.py has the time until its return."""
+
+    def __init__(self, size: int, whole_node: Step = Step.CUT_OFF) -> None:
         super().__init__()
+        self.whole_node = whole_node
         self.now = 0.0
         self.nodes = {name: Node() for name in Reports(size).nodes}
         self.conditions: set[Condition] = set()
@@ -147,7 +150,7 @@ class Controllers(RuleBasedStateMachine):
         if node.removal:
             # A start takes longer than the votes for the removal stay in the reports.
             self.wait(LAG)
-            if node.removal == Step.EVICT:
+            if node.removal == self.whole_node:
                 self.restart_sentinel(name, 0)
             node.since = self.now
             node.removal = None
@@ -175,10 +178,10 @@ class Controllers(RuleBasedStateMachine):
             assert not node.open_decisions
         if lies:
             self.conditions.add(Condition.LIES)
-        limit = SILENT_AFTER + STOP_TIME + 4 * TICK + (EVICT_AFTER if fault == Fault.UNSTOPPABLE else 0)
+        limit = SILENT_AFTER + STOP_TIME + 4 * TICK + (CUT_OFF_AFTER if fault == Fault.UNSTOPPABLE else 0)
         self.fall_sick("n3", fault, limit)
         needs_eviction = fault in (Fault.HUNG, Fault.STARVED, Fault.UNSTOPPABLE)
-        assert self.nodes["n3"].removal == (Step.EVICT if needs_eviction else Step.STOP)
+        assert self.nodes["n3"].removal == (self.whole_node if needs_eviction else Step.STOP)
 
     def wait(self, seconds: float) -> None:
         truth = self.observations()
@@ -191,13 +194,13 @@ class Controllers(RuleBasedStateMachine):
                 if self.nodes[name].removal:
                     self.removed_at[name] = self.now
             for name, node in self.nodes.items():
-                if node.fault != Fault.HUNG and node.removal != Step.EVICT:
+                if node.fault != Fault.HUNG and node.removal != self.whole_node:
                     for decision in self.run_sentinel(name, truth.current[name]):
                         self.carry_out(name, decision)
                         truth = self.observations()
 
     def observations(self) -> Reports:
-        reports = Reports(len(self.nodes))
+        reports = Reports(len(self.nodes), can_be_cut_off=self.whole_node == Step.CUT_OFF)
         if Condition.SHARED_CAUSE in self.conditions or any(node.fault for node in self.nodes.values()):
             reports.hold_up()
         for name, node in self.nodes.items():
@@ -217,7 +220,7 @@ class Controllers(RuleBasedStateMachine):
         """Do what Coordinator.tick does, and return the decisions that this sentinel would carry out."""
         node = self.nodes[name]
         node.receive(self.now)
-        known = {peer: each for peer, each in node.received.items() if self.nodes[peer].removal != Step.EVICT}
+        known = {peer: each for peer, each in node.received.items() if self.nodes[peer].removal != self.whole_node}
         heard = {peer: each.report for peer, each in known.items() if self.now - each.arrives_at <= SILENT_AFTER}
         votes = node.judgement.votes if self.now - node.judgement.at <= SILENT_AFTER else ()
         own = replace(own, hears=frozenset(heard), votes=votes)
@@ -249,7 +252,7 @@ class Controllers(RuleBasedStateMachine):
             report,
             probes={target: self.random.choice([QUICK, SLOW, UNREACHABLE]) for target in targets},
             hears=frozenset(name for name in others if self.random.random() < 0.8),
-            votes=tuple(vote(name, self.random.choice([Step.STOP, Step.EVICT])) for name in others * 2),
+            votes=tuple(vote(name, self.random.choice([Step.STOP, Step.CUT_OFF, Step.EVICT])) for name in others * 2),
         )
 
     def send(self, sender: str, report: NodeReport) -> None:
@@ -301,10 +304,12 @@ def show_fault(reports: Reports, name: str, fault: Fault) -> None:
         reports.set_symptom(name, Cause.MEMORY_ALARM if fault == Fault.ALARM else Cause.DISK)
 
 
-@pytest.mark.parametrize(("size", "examples"), [(3, 25), (5, 6)])
-def test_invariants_hold_and_lasting_faults_are_removed(size: int, examples: int) -> None:
+@pytest.mark.parametrize(
+    ("size", "whole_node", "examples"), [(3, Step.CUT_OFF, 18), (3, Step.EVICT, 8), (5, Step.CUT_OFF, 6)]
+)
+def test_invariants_hold_and_lasting_faults_are_removed(size: int, whole_node: Step, examples: int) -> None:
     run_state_machine_as_test(
-        lambda: Controllers(size), settings=settings(max_examples=examples, stateful_step_count=6)
+        lambda: Controllers(size, whole_node), settings=settings(max_examples=examples, stateful_step_count=6)
     )
 
 
@@ -316,7 +321,7 @@ def test_each_fault_is_removed_although_its_node_accuses_the_others(fault: Fault
 @pytest.mark.parametrize("condition", [Condition.MAINTENANCE, Condition.NO_FENCING, Condition.STANDBY])
 @pytest.mark.parametrize("size", [3, 5])
 def test_hung_node_is_evicted_only_when_the_obstacle_is_gone(size: int, condition: Condition) -> None:
-    cluster = Controllers(size)
+    cluster = Controllers(size, Step.EVICT)
     cluster.fall_sick("n3", Fault.HUNG, TICK)
     cluster.toggle(condition, LAG + STOP_TIME)
     assert not cluster.nodes["n3"].removal

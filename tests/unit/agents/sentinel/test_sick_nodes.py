@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
@@ -25,6 +26,7 @@ from tests.support.sentinel_node import cib
 NODES = ("n1", "n2", "n3")
 STOP = Finding(node="n1", service="galera", step=Step.STOP, cause=Cause.DISK, evidence="Slow", witnesses=("n2", "n3"))
 EVICTION = replace(STOP, node="n2", service=WHOLE_NODE, step=Step.EVICT, witnesses=("n1", "n3"))
+CUT_OFF = replace(EVICTION, step=Step.CUT_OFF)
 KILL = "corosync-cfgtool -k 2"
 STANDBY = "crm_attribute --type nodes --node n2 --name standby --update on"
 
@@ -59,7 +61,8 @@ class Node:
 
 
 @pytest.fixture(autouse=True)
-def inline_tasks(monkeypatch: pytest.MonkeyPatch) -> None:
+def inline_tasks(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(sick_nodes.LAST_EVICTION, "pattern", str(tmp_path / "last-eviction"))
     monkeypatch.setattr(sick_nodes, "Tasks", InlineTasks)
 
 
@@ -146,6 +149,51 @@ def test_node_that_keeps_falling_sick_ends_in_standby(tmp_path: Path, clears_his
         if clears_history:
             node.sick.clear_history()
     assert node.commands()[-1] == (KILL if clears_history else STANDBY)
+
+
+def test_the_last_eviction_survives_a_reboot_until_the_history_is_cleared(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    assert node.sick.evicted_ago() == math.inf
+    node.carry_out(EVICTION)
+    assert node.sick.evicted_ago() == math.inf, "an eviction without effect must be repeated"
+    node.sick.note_absence(["n2"])
+    Path(DECISIONS.path(run=str(tmp_path))).unlink()
+    rebooted = Node(tmp_path)
+    assert rebooted.sick.evicted_ago() < 60
+    rebooted.sick.clear_history()
+    assert Node(tmp_path).sick.evicted_ago() == math.inf
+
+
+def test_a_cut_off_is_one_decision_for_as_long_as_its_votes_last(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    for second in range(60):
+        node.carry_out(CUT_OFF, now=second)
+    assert node.sick.removed() == [CUT_OFF]
+    assert node.sick.relapses("n2") == 0
+    node.carry_out(CUT_OFF, now=100)
+    assert node.sick.relapses("n2") == 1
+    assert node.commands() == []
+    node.agent.processes.cut_off.assert_not_called()
+
+
+def test_a_node_that_is_cut_off_kills_its_members_while_they_run_and_its_cache_once(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    cache = Mock(context=Mock(instance="db"))
+    for second, member in enumerate([Member(nodes=NODES, since=0), None, Member(nodes=NODES, since=2)]):
+        reports = {"n1": NodeReport(instances={"db": Report("galera", member=member)})}
+        situation = Situation(now=second, node="n1", nodes=NODES, reports=reports)
+        node.sick.carry_out([replace(CUT_OFF, node="n1")], situation, [node.agent], [cache])
+    assert node.agent.processes.cut_off.call_count == 2
+    cache.processes.cut_off.assert_called_once_with()
+
+
+def test_only_a_restarted_sentinel_takes_up_the_vote_of_one_peer(tmp_path: Path) -> None:
+    situation = Situation(now=0, node="n1", nodes=NODES, reports={"n3": NodeReport(instances={}, votes=(CUT_OFF,))})
+    node = Node(tmp_path)
+    assert node.sick.interrupted_cut_offs(situation) == []
+    node.carry_out(CUT_OFF)
+    assert node.sick.interrupted_cut_offs(situation) == []
+    assert Node(tmp_path).sick.interrupted_cut_offs(situation) == [CUT_OFF]
 
 
 def test_decisions_survive_a_restart(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Pacemaker's scheduler moves an address off a node without a carrier or an interface, and at no other time."""
+"""Pacemaker's scheduler moves an address off a node without a carrier or an interface, and to its stand-in."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from lxml import etree
 
 from quorate.admin.workstation.deploy.cib.objects import without
 from quorate.agents.network.carrier import attribute_name
+from quorate.agents.sentinel.act.stand_in import STANDS_IN
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.plan.update import update
 from quorate.cib.scheduler.runner import op_failed, parse, simulate, steady_state
@@ -68,6 +69,17 @@ def test_an_address_that_has_lost_its_interface_is_not_started_there_again() -> 
     cib = parse(running.after)
     set_transient_attribute(cib, holder, "fail-count-vip-api#monitor_5000", "1")
     assert simulate(cib).where("vip-api") not in ((), (holder,))
+
+
+@pytest.mark.parametrize(("frontend", "address"), [(VIRTUAL, "vip-api"), (ROUND_ROBIN, "alias-a")])
+def test_an_address_goes_to_its_stand_in_unless_that_is_unreachable(frontend: str, address: str) -> None:
+    running = steady_state(generated(frontend, "sentinel"))
+    stand_in = max({"a", "b", "c"} - set(running.where(address)))
+    cib = parse(running.after)
+    set_transient_attribute(cib, stand_in, STANDS_IN.name("192.0.2.10"), "1")
+    assert simulate(cib).where(address) == (stand_in,)
+    set_transient_attribute(cib, stand_in, "quorate-unreachable", "1")
+    assert simulate(cib).where(address) == running.where(address)
 
 
 def test_adding_or_restarting_the_check_touches_nothing_else() -> None:

@@ -6,11 +6,12 @@ from contextlib import ExitStack, suppress
 
 import pytest
 from pika import frame, spec
+from pika.amqp_object import Method
 
 from quorate.lib.probes import amqp
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline
-from tests.support.fake_amqp import REPLIES, FakeAmqpBroker
+from tests.support.fake_amqp import REPLIES, RETURNED, FakeAmqpBroker
 from tests.support.fake_host import FakeHost
 
 ENDPOINT = ("127.0.0.1", 5672)
@@ -25,10 +26,9 @@ class Client:
     def deadline(self) -> Deadline:
         return Deadline(self.host.clock, 2)
 
-    def connect(self) -> amqp.Session:
-        return amqp.Session(
-            self.host, ENDPOINT, amqp.Login("probe", "sésame", "/nova"), queue="q", deadline=self.deadline()
-        )
+    def connect(self, kind: amqp.QueueType = amqp.QueueType.EXCLUSIVE) -> amqp.Session:
+        login = amqp.Login("probe", "sésame", "/nova")
+        return amqp.Session(self.host, ENDPOINT, login, queue="q", deadline=self.deadline(), choose_type=lambda _: kind)
 
 
 @pytest.fixture
@@ -65,6 +65,53 @@ def test_persistent_messages_go_through_an_exclusive_queue_with_confirms(client:
     assert broker.connections[0].closed
 
 
+def test_route_is_declared_from_the_queue_backwards_and_outlasts_the_session(client: Client) -> None:
+    session = client.connect(amqp.QueueType.QUORUM)
+    session.round_trip(client.deadline())
+    session.close(client.deadline())
+
+    def exchange(kind: str) -> spec.Exchange.Declare:
+        arguments = {"alternate-exchange": f"q.{kind}"}
+        return spec.Exchange.Declare(0, f"q.{kind}", kind, auto_delete=True, nowait=True, arguments=arguments)
+
+    assert client.broker.received[5:-2] == [
+        spec.Exchange.Declare(exchange="amq.topic", passive=True, nowait=True, arguments={}),
+        spec.Queue.Declare(queue="q", durable=True, arguments={"x-queue-type": "quorum", "x-expires": 120000}),
+        exchange("fanout"),
+        spec.Queue.Bind(queue="q", exchange="q.fanout", routing_key="q", nowait=True, arguments={}),
+        exchange("topic"),
+        spec.Exchange.Bind(destination="q.fanout", source="q.topic", routing_key="q", arguments={}),
+        spec.Basic.Publish(exchange="q.topic", routing_key="q", mandatory=True),
+        spec.BasicProperties(delivery_mode=2),
+        b".",
+        spec.Basic.Get(queue="q", no_ack=True),
+    ]
+
+
+def test_message_is_unrouted_only_if_it_returns_again_after_a_binding(client: Client) -> None:
+    session, broker = client.connect(amqp.QueueType.CLASSIC), client.broker
+    session.round_trip(client.deadline())
+    broker.lose_bindings()
+    broker.received.clear()
+    with pytest.raises(amqp.Unrouted):
+        session.round_trip(client.deadline())
+    methods = [type(each) for each in broker.received if isinstance(each, Method)]
+    assert methods == [spec.Basic.Publish, spec.Exchange.Bind, spec.Basic.Publish]
+
+
+def test_single_returns_do_not_add_up(client: Client) -> None:
+    session, broker = client.connect(amqp.QueueType.CLASSIC), client.broker
+    for _ in range(2):
+        broker.instead[spec.Basic.Publish] = []
+        with pytest.raises(HealthCheckError):
+            session.round_trip(client.deadline())
+        broker.instead.clear()
+        broker.connections[0].reply(*RETURNED)
+        session.round_trip(client.deadline())
+        assert not session.suspects_route
+    assert len(broker.all(spec.Basic.Get)) == 2
+
+
 @pytest.mark.parametrize(
     ("refused", "close"), [(spec.Connection.Open, spec.Connection.Close), (spec.Queue.Declare, spec.Channel.Close)]
 )
@@ -73,7 +120,7 @@ def test_refusal_has_the_reply_code(client: Client, refused: type, close: type) 
     with pytest.raises(amqp.Closed) as caught:
         client.connect().round_trip(client.deadline())
     assert caught.value.code == 403
-    assert not caught.value.refuses_vhost
+    assert caught.value.method == spec.Queue.Declare.INDEX
     assert caught.value.detail == "ACCESS_REFUSED (reply code 403)"
     assert client.broker.connections[0].closed == (refused is spec.Connection.Open)
 
@@ -127,7 +174,7 @@ def test_broker_that_freezes_at_any_point_costs_one_deadline(client: Client, una
     client.broker.instead[unanswered] = []
     deadline = client.deadline()
     with suppress(HealthCheckError), ExitStack() as cleanup:
-        session = client.connect()
+        session = client.connect(amqp.QueueType.CLASSIC)
         cleanup.callback(session.close, deadline)
         session.round_trip(deadline)
     assert client.host.clock.monotonic() == pytest.approx(deadline.end)
@@ -146,7 +193,7 @@ def test_trickling_broker_cannot_extend_the_deadline(client: Client) -> None:
 
 def test_frames_of_a_message_are_written_together(client: Client) -> None:
     """Otherwise TCP would delay each check by 40 ms."""
-    session = client.connect()
+    session = client.connect(amqp.QueueType.CLASSIC)
     session.round_trip(client.deadline())
     client.broker.writes = 0
     session.round_trip(client.deadline())

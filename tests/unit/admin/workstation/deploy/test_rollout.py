@@ -85,10 +85,12 @@ def test_a_member_that_was_stopped_twice_as_sick_is_not_released(workstation: Wo
     machines = workstation.machines
     machines["n1"].failed.add("keystone")
     machines["n3"].failed.add("galera")
-    machines["n3"].exit_reason = "Stopped twice as sick (cpu). Repair it, and run: quorate-recover galera --cleanup"
+    machines[
+        "n3"
+    ].exit_reason = "Stopped as sick (cpu), and banned for another 50 s. To end that: quorate-recover galera --cleanup"
     machines.schedule()
     output = workstation.run("deploy --yes", described(cluster="{options: {batch-limit: 77}}"), code=1)
-    assert "Stopped twice as sick" in output
+    assert "Stopped as sick" in output
     assert "keystone" in machines["n1"].processes
     assert "galera" not in machines["n3"].processes
 
@@ -97,7 +99,9 @@ def test_a_sick_member_is_released_if_its_cluster_is_down(workstation: Workstati
     machines = workstation.machines
     for node in ("n1", "n2", "n3"):
         machines[node].failed.add("galera")
-    machines["n3"].exit_reason = "Stopped twice as sick (cpu). Repair it, and run: quorate-recover galera --cleanup"
+    machines[
+        "n3"
+    ].exit_reason = "Stopped as sick (cpu), and banned for another 50 s. To end that: quorate-recover galera --cleanup"
     machines.schedule()
     workstation.run("deploy --yes", described(cluster="{options: {batch-limit: 77}}"))
     assert machines.serving("galera") == ["n1", "n2", "n3"]

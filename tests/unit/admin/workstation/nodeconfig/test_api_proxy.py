@@ -18,7 +18,11 @@ import pytest
 
 from quorate.admin.workstation.nodeconfig.render import render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
+from quorate.agents.sentinel.observe.front_end import read_listeners
 from quorate.cib.topology.reader import parse_topology
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.host import RealHost
+from tests.support.waiting import until
 
 TOPOLOGY = """
 nodes: [{name: n1, address: 192.0.2.1}, {name: n2, address: 192.0.2.2}, {name: n3, address: 192.0.2.3}]
@@ -45,8 +49,8 @@ def start_api(node: str, stack: ExitStack, handler: type[BaseHTTPRequestHandler]
     stack.callback(server.shutdown)
 
 
-def start_proxy(directory: Path, stack: ExitStack) -> None:
-    files = render(parse_topology(TOPOLOGY), Secrets({})).files["n1"]
+def start_proxy(directory: Path, stack: ExitStack, topology: str = TOPOLOGY) -> None:
+    files = render(parse_topology(topology), Secrets({})).files["n1"]
     text = next(file.content.decode() for file in files if file.path == "/etc/haproxy/haproxy.cfg")
     text = text.replace("192.0.2.", NETWORK).replace("127.0.0.1", f"{NETWORK}9").replace("/run/haproxy", str(directory))
     (directory / "haproxy.cfg").write_text(text)
@@ -121,3 +125,18 @@ def test_only_reads_and_logins_are_repeated_after_an_error(tmp_path_factory: pyt
                 connection.request(*request.split())
                 assert connection.getresponse().status == HTTPStatus.INTERNAL_SERVER_ERROR
     assert attempts == {**dict.fromkeys(repeated, 4), **dict.fromkeys(once, 1)}
+
+
+def test_the_sentinel_finds_each_listener_and_a_local_one_that_apache_does_not_have(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> None:
+    directory = tmp_path_factory.mktemp("proxy")
+    topology = TOPOLOGY.replace("{keystone: {}}", "{keystone: {}, dashboard: {}}")
+    with ExitStack() as stack:
+        start_proxy(directory, stack, topology)
+        until((directory / "admin.sock").exists, 20)
+        listeners = read_listeners(RealHost(), str(directory / "admin.sock"), Deadline(time, 10))
+    assert {listener.endpoint: local.endpoint for listener, local in listeners.items()} == {
+        (f"{NETWORK}10", PORT): (f"{NETWORK}9", PORT),
+        (f"{NETWORK}10", 8080): ("127.0.0.2", 8080),
+    }

@@ -1,0 +1,108 @@
+"""What the sentinel needs from a database or a broker: to probe a peer, to confirm the data, to cut off and to readmit.
+
+Galera, NDB and RabbitMQ each have a module ``engine`` with a subclass of :class:`Engine`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from enum import StrEnum
+
+from quorate.lib.system.deadline import Deadline
+
+
+class Request(StrEnum):
+    """The kinds of work that a sentinel times. Each value is the subject of a sentence for the operator."""
+
+    PLAIN = "plain requests"
+    """They need only the network and the CPU of the node that answers."""
+    CAUSAL_READ = "causal reads"
+    LED_QUEUE = "requests to a queue that it leads"
+    """They go through the observer's own broker, so they show that the observer's clients wait too."""
+    ALARM = "publishers, which its alarm blocks,"
+    REPLICATION = "packets on its replication links"
+    HEARTBEAT = "heartbeats"
+    OWN_CHECK = "its own readiness checks"
+    CPU_TIME = "its turns on a CPU"
+
+
+Send = Callable[[Deadline], object]
+Probe = Callable[[Deadline], AbstractContextManager[Send]]
+"""Opens a connection, and yields the function that sends one request over it.
+
+Both raise HealthCheckError if the target fails, and OcfError or ``mysql.LoginRefused`` if nothing could be measured.
+"""
+
+
+@dataclass(frozen=True)
+class Peer:
+    """The member on another *node*. *test_queue* is the queue of its readiness check, if it has reported one."""
+
+    node: str
+    address: str
+    test_queue: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Confirmation:
+    """The state of a member at one moment.
+
+    Attributes:
+        is_current: It belongs to the cluster that has all acknowledged data, and lacks none of that data.
+        identity: The name by which the other members know its process, if they need one.
+        task: The work for which it may lag, such as "runs a schema change", or "".
+        clients_wait: Its real clients wait for something that the readiness check does not need.
+        detail: What it knows about its own delay, for the operator, or "".
+    """
+
+    is_current: bool
+    identity: str = ""
+    task: str = ""
+    clients_wait: bool = False
+    detail: str = ""
+
+
+@dataclass(kw_only=True, eq=False)
+class Engine:
+    """The sentinel's access to the local member of one cluster. The probes run in threads of their own.
+
+    Attributes:
+        nodes: The configured members of which a majority can carry on with all data. Empty if none can be spared.
+        replication_ports: The TCP ports on which the members connect to each other.
+        client_ports: The TCP ports of its clients.
+        serves_hypervisors: Some of those clients come through proxies that no sentinel steers.
+        client_service: The service through which the clients use this one, if they do not connect to it themselves.
+    """
+
+    nodes: tuple[str, ...]
+    replication_ports: tuple[int, ...] = ()
+    client_ports: tuple[int, ...] = ()
+    serves_hypervisors: bool = False
+    client_service: str = ""
+
+    def probes(self, peer: Peer) -> Mapping[Request, Probe]:
+        """Return the probes of *peer*. This does no I/O."""
+        return {}
+
+    def own_probes(self) -> Mapping[Request, Probe]:
+        """Return the probes of the local member, if the peers cannot send it a request. This does no I/O."""
+        return {}
+
+    def test_queue(self) -> str:
+        """Return :attr:`Peer.test_queue` for the local member."""
+        return ""
+
+    def confirm(self, deadline: Deadline) -> Confirmation:
+        """Ask the local server for its state, without changing anything. Raises HealthCheckError or OcfError."""
+        raise NotImplementedError
+
+    def cut_off(self, node: str, remaining: Collection[str]) -> None:
+        """Go on without the member on *node*, whose connections are closed, before it times out. Raises OSError.
+
+        *remaining* has the identities of all other members.
+        """
+
+    def readmit(self) -> None:
+        """Undo whatever :meth:`cut_off` has left that would hinder the member's return."""

@@ -1,0 +1,102 @@
+"""MySQL Cluster's part in the sentinels' rule.
+
+A data node answers only its own cluster, so the peers cannot send it a request. Its own sentinel therefore times how
+long it waits for a CPU. The other data nodes remove it as soon as its connections are closed.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from quorate.agents.common.engine import Confirmation, Engine, Peer, Probe, Request, Send
+from quorate.agents.common.sql_probes import FULL_SIZED_READ, reads
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.system.deadline import Deadline
+from quorate.lib.system.process import Process
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+POLL_INTERVAL = 0.05
+_WAITING_STATES = (b"R", b"T")
+"""Runnable, and suspended by a signal. See proc_pid_stat(5)."""
+
+
+class SqlNodeEngine(Engine):
+    """An SQL node has no data. *check_health* raises HealthCheckError unless it is connected to the data nodes."""
+
+    def __init__(self, host: Host, *, nodes: tuple[str, ...], port: int, check_health: Send) -> None:
+        super().__init__(nodes=nodes, client_ports=(port,))
+        self._host = host
+        self._check_health = check_health
+
+    def probes(self, peer: Peer) -> Mapping[Request, Probe]:
+        return {Request.PLAIN: partial(reads, self._host, (peer.address, self.client_ports[0]), FULL_SIZED_READ, "")}
+
+    def confirm(self, deadline: Deadline) -> Confirmation:
+        self._check_health(deadline)
+        return Confirmation(is_current=True)
+
+
+class DataNodeEngine(Engine):
+    """*has_started* returns whether the local data node has all data, and *processes* returns its processes."""
+
+    def __init__(
+        self,
+        *,
+        nodes: tuple[str, ...],
+        port: int,
+        has_started: Callable[[Deadline], bool],
+        processes: Callable[[], Collection[Process]],
+    ) -> None:
+        super().__init__(nodes=nodes, replication_ports=(port,), client_service="ndb-sql")
+        self._has_started = has_started
+        self._processes = processes
+
+    def own_probes(self) -> Mapping[Request, Probe]:
+        return {Request.CPU_TIME: self._turns_on_a_cpu}
+
+    def confirm(self, deadline: Deadline) -> Confirmation:
+        if self._has_started(deadline):
+            return Confirmation(is_current=True)
+        return Confirmation(is_current=False, task="copies the data from its peers")
+
+    @contextmanager
+    def _turns_on_a_cpu(self, deadline: Deadline) -> Iterator[Send]:
+        yield partial(await_cpu_time, [process.pid for process in self._processes()])
+
+
+def await_cpu_time(pids: Collection[int], deadline: Deadline) -> None:
+    """Return once the processes are idle, or have used two more ticks of CPU time. Raises HealthCheckError."""
+    before = _used_ticks(pids)
+    while _wants_cpu(pids) and _used_ticks(pids) < before + 2:
+        if deadline.passed():
+            raise HealthCheckError("The data node gets no CPU time", timed_out=True)
+        time.sleep(POLL_INTERVAL)
+
+
+def _used_ticks(pids: Collection[int]) -> int:
+    return sum(int(ticks) for pid in pids for ticks in _stat(f"/proc/{pid}")[11:13])
+
+
+def _wants_cpu(pids: Collection[int]) -> bool:
+    for pid in pids:
+        with suppress(OSError):
+            threads = (_stat(f"/proc/{pid}/task/{thread}") for thread in os.listdir(f"/proc/{pid}/task"))
+            if any(fields and fields[0] in _WAITING_STATES for fields in threads):
+                return True
+    return False
+
+
+def _stat(directory: str) -> list[bytes]:
+    """Return the fields after the command's name, or none if the thread has exited."""
+    try:
+        return Path(directory, "stat").read_bytes().rpartition(b")")[2].split()
+    except OSError:
+        return []

@@ -1,0 +1,160 @@
+"""Keep a sick peer away from this node with nftables, which needs nothing from that peer.
+
+A broker that loses a live peer before the other brokers do sees a partial partition, and exits. So all nodes first
+block a banned member, which closes nothing. Only then do they close their connections to it.
+
+Every block is a lease in the kernel, so it ends by itself if the sentinel is killed.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+from quorate.agents.common.engine import Engine
+from quorate.agents.sentinel.background import Tasks
+from quorate.agents.sentinel.decide.reports import Situation
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.ocf.log import Log
+from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.system.addresses import bracketed, is_ipv6
+from quorate.lib.system.deadline import Deadline
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+TABLE = "inet quorate_bans"
+LEASE = 15
+"""Seconds. That is enough for a restart of the sentinel."""
+COMMAND_TIMEOUT = 3.0
+FLUSH_TIMEOUT = 0.5
+
+Endpoints = frozenset[tuple[str, int]]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Blocks:
+    """Pairs of a peer's IP address and a TCP port.
+
+    Attributes:
+        members: The peer's replication ports, which are blocked in both directions.
+        caches: The peer's cache, which is refused to all but root.
+        clients: This node's ports that are refused to the peer's services.
+    """
+
+    members: Endpoints = frozenset()
+    caches: Endpoints = frozenset()
+    clients: Endpoints = frozenset()
+
+
+def ruleset(blocks: Blocks) -> str:
+    """Return the nft commands that replace the table, or remove it if nothing is blocked."""
+    removal = f"add table {TABLE}\ndelete table {TABLE}\n"
+    addresses = [address for address, _ in blocks.members | blocks.caches | blocks.clients]
+    if not addresses:
+        return removal
+    ip, kind = ("ip6", "ipv6_addr") if is_ipv6(addresses[0]) else ("ip", "ipv4_addr")
+    sets = ""
+    for name, endpoints in vars(blocks).items():
+        elements = ", ".join(f"{address} . {port}" for address, port in sorted(endpoints))
+        content = f"elements = {{ {elements} }};" if elements else ""
+        sets += f"set {name} {{ type {kind} . inet_service; flags timeout; timeout {LEASE}s; {content} }}\n"
+    return f"""{removal}table {TABLE} {{
+        {sets}
+        chain output {{
+            type filter hook output priority -10
+            {ip} daddr . tcp dport @members tcp flags & (syn | ack) == syn reject with tcp reset
+            {ip} daddr . tcp dport @members tcp flags & rst == 0 drop
+            {ip} daddr . tcp sport @members tcp flags & rst == 0 drop
+            {ip} daddr . tcp dport @caches meta skuid != 0 reject with tcp reset
+        }}
+        chain input {{
+            type filter hook input priority -10
+            {ip} saddr . tcp dport @clients reject with tcp reset
+        }}
+    }}
+    """
+
+
+class Blocker:
+    """Carries out this node's part in the bans and withdrawals of its peers. Commands run in the background."""
+
+    def __init__(self, host: Host, cluster: Cluster, log: Log, tasks: Tasks) -> None:
+        self._host = host
+        self._cluster = cluster
+        self._log = log
+        self._tasks = tasks
+        # A block that an earlier sentinel has left expires by itself.
+        self._loaded = Blocks()
+        self._renew_at = 0.0
+        self._disconnected: dict[str, str] = {}
+        self._closed_sessions = ""
+
+    def update(self, blocks: Blocks) -> None:
+        """Make *blocks* the only ones, and renew their lease."""
+        if blocks != self._loaded or (blocks != Blocks() and time.monotonic() >= self._renew_at):
+            self._tasks.start(
+                "change the blocks of sick nodes", partial(self._load, blocks), interval=0.1, then_wake=True
+            )
+
+    def is_blocked(self, address: str, engine: Engine) -> bool:
+        """Return whether the member of *engine* at *address* is blocked. An SQL node of NDB has nothing to block."""
+        return all((address, port) in self._loaded.members for port in engine.replication_ports)
+
+    def cut_off(
+        self,
+        situation: Situation,
+        banned: Mapping[str, str],
+        engines: Mapping[str, Engine],
+        addresses: Mapping[str, str],
+    ) -> None:
+        """Remove the *banned* node of each service, once all other members have blocked it. Readmit any other."""
+        for service, engine in engines.items():
+            node = banned.get(service, "")
+            if not node and self._disconnected.pop(service, ""):
+                self._tasks.start(f"readmit a member of {service}", engine.readmit)
+            others = [name for name in engine.nodes if name != node]
+            is_agreed = all(name in situation.reports and service in situation.reports[name].blocks for name in others)
+            if node in addresses and is_agreed and self._disconnected.get(service) != node:
+                self._disconnected[service] = node
+                members = (situation.member(name, service) for name in others)
+                remaining = [each.confirmation.identity for each in members if each and each.confirmation]
+                self._tasks.start(
+                    f"cut off {service}", partial(self._disconnect, engine, node, addresses[node], remaining)
+                )
+
+    def close_sessions(self, address: str, *, own_ports: Collection[int], its_ports: Collection[int]) -> None:
+        """Close the connections between this node and the withdrawn node at *address*, once. "" stands for no node."""
+        if address and address != self._closed_sessions:
+            self._tasks.start("close a sick node's sessions", partial(self._close, address, own_ports, its_ports))
+        self._closed_sessions = address
+
+    def _load(self, blocks: Blocks) -> None:
+        for cache in self._loaded.caches - blocks.caches:
+            self._flush(cache)
+        result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=ruleset(blocks))
+        if result.rc:
+            raise OSError(result.err.partition("\n")[0] or result.last_line())
+        self._loaded = blocks
+        self._renew_at = time.monotonic() + LEASE / 5
+
+    def _flush(self, cache: tuple[str, int]) -> None:
+        """Empty a cache that has missed this node's invalidations. It could otherwise confirm a revoked token."""
+        with suppress(HealthCheckError), Connection(self._host, cache, Deadline(time, FLUSH_TIMEOUT)) as connection:
+            connection.send(b"flush_all\r\n")
+            connection.receive(256)
+
+    def _disconnect(self, engine: Engine, node: str, address: str, remaining: Collection[str]) -> None:
+        self._close(address, engine.replication_ports, engine.replication_ports)
+        engine.cut_off(node, remaining)
+
+    def _close(self, address: str, own_ports: Collection[int], its_ports: Collection[int]) -> None:
+        ends = [*(f"sport = :{port}" for port in own_ports), *(f"dport = :{port}" for port in its_ports)]
+        if ends:
+            self._cluster.run(
+                ["ss", "--tcp", "--kill", f"dst {bracketed(address)} and ( {' or '.join(ends)} )"], COMMAND_TIMEOUT
+            )

@@ -1,0 +1,79 @@
+"""Make the kernel of a withdrawn node reset its remote clients, even if no process runs there.
+
+No sentinel steers the hypervisors' proxies, and their own checks need ten seconds for a node that hangs. So each
+sentinel loads nftables rules in advance, and a peer triggers them with a UDP datagram that has a secret. For LIFETIME,
+the kernel then resets every connection to those ports that does not come from a controller. The proxies' keepalives
+meet that within two seconds.
+"""
+
+from __future__ import annotations
+
+import hmac
+import socket
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.system import nftables
+from quorate.lib.system.addresses import is_ipv6
+
+TABLE = "quorate_resets"
+LIFETIME = 3
+"""Seconds for which the resets outlast the last datagram."""
+COMMAND_TIMEOUT = 3.0
+
+
+class ClientResets:
+    """Obeys and sends the datagrams of *node* on the sentinels' UDP *port*, unless Corosync's *key* is empty."""
+
+    def __init__(self, cluster: Cluster, key: bytes, node: str, port: int) -> None:
+        self._cluster = cluster
+        self._key = key
+        self._node = node
+        self._port = port
+        self._loaded = ""
+
+    def prepare(self, ports: Mapping[str, Collection[int]], peers: Collection[str], floating: Collection[str]) -> None:
+        """Load the rules, unless they are loaded. Raises OSError.
+
+        Args:
+            ports: The local ports by the service whose withdrawal resets them.
+            peers: The other nodes' IP addresses.
+            floating: The floating addresses, whose clients the local proxy may still lead to other nodes.
+        """
+        rules = self._rules(ports, peers, floating) if self._key and peers else ""
+        if rules == self._loaded and (not rules or nftables.snapshot(TABLE)):
+            return
+        # The secrets must not be on a command line.
+        commands = f"add table inet {TABLE}\ndelete table inet {TABLE}\n{rules}"
+        result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=commands)
+        if result.rc:
+            raise OSError(f"nft has refused the table {TABLE} with the exit code {result.rc}")
+        self._loaded = rules
+
+    def send(self, sock: socket.socket, node: str, address: str, service: str) -> None:
+        """Make *node* at the IP *address* reset the clients of *service* for LIFETIME."""
+        if self._key:
+            with suppress(OSError):
+                sock.sendto(self._secret(node, service), (address, self._port))
+
+    def _secret(self, node: str, service: str) -> bytes:
+        return hmac.digest(self._key, f"quorate resets {node} {service}".encode(), "sha256")[:16]
+
+    def _rules(self, ports: Mapping[str, Collection[int]], peers: Collection[str], floating: Collection[str]) -> str:
+        ip = "ip6" if any(map(is_ipv6, peers)) else "ip"
+        sources = f"{{ {', '.join(sorted(peers))} }}"
+        spared = ", ".join(sorted(address for address in floating if is_ipv6(address) == (ip == "ip6")))
+        clients = f"iif != lo {ip} saddr != {sources}" + (f" {ip} daddr != {{ {spared} }}" if spared else "")
+        sets, rules = [], []
+        for number, (service, own_ports) in enumerate(sorted(each for each in ports.items() if each[1])):
+            name = f"withdrawn_{number}"
+            datagram = (
+                f"{ip} saddr {sources} udp dport {self._port} @th,64,128 0x{self._secret(self._node, service).hex()}"
+            )
+            listed = ", ".join(map(str, sorted(own_ports)))
+            sets.append(f"set {name} {{ type nf_proto; flags dynamic, timeout; timeout {LIFETIME}s; size 4; }}")
+            rules.append(f"{datagram} update @{name} {{ meta nfproto }} drop")
+            rules.append(f"tcp dport {{ {listed} }} meta nfproto @{name} {clients} reject with tcp reset")
+        chain = ["chain input {", "type filter hook input priority -10", *rules, "}"]
+        return "\n".join([f"table inet {TABLE} {{", *sets, *chain, "}\n"]) if rules else ""

@@ -1,0 +1,108 @@
+"""The traffic loop's hands: carry out on this node what the majority has decided about a node and its members."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from quorate.agents.sentinel.act.bans import Blocker, Blocks
+from quorate.agents.sentinel.act.client_resets import ClientResets
+from quorate.agents.sentinel.background import Tasks
+from quorate.agents.sentinel.decide.majority import Judgement
+from quorate.agents.sentinel.decide.reports import WHOLE_NODE
+from quorate.agents.sentinel.instances import Instances, View
+from quorate.agents.sentinel.observe.exchange import Exchange
+from quorate.agents.sentinel.observe.plans import CACHE
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.ocf.log import Log
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+RESET_RULES_INTERVAL = 3.0
+
+
+class Enforcer:
+    """For use by one thread. Commands run in the background."""
+
+    def __init__(
+        self, host: Host, log: Log, cluster: Cluster, *, tasks: Tasks, instances: Instances, exchange: Exchange
+    ) -> None:
+        self._tasks = tasks
+        self._instances = instances
+        self._exchange = exchange
+        self._blocker = Blocker(host, cluster, log, tasks)
+        self._resets = ClientResets(cluster, exchange.key, cluster.known_node, exchange.port)
+
+    def blocked_services(self, judgement: Judgement) -> frozenset[str]:
+        """Return the services whose banned member this node has blocked."""
+        engines = self._instances.engines()
+        return frozenset(
+            service
+            for service, node in self._banned_peers(judgement).items()
+            if service in engines and self._blocker.is_blocked(self._exchange.addresses[node], engines[service])
+        )
+
+    def act(self, view: View) -> None:
+        """Block, cut off and reset what *view* names, and kill this node's members that are banned."""
+        banned = self._banned_peers(view.judgement)
+        self._blocker.update(self._blocks(view))
+        self._blocker.cut_off(view.situation, banned, self._instances.engines(), self._exchange.addresses)
+        for ban in view.judgement.bans_in_force().values():
+            if ban.finding.node == view.situation.node:
+                self._instances.kill_member(ban.finding)
+        self._close_sessions(view)
+        self._reset_clients(view)
+
+    def close(self) -> None:
+        """Remove the rules for resets. A block stays until its lease ends, so that the next sentinel can renew it."""
+        self._resets.prepare({}, (), ())
+
+    def _banned_peers(self, judgement: Judgement) -> dict[str, str]:
+        banned = {service: ban.finding.node for service, ban in judgement.bans_in_force().items()}
+        return {service: node for service, node in banned.items() if node in self._exchange.addresses}
+
+    def _withdrawn_peers(self, view: View, *services: str) -> list[str]:
+        """Return the IP addresses of the peers that the majority withdraws as a whole, or for one of *services*."""
+        nodes = {finding.node for finding in view.findings if finding.service in (WHOLE_NODE, *services)}
+        return [address for node, address in self._exchange.addresses.items() if node in nodes]
+
+    def _blocks(self, view: View) -> Blocks:
+        engines = self._instances.engines()
+        cache_port = self._instances.cache_port()
+        broker_ports = [
+            port for engine in engines.values() if engine.serves_hypervisors for port in engine.client_ports
+        ]
+        return Blocks(
+            members=frozenset(
+                (self._exchange.addresses[node], port)
+                for service, node in self._banned_peers(view.judgement).items()
+                if service in engines
+                for port in engines[service].replication_ports
+            ),
+            caches=frozenset((address, cache_port) for address in self._withdrawn_peers(view, CACHE) if cache_port),
+            # A conductor on that node would otherwise go on taking its share of the calls.
+            clients=frozenset((address, port) for address in self._withdrawn_peers(view) for port in broker_ports),
+        )
+
+    def _api_ports(self) -> list[int]:
+        return [instance.port for instance in self._instances.checked.values() if instance.scheme and instance.port]
+
+    def _close_sessions(self, view: View) -> None:
+        """End a withdrawn node's transactions and consumers, and let the proxy repeat the requests that wait for it."""
+        own_ports = [port for engine in self._instances.engines().values() for port in engine.client_ports]
+        address = min(self._withdrawn_peers(view), default="")
+        self._blocker.close_sessions(address, own_ports=own_ports, its_ports=self._api_ports())
+
+    def _reset_clients(self, view: View) -> None:
+        brokers = {
+            service: each.client_ports for service, each in self._instances.engines().items() if each.serves_hypervisors
+        }
+        all_ports = [*self._api_ports(), *(port for ports in brokers.values() for port in ports)]
+        floating = [address.ip for address in self._instances.configuration.settings.addresses]
+        peers = dict(self._exchange.addresses)
+        prepare = partial(self._resets.prepare, {**brokers, WHOLE_NODE: all_ports}, peers.values(), floating)
+        self._tasks.start("prepare for resets of the clients", prepare, interval=RESET_RULES_INTERVAL)
+        for finding in view.findings:
+            if finding.node in peers and finding.service in (WHOLE_NODE, *brokers):
+                self._resets.send(self._exchange.socket, finding.node, peers[finding.node], finding.service)

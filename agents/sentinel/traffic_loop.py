@@ -1,0 +1,395 @@
+"""The traffic loop: measure the peers, exchange reports with them, decide, and act. It waits for nothing else.
+
+One thread runs it, and owns its state. Other threads leave their requests in a queue, and read the latest
+:class:`.instances.View`.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import select
+import threading
+import traceback
+from collections import deque
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from quorate.agents.sentinel.act.decisions import Decisions
+from quorate.agents.sentinel.act.isolation import Isolation
+from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
+from quorate.agents.sentinel.address_keeper import AddressKeeper
+from quorate.agents.sentinel.background import Tasks
+from quorate.agents.sentinel.decide import majority, readiness, rule
+from quorate.agents.sentinel.decide.reports import NEVER, WHOLE_NODE, NodeReport, Situation
+from quorate.agents.sentinel.enforcer import Enforcer
+from quorate.agents.sentinel.instances import Instances, View
+from quorate.agents.sentinel.observe import plans
+from quorate.agents.sentinel.observe.exchange import Exchange, read_key
+from quorate.agents.sentinel.observe.links import Links
+from quorate.agents.sentinel.observe.probes import INTERVAL
+from quorate.agents.sentinel.observe.sampler import Sampler
+from quorate.agents.sentinel.options import Options
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.ocf.log import Log
+from quorate.lib.system.addresses import lookup
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Host
+
+CALM_INTERVAL = 0.9
+"""Seconds between two reports while nothing is late."""
+SILENT_AFTER = 1.6
+"""Seconds without a datagram after which a peer's measurements and votes no longer count."""
+PEER_BLOCK_TIMEOUT = 8.0
+"""The most seconds to wait until the peers have blocked a lost node. The brokers soon time it out by themselves."""
+PEER_POLL_INTERVAL = 0.05
+
+
+class TrafficLoop:
+    """Call :meth:`start` and later :meth:`close`. Without peers or a readiness port, it decides nothing."""
+
+    def __init__(self, host: Host, log: Log, *, instances: Instances, cluster: Cluster, options: Options) -> None:
+        self._host = host
+        self._log = log
+        self._instances = instances
+        self._cluster = cluster
+        self._options = options
+        self._peers = options.peers
+        self._wake_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        self._requests: deque[Callable[[], None]] = deque()
+        self._thread = threading.Thread(target=self._run, name="traffic", daemon=True)
+        self._is_closed = False
+        self._last_error = ""
+        self._tasks = Tasks(log, self.wake)
+        self._sampler = Sampler(cluster, log, options.time_scale)
+        self._decisions = Decisions(host, cluster, log, self._tasks, options.run_dir)
+        self._judgement = majority.Judgement(started_at=host.clock.monotonic())
+        self._own = NodeReport(instances={})
+        self._sent: tuple[float, NodeReport] = (NEVER, self._own)
+        self._pardons: dict[str, float] = {}
+        self._lost: frozenset[str] = frozenset()
+        self._absent: frozenset[str] = frozenset()
+        self._exchange: Exchange | None = None
+        self.lost_nodes = LostNodeHandler(
+            self._peers,
+            Isolation(options.isolated_ports, cluster, log, self._peers.values()),
+            cluster,
+            log,
+            options.instance,
+            avoid=self.set_lost,
+            on_absence=self.set_absent,
+            await_peers=self.await_blocks,
+        )
+        instances.on_change = self.wake
+
+    # --- the loop
+
+    def _run(self) -> None:
+        clock = self._host.clock
+        sample_at = NEVER
+        while not self._is_closed:
+            sources = [self._wake_fd, *([self._exchange.socket.fileno()] if self._exchange else [])]
+            poll = select.poll()
+            for source in sources:
+                poll.register(source, select.POLLIN)
+            ready = [fd for fd, _ in poll.poll(1000 * max(0.0, sample_at - clock.monotonic()))]
+            with suppress(BlockingIOError):
+                os.eventfd_read(self._wake_fd)
+            now = clock.monotonic()
+            try:
+                self._turn(now, is_sample_due=now >= sample_at, is_woken=self._wake_fd in ready)
+            except Exception:
+                self._log_once(f"Unexpected error in the traffic loop\n{traceback.format_exc()}")
+                clock.sleep(INTERVAL / 5)
+            if now >= sample_at:
+                # The requests are sent at multiples of INTERVAL, so one that is unanswered here has just become late.
+                sample_at = now + INTERVAL - (now - 0.9 * INTERVAL) % INTERVAL + 0.001
+
+    def _turn(self, now: float, *, is_sample_due: bool, is_woken: bool) -> None:
+        while self._requests:
+            self._requests.popleft()()
+        if is_sample_due:
+            self._instances.configuration.refresh()
+        exchange = self._exchange or self._connect()
+        if exchange is None:
+            alone = Situation(now=now, node=self._cluster.known_node, nodes=(), reports={}, lost=self._lost)
+            services = self._instances.configuration.settings.services
+            withdrawn = readiness.withdrawn_pairs(alone, self._judgement, (), recent={}, services=services)
+            self._instances.follow(View(situation=alone, withdrawn=withdrawn))
+            return
+        exchange.receive()
+        if is_sample_due:
+            self._measure(now, exchange)
+        is_report_due = is_sample_due and now - self._sent[0] >= CALM_INTERVAL
+        if is_woken or is_report_due or not self._is_calm(exchange):
+            view = self._decide(now, exchange)
+            self._report(now, exchange, is_due=is_report_due or is_woken)
+            self._act(view)
+
+    def _is_calm(self, exchange: Exchange) -> bool:
+        """Return whether a decision can wait for the next regular report, which saves most of the CPU time."""
+        reports = (self._own, *exchange.reports().values())
+        return not self._instances.view.withdrawn and not any(map(readiness.needs_attention, reports))
+
+    def _measure(self, now: float, exchange: Exchange) -> None:
+        instances = self._instances
+        situation = instances.view.situation
+        floating = instances.configuration.settings.addresses
+        self._addresses.observe(floating, instances.proxy_socket())
+        further = instances.own_delays(now) | self._links.delays(floating, situation.reports.keys() - {situation.node})
+        present = {node: address for node, address in exchange.addresses.items() if node not in self._absent}
+        self._own = replace(self._own, lateness=self._sampler.sample(now, instances.engines(), present, further))
+
+    def _decide(self, now: float, exchange: Exchange) -> View:
+        settings = self._instances.configuration.settings
+        situation = self._situation(now, exchange)
+        self._judgement = judgement = majority.judge(situation, self._judgement)
+        findings = [
+            each for each in judgement.findings() if not settings.unmanaged_reason(self._options.instance, each.node)
+        ]
+        self._own = replace(
+            situation.reports[situation.node],
+            votes=judgement.votes(),
+            penalties=judgement.penalties(),
+            blocks=self._enforcer.blocked_services(judgement),
+            stand_ins=self._addresses.vote(situation, settings, findings),
+        )
+        situation = replace(situation, reports={**situation.reports, situation.node: self._own})
+        recent = {node: last.datagram.report for node, last in exchange.last_received(rule.WINDOW).items()}
+        withdrawn = readiness.withdrawn_pairs(situation, judgement, findings, recent=recent, services=settings.services)
+        return View(
+            situation=situation, judgement=judgement, peers=exchange.reports(), findings=findings, withdrawn=withdrawn
+        )
+
+    def _report(self, now: float, exchange: Exchange, *, is_due: bool) -> None:
+        """Send the report if it has news. One that is only an answer to a peer's would go back and forth for ever."""
+        own, (_, last) = self._own, self._sent
+        has_news = (own.lateness, own.blocks, own.stand_ins) != (last.lateness, last.blocks, last.stand_ins)
+        has_new_votes = [(each.node, each.service) for each in own.votes] != [
+            (each.node, each.service) for each in last.votes
+        ]
+        if is_due or has_news or has_new_votes or len(own.penalties) != len(last.penalties):
+            exchange.send(own)
+            self._sent = (now, own)
+
+    def _act(self, view: View) -> None:
+        assert self._exchange
+        instances = self._instances
+        situation, settings = view.situation, instances.configuration.settings
+        self._log_changes(instances.view, view)
+        instances.follow(view)
+        self._enforcer.act(view)
+        self._addresses.act(situation, view.judgement, settings.addresses, view.findings)
+        for member in instances.members.values():
+            if member.agent.name in view.judgement.to_confirm and not self._own.restriction:
+                member.confirm(situation.now)
+        eviction = majority.agreed(situation, WHOLE_NODE)
+        if eviction and eviction.node != situation.node and not self._decisions.eviction_obstacle():
+            self._decisions.evict(eviction, settings.node_ids[eviction.node])
+        self._decisions.follow(situation, view.judgement)
+        holders = self._addresses.peers_to_test(situation, settings.addresses)
+        # The peers refuse the requests of a node that they have withdrawn, which says nothing about them.
+        expects_answers = not any(each.node == situation.node and not each.service for each in view.findings)
+        peers = plans.peer_plans(
+            self._host,
+            situation,
+            self._exchange.addresses,
+            instances.engines(),
+            instances.cache_port(),
+            expects_answers=expects_answers,
+        )
+        self._sampler.probes.follow(
+            dict([*peers, *plans.address_plans(self._host, holders, self._addresses.listeners)])
+        )
+
+    def _situation(self, now: float, exchange: Exchange) -> Situation:
+        received = exchange.last_received(math.inf)
+        known = {node: last.datagram.report for node, last in received.items() if node not in self._absent}
+        heard = frozenset(known).intersection(exchange.reports(SILENT_AFTER))
+        own = replace(
+            self._own,
+            instances=self._instances.reports(now),
+            hears=heard,
+            restriction=self._restriction(exchange, known),
+            pardons=frozenset(service for service, at in self._pardons.items() if now - at < rule.WINDOW),
+            holds=self._addresses.holds,
+            connected=self.lost_nodes.connected,
+            # A sentinel that has stalled must not count its own old vote.
+            votes=self._own.votes if now - self._instances.view.situation.now <= SILENT_AFTER else (),
+        )
+        can_fence = self._instances.configuration.settings.can_fence
+        return Situation(
+            now=now,
+            node=self._cluster.known_node,
+            nodes=tuple(self._peers),
+            reports={self._cluster.known_node: own} | {node: known[node] for node in sorted(heard)},
+            silent={node: report for node, report in known.items() if node not in heard},
+            absent=self._absent,
+            lost=self._lost,
+            eviction_obstacle=self._decisions.eviction_obstacle() if can_fence else "fencing is disabled",
+        )
+
+    def _restriction(self, exchange: Exchange, known: Mapping[str, NodeReport]) -> str:
+        if self._options.reports_only:
+            return "the sentinel's parameter sick_nodes is 'report'"
+        if not exchange.key:
+            return "Corosync has no key, so votes could be forged"
+        for node, report in known.items():
+            if report.is_older_version:
+                return f"the sentinel on {node} has an older version"
+        settings = self._instances.configuration.settings
+        resources = (self._options.instance, *self._instances.checked)
+        reasons = (settings.unmanaged_reason(resource, node) for resource in resources for node in self._peers)
+        return next(filter(None, reasons), "")
+
+    def _connect(self) -> Exchange | None:
+        """Open the socket for the peers once this node's name is known."""
+        node, port = self._cluster.known_node, self._options.readiness_port
+        if not port or node not in self._peers:
+            return None
+        try:
+            key = read_key(self._host.files)
+            exchange = Exchange(self._host.clock, key, node, _resolved(self._peers), port)
+        except OSError as error:
+            self._log_once(f"Readiness does not steer traffic: cannot use UDP port {port}: {error}")
+            return None
+        if not key:
+            # Then Corosync itself trusts the network, so this is no reason to do without steering.
+            self._log.warning(f"Corosync has no key, so anyone who reaches UDP port {port} can forge readiness")
+        self._links = Links(self._log, key, node)
+        self._addresses = AddressKeeper(self._host, self._log, self._cluster, self._tasks)
+        self._enforcer = Enforcer(
+            self._host, self._log, self._cluster, tasks=self._tasks, instances=self._instances, exchange=exchange
+        )
+        self._exchange = exchange
+        return exchange
+
+    def _log_changes(self, before: View, view: View) -> None:
+        known = {(each.node, each.service, each.step, each.obstacle) for each in before.findings}
+        for finding in view.findings:
+            if (finding.node, finding.service, finding.step, finding.obstacle) not in known:
+                what = f"{finding.service} on {finding.node}" if finding.service else finding.node
+                limit = f". It cannot {finding.step} it, because {finding.obstacle}" if finding.obstacle else ""
+                self._log.warning(f"The majority withdraws {what}: {finding.evidence}{limit}")
+        if before.findings and not view.findings:
+            self._log.info("The majority no longer withdraws anything")
+
+    def _log_once(self, message: str) -> None:
+        if message != self._last_error:
+            self._last_error = message
+            self._log.error(message)
+
+    # --- for other threads
+
+    def start(self) -> None:
+        self._thread.start()
+
+    def is_alive(self) -> bool:
+        return self._thread.is_alive()
+
+    def wake(self) -> None:
+        """Make the loop decide and report at once."""
+        os.eventfd_write(self._wake_fd, 1)
+
+    def close(self) -> None:
+        """End the loop, and tell the peers that this node no longer has a sentinel."""
+        self._is_closed = True
+        self.wake()
+        if self._thread.is_alive():
+            self._thread.join()
+        self._sampler.probes.follow({})
+        if self._exchange:
+            self._exchange.send(NodeReport(instances={}, restriction=self._own.restriction))
+            self._exchange.socket.close()
+            self._links.close()
+            self._addresses.close()
+            with suppress(OSError):
+                self._enforcer.close()
+
+    def _request(self, change: Callable[[], None]) -> None:
+        self._requests.append(change)
+        self.wake()
+
+    def set_peers(self, peers: Mapping[str, str]) -> None:
+        """Exchange reports with *peers* from now on. An instance that is withdrawn stays so.
+
+        Raises OSError if a name cannot be resolved, and ValueError if this node's address has changed.
+        """
+        if self._exchange:
+            self._exchange.set_peers(_resolved(peers))
+        self._peers = peers
+        self.lost_nodes.set_peers(peers)
+
+    def set_lost(self, nodes: Collection[str]) -> None:
+        """Withdraw all instances on the *nodes* that have left Corosync uncleanly, until the next call."""
+        self._lost = frozenset(nodes)
+        self.wake()
+
+    def set_absent(self, nodes: Collection[str]) -> None:
+        """Neither judge the *nodes* that are not in Corosync nor let them vote, until the next call."""
+
+        def change() -> None:
+            for node in self._absent.symmetric_difference(nodes) if self._exchange else ():
+                assert self._exchange
+                self._exchange.forget(node)
+            self._absent = frozenset(nodes)
+
+        self._request(change)
+
+    def await_blocks(self, node_ids: frozenset[int]) -> None:
+        """Tell the peers that this node has blocked *node_ids*, and wait until they have too."""
+        clock = self._host.clock
+        started = clock.monotonic()
+        while clock.monotonic() - started < PEER_BLOCK_TIMEOUT:
+            self.wake()
+            clock.sleep(PEER_POLL_INTERVAL)
+            situation = self._instances.view.situation
+            reports = {**situation.silent, **situation.reports}
+            if not any(report.connected & node_ids for node, report in reports.items() if node not in self._absent):
+                return
+        self._log.warning(f"Not all other sentinels have blocked a lost node within {PEER_BLOCK_TIMEOUT:g} s")
+
+    def pardon(self, service: str) -> None:
+        """Ask the peers to end the ban of this node's member of *service*."""
+        self._request(lambda: self._pardons.update({service: self._host.clock.monotonic()}))
+
+    def clear_history(self) -> None:
+        """End this sentinel's penalties as soon as their nodes are well, and forget the closed decisions."""
+
+        def change() -> None:
+            self._judgement = majority.pardoned(self._judgement, self._host.clock.monotonic())
+            self._decisions.clear_history()
+
+        self._request(change)
+
+    def ban_state(self, service: str) -> str:
+        """Return "banned SECONDS", "returning" or "ok" for the start of this node's member of *service*."""
+        view = self._instances.view
+        own, now = view.situation.node, self._host.clock.monotonic()
+        ban = view.judgement.bans.get(service)
+        if ban is None or ban.finding.node != own or ban.has_returned:
+            return "ok"
+        if ban.ended_at is None:
+            return f"banned {math.ceil(max(0.0, ban.until - now))}"
+        is_pardoned = self._pardons.get(service, NEVER) >= ban.ended_at - rule.WINDOW
+        return "ok" if is_pardoned else "returning"
+
+    def document(self) -> dict[str, Any]:
+        """Return the services that are ``held_up``, the ``findings`` and the ``decisions``, as JSON data."""
+        view = self._instances.view
+        return {
+            "held_up": rule.held_up(view.situation),
+            "findings": [vars(finding) for finding in view.judgement.findings()],
+            "decisions": self._decisions.entries,
+        }
+
+    def recording(self) -> dict[str, Any]:
+        """See :meth:`.observe.sampler.Sampler.recording`."""
+        return self._sampler.recording()
+
+
+def _resolved(peers: Mapping[str, str]) -> dict[str, str]:
+    return {name: lookup(address)[0] for name, address in peers.items()}
