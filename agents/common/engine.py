@@ -20,7 +20,7 @@ class Request(StrEnum):
     """They need only the network and the CPU of the node that answers."""
     CAUSAL_READ = "causal reads"
     LED_QUEUE = "requests to a queue that it leads"
-    """They go through the observer's own broker, so they show that the observer's clients wait too."""
+    """They go through the observer's own broker, so they show whether the observer's clients wait."""
     ALARM = "publishers, which its alarm blocks,"
     REPLICATION = "packets on its replication links"
     HEARTBEAT = "heartbeats"

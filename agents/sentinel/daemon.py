@@ -18,7 +18,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from quorate.agents.sentinel import server, status
+from quorate.agents.sentinel import server, status, traffic_requests
 from quorate.agents.sentinel.act.health_lease import HealthLeases
 from quorate.agents.sentinel.act.reporter import Outcome, OutcomeKind, Reporter
 from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey, State, StateMachine
@@ -524,26 +524,6 @@ class Sentinel:
                 reply = "pong" if problem is None else f"error: {problem}"
             case ["status"]:
                 reply = json.dumps(self._document())
-            case ["clear-history"]:
-                self._traffic.clear_history()
-                reply = "ok"
-            case ["samples"]:
-                reply = json.dumps(self._traffic.recording(), separators=(",", ":"))
-            case ["ban", service]:
-                reply = self._traffic.ban_state(service)
-            case ["pardon", service]:
-                self._traffic.pardon(service)
-                reply = "ok"
-            case ["port", port] if port.isdecimal():
-                is_withdrawn = self._cluster.known_node in self._instances.withdrawn_nodes(int(port[:6]))
-                reply = "withdrawn" if is_withdrawn else "ok"
-            case ["withdrawn", port] if port.isdecimal():
-                reply = " ".join(["nodes", *self._instances.withdrawn_nodes(int(port[:6]))])
-            case ["ready", instance]:
-                reply = "yes" if self._instances.is_ready(instance) else "no"
-            case ["outage", agent]:
-                service = self._instances.outage(agent)
-                reply = f"outage {service}" if service else "ok"
             case ["watch" | "forget", instance] if not is_valid_name(instance):
                 reply = "error: invalid resource id"
             case ["watch", instance]:
@@ -555,9 +535,9 @@ class Sentinel:
             case ["peers", *pairs] if all(all(pair.partition("=")) for pair in pairs):
                 return self._set_peers(dict(pair.split("=", 1) for pair in pairs))
             case _:
-                reply = (
-                    "error: expected ping, status, samples, clear-history, port|withdrawn PORT, outage|ban|pardon AGENT, "
-                    "peers NODE=ADDRESS..., or ready|watch|forget ID"
+                reply = traffic_requests.answer(args, self._instances, self._traffic) or (
+                    "error: expected ping, status, samples, clear-history, port|withdrawn PORT, "
+                    "outage|ban|pardon AGENT, peers NODE=ADDRESS..., or ready|watch|forget ID"
                 )
         return f"{reply}\n".encode()
 

@@ -23,12 +23,12 @@ from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.address_keeper import AddressKeeper
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide import majority, readiness, rule
-from quorate.agents.sentinel.decide.reports import NEVER, WHOLE_NODE, NodeReport, Situation
+from quorate.agents.sentinel.decide.reports import NEVER, WHOLE_NODE, NodeReport, Situation, Step
 from quorate.agents.sentinel.enforcer import Enforcer
 from quorate.agents.sentinel.instances import Instances, View
-from quorate.agents.sentinel.observe import plans
 from quorate.agents.sentinel.observe.exchange import Exchange, read_key
 from quorate.agents.sentinel.observe.links import Links
+from quorate.agents.sentinel.observe.plans import Planner
 from quorate.agents.sentinel.observe.probes import INTERVAL
 from quorate.agents.sentinel.observe.sampler import Sampler
 from quorate.agents.sentinel.options import Options
@@ -39,8 +39,8 @@ from quorate.lib.system.addresses import lookup
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-CALM_INTERVAL = 0.9
-"""Seconds between two reports while nothing is late."""
+CALM_INTERVAL = 0.7
+"""Seconds after which the next sample leads to a decision and a report in any case."""
 SILENT_AFTER = 1.6
 """Seconds without a datagram after which a peer's measurements and votes no longer count."""
 PEER_BLOCK_TIMEOUT = 8.0
@@ -65,10 +65,13 @@ class TrafficLoop:
         self._last_error = ""
         self._tasks = Tasks(log, self.wake)
         self._sampler = Sampler(cluster, log, options.time_scale)
+        self._planner = Planner(host, options.time_scale)
         self._decisions = Decisions(host, cluster, log, self._tasks, options.run_dir)
         self._judgement = majority.Judgement(started_at=host.clock.monotonic())
         self._own = NodeReport(instances={})
-        self._sent: tuple[float, NodeReport] = (NEVER, self._own)
+        self._essentials: dict[str, object] = {}
+        self._sent: object = None
+        self._sent_at = self._decided_at = NEVER
         self._pardons: dict[str, float] = {}
         self._lost: frozenset[str] = frozenset()
         self._absent: frozenset[str] = frozenset()
@@ -91,22 +94,24 @@ class TrafficLoop:
         clock = self._host.clock
         sample_at = NEVER
         while not self._is_closed:
-            sources = [self._wake_fd, *([self._exchange.socket.fileno()] if self._exchange else [])]
-            poll = select.poll()
-            for source in sources:
-                poll.register(source, select.POLLIN)
-            ready = [fd for fd, _ in poll.poll(1000 * max(0.0, sample_at - clock.monotonic()))]
-            with suppress(BlockingIOError):
-                os.eventfd_read(self._wake_fd)
+            is_woken = self._wait(max(0.0, sample_at - clock.monotonic()))
             now = clock.monotonic()
             try:
-                self._turn(now, is_sample_due=now >= sample_at, is_woken=self._wake_fd in ready)
+                self._turn(now, is_sample_due=now >= sample_at, is_woken=is_woken)
             except Exception:
                 self._log_once(f"Unexpected error in the traffic loop\n{traceback.format_exc()}")
                 clock.sleep(INTERVAL / 5)
             if now >= sample_at:
                 # The requests are sent at multiples of INTERVAL, so one that is unanswered here has just become late.
                 sample_at = now + INTERVAL - (now - 0.9 * INTERVAL) % INTERVAL + 0.001
+
+    def _wait(self, seconds: float) -> bool:
+        """Wait for a datagram or a call of :meth:`wake`, and return whether there has been such a call."""
+        poll = select.poll()
+        poll.register(self._wake_fd, select.POLLIN)
+        if self._exchange:
+            poll.register(self._exchange.socket, select.POLLIN)
+        return self._wake_fd in dict(poll.poll(1000 * seconds)) and bool(os.eventfd_read(self._wake_fd))
 
     def _turn(self, now: float, *, is_sample_due: bool, is_woken: bool) -> None:
         while self._requests:
@@ -123,16 +128,21 @@ class TrafficLoop:
         exchange.receive()
         if is_sample_due:
             self._measure(now, exchange)
-        is_report_due = is_sample_due and now - self._sent[0] >= CALM_INTERVAL
-        if is_woken or is_report_due or not self._is_calm(exchange):
+        if is_woken or self._is_decision_due(now, exchange, is_sample_due=is_sample_due):
             view = self._decide(now, exchange)
-            self._report(now, exchange, is_due=is_report_due or is_woken)
+            self._report(now, exchange, is_due=is_woken or is_sample_due)
             self._act(view)
+        # The peers compare their own samples with these, so outdated ones would make a shared delay look like theirs.
+        if is_sample_due and any(each.is_current and each.seconds > INTERVAL for each in self._own.lateness.values()):
+            self._report(now, exchange, is_due=self._sent_at < now)
 
-    def _is_calm(self, exchange: Exchange) -> bool:
-        """Return whether a decision can wait for the next regular report, which saves most of the CPU time."""
-        reports = (self._own, *exchange.reports().values())
-        return not self._instances.view.withdrawn and not any(map(readiness.needs_attention, reports))
+    def _is_decision_due(self, now: float, exchange: Exchange, *, is_sample_due: bool) -> bool:
+        """Deciding once a second is enough while nothing changes, which saves most of the loop's CPU time."""
+        known = self._essentials
+        reports = {"": self._own, **exchange.reports(SILENT_AFTER)}
+        self._essentials = {node: majority.essentials(report) for node, report in reports.items()}
+        is_urgent = bool(self._judgement.to_confirm or self._own.stand_ins)
+        return self._essentials != known or (is_sample_due and (is_urgent or now - self._decided_at >= CALM_INTERVAL))
 
     def _measure(self, now: float, exchange: Exchange) -> None:
         instances = self._instances
@@ -146,6 +156,7 @@ class TrafficLoop:
     def _decide(self, now: float, exchange: Exchange) -> View:
         settings = self._instances.configuration.settings
         situation = self._situation(now, exchange)
+        self._decided_at = now
         self._judgement = judgement = majority.judge(situation, self._judgement)
         findings = [
             each for each in judgement.findings() if not settings.unmanaged_reason(self._options.instance, each.node)
@@ -165,15 +176,12 @@ class TrafficLoop:
         )
 
     def _report(self, now: float, exchange: Exchange, *, is_due: bool) -> None:
-        """Send the report if it has news. One that is only an answer to a peer's would go back and forth for ever."""
-        own, (_, last) = self._own, self._sent
-        has_news = (own.lateness, own.blocks, own.stand_ins) != (last.lateness, last.blocks, last.stand_ins)
-        has_new_votes = [(each.node, each.service) for each in own.votes] != [
-            (each.node, each.service) for each in last.votes
-        ]
-        if is_due or has_news or has_new_votes or len(own.penalties) != len(last.penalties):
-            exchange.send(own)
-            self._sent = (now, own)
+        """Send the report if it *is_due* or has news. A mere answer to a peer's would go back and forth for ever."""
+        essentials = majority.essentials(self._own)
+        if is_due or essentials != self._sent:
+            exchange.send(self._own)
+            self._sent, self._sent_at = essentials, now
+        self._essentials[""] = essentials
 
     def _act(self, view: View) -> None:
         assert self._exchange
@@ -190,20 +198,18 @@ class TrafficLoop:
         if eviction and eviction.node != situation.node and not self._decisions.eviction_obstacle():
             self._decisions.evict(eviction, settings.node_ids[eviction.node])
         self._decisions.follow(situation, view.judgement)
-        holders = self._addresses.peers_to_test(situation, settings.addresses)
+        self._plan_probes(view, self._exchange)
+
+    def _plan_probes(self, view: View, exchange: Exchange) -> None:
+        instances, planner = self._instances, self._planner
+        present = {node: address for node, address in exchange.addresses.items() if node not in self._absent}
+        holders = self._addresses.peers_to_test(view.situation, instances.configuration.settings.addresses)
         # The peers refuse the requests of a node that they have withdrawn, which says nothing about them.
-        expects_answers = not any(each.node == situation.node and not each.service for each in view.findings)
-        peers = plans.peer_plans(
-            self._host,
-            situation,
-            self._exchange.addresses,
-            instances.engines(),
-            instances.cache_port(),
-            expects_answers=expects_answers,
-        )
-        self._sampler.probes.follow(
-            dict([*peers, *plans.address_plans(self._host, holders, self._addresses.listeners)])
-        )
+        expects_answers = not view.finding_for(view.situation.node, WHOLE_NODE)
+        plans = dict(planner.for_members(view.situation, present, instances.engines(), expects_answers=expects_answers))
+        plans.update(planner.for_caches(present, instances.cache_port()))
+        plans.update(planner.for_addresses(holders, self._addresses.listeners))
+        self._sampler.probes.follow(plans)
 
     def _situation(self, now: float, exchange: Exchange) -> Situation:
         received = exchange.last_received(math.inf)
@@ -218,7 +224,7 @@ class TrafficLoop:
             holds=self._addresses.holds,
             connected=self.lost_nodes.connected,
             # A sentinel that has stalled must not count its own old vote.
-            votes=self._own.votes if now - self._instances.view.situation.now <= SILENT_AFTER else (),
+            votes=self._own.votes if now - self._decided_at <= SILENT_AFTER else (),
         )
         can_fence = self._instances.configuration.settings.can_fence
         return Situation(
@@ -272,8 +278,10 @@ class TrafficLoop:
         for finding in view.findings:
             if (finding.node, finding.service, finding.step, finding.obstacle) not in known:
                 what = f"{finding.service} on {finding.node}" if finding.service else finding.node
-                limit = f". It cannot {finding.step} it, because {finding.obstacle}" if finding.obstacle else ""
-                self._log.warning(f"The majority withdraws {what}: {finding.evidence}{limit}")
+                if finding.obstacle:
+                    self._log.warning(f"The majority cannot {finding.step} {what}, because {finding.obstacle}")
+                elif finding.step is Step.WITHDRAW:
+                    self._log.warning(f"The majority withdraws {what}: {finding.evidence}")
         if before.findings and not view.findings:
             self._log.info("The majority no longer withdraws anything")
 

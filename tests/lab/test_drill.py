@@ -31,7 +31,7 @@ from quorate.lab.cluster import cloud
 from quorate.lab.cluster.iptables import CHAIN
 from quorate.lab.docker import bringup, engine, state
 from quorate.lab.docker.lab import Lab, open_lab
-from quorate.lab.docker.restore import forget_stops
+from quorate.lab.docker.restore import forget_penalties
 from quorate.lab.drill import undo
 from quorate.lab.history import HEALING
 from quorate.lab.report.conclusion import likely_cause
@@ -265,7 +265,7 @@ class TestFloatingAddress:
         assert [entry.lost for entry in entries] == [0, 0]
         assert [lab.exec(node, ["sh", "-c", alarms]).out for node in lab.nodes] == before
         assert nodes_where(lab, "ls /run/chaos.lock || ls /run/quorate-drill/*") == []
-        forget_stops(lab)
+        forget_penalties(lab)
 
     def test_a_fence_device_that_cannot_switch_is_named(self, workstation: Workstation) -> None:
         lab = workstation.lab

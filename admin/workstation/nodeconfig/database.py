@@ -94,7 +94,11 @@ def _galera_options(site: Site, galera: Deployed, host: Host, secrets: Secrets) 
     port = galera.parameters["group_port"]
     settings = {name.replace("-", "_"): value for name, value in site.config.options("galera").items()}
     # The IST receiver listens on wsrep_node_address by itself.
-    provider_options = {"gmcast.listen_addr": f"tcp://{bracketed(host.address)}:{port}"}
+    provider_options = {
+        "gmcast.listen_addr": f"tcp://{bracketed(host.address)}:{port}",
+        # After an eviction, no commit succeeds until the survivors repeat their join messages. The default is 1 s.
+        "evs.join_retrans_period": "PT0.25S",
+    }
     if site.tls_everywhere:
         names = {"ca": "galera-ca.pem", "cert": "galera.crt", "key": "galera.key"}
         provider_options |= {f"socket.ssl_{option}": f"{MYSQL_DIRECTORY}/{name}" for option, name in names.items()}

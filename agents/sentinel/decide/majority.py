@@ -29,6 +29,7 @@ from quorate.agents.sentinel.decide.reports import (
     READY,
     WHOLE_NODE,
     Finding,
+    NodeReport,
     Penalty,
     Situation,
     Step,
@@ -109,6 +110,25 @@ def judge(situation: Situation, previous: Judgement) -> Judgement:
         to_confirm.update(() if situation.eviction_obstacle else situation.clusters)
     voted = {finding.service: (finding.node, situation.now) for finding in due if not finding.obstacle}
     return replace(judgement, due=tuple(due), to_confirm=frozenset(to_confirm), voted={**previous.voted, **voted})
+
+
+def essentials(report: NodeReport) -> tuple[object, ...]:
+    """Return those parts of *report* whose change calls for a decision at once. The rest can wait for a second."""
+    steps = (WITHDRAW_AFTER, CUT_OFF_AFTER)
+    return (
+        {
+            (target, sum(seconds >= step for seconds in (each.seconds, each.alone) for step in steps))
+            for target, each in report.lateness.items()
+            if each.is_current and each.seconds >= WITHDRAW_AFTER
+        },
+        [(name, each.verdict.state, each.withdrawn, each.writer) for name, each in report.instances.items()],
+        [member.confirmation for member in report.members.values()],
+        [
+            (each.node, each.service, each.step)
+            for each in (*report.votes, *(each.finding for each in report.penalties))
+        ],
+        (report.restriction, report.blocks, report.pardons, report.holds, report.stand_ins, report.connected),
+    )
 
 
 def agreed(situation: Situation, service: str) -> Finding | None:

@@ -114,13 +114,6 @@ def is_failure_shared(agent: str, situation: Situation, judgement: Judgement) ->
     return situation.node not in suspects and not needed.isdisjoint(rule.held_up(situation, ONSET))
 
 
-def needs_attention(report: NodeReport) -> bool:
-    """Return whether *report* shows anything to which the other sentinels may have to react at once."""
-    is_late = any(lateness.is_current for lateness in report.lateness.values())
-    is_failing = any(each.withdrawn or each.verdict.state == NOT_READY for each in report.instances.values())
-    return is_late or is_failing or bool(report.penalties or report.stand_ins)
-
-
 def withdrawn_pairs(
     situation: Situation,
     judgement: Judgement,

@@ -83,10 +83,14 @@ class Target(NamedTuple):
 
 
 class Lateness(NamedTuple):
-    """For how many *seconds* of the window a target has failed or been late. It *is_current* if that goes on."""
+    """For how many *seconds* of the window a target has failed or been late. It *is_current* if that goes on.
+
+    *alone* is the part of that time in which the same request to another node was far quicker.
+    """
 
     seconds: float = 0.0
     is_current: bool = False
+    alone: float = 0.0
 
 
 class Step(StrEnum):

@@ -27,9 +27,17 @@ WITHDRAW_AFTER = 1.25
 CUT_OFF_AFTER = 2.75
 """The lateness within WINDOW for each step. With LATE and the wait for the next request, they are about 1.5 and 3 s."""
 CONTRAST = 4.0
-"""How many times longer than elsewhere the work must have been late."""
+"""How many times worse than elsewhere the work must be, both in each sample and over the window."""
 RECENT = 0.6
 """Lateness counts as going on for this long."""
+
+
+@dataclass(frozen=True)
+class _LateSample:
+    at: float
+    milliseconds: int
+    late: list[Target]
+    alone: list[Target]
 
 
 class Window:
@@ -37,22 +45,29 @@ class Window:
 
     def __init__(self, scale: float = 1.0) -> None:
         self._scale = scale
-        self._late: deque[tuple[float, float, list[Target]]] = deque()
+        self._samples: deque[_LateSample] = deque()
 
     def add(self, now: float, elapsed: float, delays: Mapping[Target, float]) -> dict[Target, Lateness]:
         """Add the *delays* that stand for the last *elapsed* seconds. Return the lateness of each of their targets."""
         now /= self._scale
         if late := [target for target, delay in delays.items() if delay >= LATE * self._scale]:
-            self._late.append((now, elapsed / self._scale, late))
-        while self._late and now - self._late[0][0] >= WINDOW:
-            self._late.popleft()
-        milliseconds = Counter[Target]()
-        current = set()
-        for at, length, targets in self._late:
-            milliseconds.update(dict.fromkeys(targets, round(1000 * length)))
-            if now - at < RECENT:
-                current.update(targets)
-        return {target: Lateness(milliseconds[target] / 1000, target in current) for target in delays}
+            alone = [target for target in late if delays[target] >= CONTRAST * _quickest_elsewhere(delays, target)]
+            self._samples.append(_LateSample(now, round(1000 * elapsed / self._scale), late, alone))
+        while self._samples and now - self._samples[0].at >= WINDOW:
+            self._samples.popleft()
+        if not self._samples:
+            return dict.fromkeys(delays, Lateness())
+        late_for, alone_for = Counter[Target](), Counter[Target]()
+        for sample in self._samples:
+            late_for.update(dict.fromkeys(sample.late, sample.milliseconds))
+            alone_for.update(dict.fromkeys(sample.alone, sample.milliseconds))
+        current = {target for sample in self._samples if now - sample.at < RECENT for target in sample.late}
+        return {each: Lateness(late_for[each] / 1000, each in current, alone_for[each] / 1000) for each in delays}
+
+
+def _quickest_elsewhere(delays: Mapping[Target, float], target: Target) -> float:
+    same_request = (delay for other, delay in delays.items() if other != target and other[1:] == target[1:])
+    return min(same_request, default=0.0)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -81,6 +96,8 @@ def suspicions(situation: Situation) -> list[Suspicion]:
         for observer, report in situation.reports.items()
         for target, lateness in report.lateness.items()
         if lateness.is_current and lateness.seconds >= WITHDRAW_AFTER
+        # Any mirror can delay a queue, so this shows harm but not who does it.
+        if target.request is not Request.LED_QUEUE
     }
     found = list(_broken_members(situation))
     for target in sorted({target for _, target in late}):
@@ -125,10 +142,11 @@ def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
     """Yield *target* if it is late for a majority, and the same request to a third node is not."""
     witnessed = {}
     for observer, report in situation.reports.items():
-        if observer != target.node and _stands_out(
-            report.lateness.get(target), _baseline(report.lateness, observer, target)
-        ):
-            witnessed[observer] = report.lateness[target]
+        measured = report.lateness.get(target, Lateness())
+        # On hosts that are all busy, one can be a little slower for a long time.
+        outlying = Lateness(measured.alone, measured.is_current)
+        if observer != target.node and _stands_out(outlying, _baseline(report.lateness, observer, target)):
+            witnessed[observer] = outlying
     if target.address:
         service, subject = f"address {target.address}", f"requests to {target.service} through {target.address}"
     else:
@@ -192,13 +210,14 @@ def _suspicion(
         each.is_current for each in witnessed.values()
     ):
         seconds = min(lateness.seconds for lateness in witnessed.values())
+        share = min(1.0, seconds / WINDOW)
         yield Suspicion(
             node=target.node,
             service=target.service,
             request=target.request,
             seconds=seconds,
             witnesses=tuple(sorted(witnessed)),
-            evidence=f"Unlike on the other nodes, {subject} fail or are late {seconds / WINDOW:.0%} of the time",
+            evidence=f"Unlike on the other nodes, {subject} fail or are late {share:.0%} of the time",
         )
 
 

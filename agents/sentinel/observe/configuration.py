@@ -75,10 +75,6 @@ class Configuration:
         self._reader: threading.Thread | None = None
         self._wait_until = 0.0
 
-    def expire(self) -> None:
-        """Make the next :meth:`refresh` read the CIB."""
-        self._expires = 0.0
-
     def refresh(self) -> None:
         """Begin to read the CIB in the background, if it may have changed."""
         try:

@@ -119,8 +119,10 @@ def _decode_report(message: Mapping[str, Any], now: float) -> NodeReport:
     return NodeReport(
         instances={name: _decode_instance(fields, now) for name, fields in message["instances"].items()},
         lateness={
-            Target(str(node), str(service), Request[request], str(address)): Lateness(float(seconds), bool(is_current))
-            for node, service, request, address, seconds, is_current, *_ in message.get("lateness", ())
+            Target(str(node), str(service), Request[request], str(address)): Lateness(
+                float(seconds), bool(is_current), float(alone)
+            )
+            for node, service, request, address, seconds, is_current, alone, *_ in message.get("lateness", ())
         },
         hears=frozenset(map(str, message["hears"])),
         restriction=str(message["restriction"]),

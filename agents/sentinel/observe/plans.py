@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from quorate.agents.common.engine import Engine, Peer, Send
+from quorate.agents.common.engine import Engine, Peer, Request, Send
 from quorate.agents.sentinel.decide.reports import NOT_READY, Situation, Target
+from quorate.agents.sentinel.decide.rule import LATE
 from quorate.agents.sentinel.observe.listeners import Listener
 from quorate.agents.sentinel.observe.probes import INTERVAL, Plan
 from quorate.lib.probes import tls
@@ -20,93 +22,116 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 CACHE = "memcached"
-HTTP_INTERVAL = 1.0
-HTTP_ALLOWANCE = 0.3
-"""Seconds. A worker may first have to finish another request, such as a login."""
+MEMBER_INTERVALS = {Request.PLAIN: INTERVAL, Request.CAUSAL_READ: 0.5, Request.ALARM: 0.5, Request.LED_QUEUE: 1.0}
+"""Seconds between two requests while all answers come in time."""
+HTTP_INTERVAL = 2.0
+"""Seconds. Each request costs an API about 3 ms of CPU time, which is the largest part of all probes."""
+ADDRESS_INTERVAL = 0.5
+"""Seconds between two connections to each port of a floating address. Only some of them get a request."""
+HTTP_ALLOWANCE = 0.8
+"""Seconds for a worker to finish other requests first, such as logins. The kernel accepts a connection at once."""
 
 _PADDING = "x" * 1500
 _TLS = tls.client_context()
 """The request has no secret, so nothing is verified."""
 
 
-def peer_plans(
-    host: Host,
-    situation: Situation,
-    addresses: Mapping[str, str],
-    engines: Mapping[str, Engine],
-    cache_port: int,
-    *,
-    expects_answers: bool,
-) -> Iterator[tuple[Target, Plan]]:
-    """Yield the plans for the peers that have these IP *addresses*. *engines* are those of the local members.
+class Planner:
+    """Makes the plans. *scale* is the parameter ``time_scale``."""
 
-    Unless this node *expects_answers*, no refusal counts as a failure.
+    def __init__(self, host: Host, scale: float) -> None:
+        self._host = host
+        self._scale = scale
+
+    def for_members(
+        self,
+        situation: Situation,
+        addresses: Mapping[str, str],
+        engines: Mapping[str, Engine],
+        *,
+        expects_answers: bool,
+    ) -> Iterator[tuple[Target, Plan]]:
+        """Yield the plans for the members and the APIs of the peers that have these IP *addresses*.
+
+        *engines* are those of the local members. Unless this node *expects_answers*, no refusal counts as a failure.
+        """
+        for service, engine in engines.items():
+            for request, probe in engine.own_probes().items():
+                yield Target(situation.node, service, request), Plan(key=engine, probe=probe)
+        for node, address in addresses.items():
+            report = situation.reports.get(node) or situation.silent.get(node)
+            has_sentinel = report and not report.is_older_version and (node in situation.reports or report.instances)
+            # A node without a sentinel is tried on the services that this one has.
+            services = report.services if report and has_sentinel else situation.reports[situation.node].services
+            for service, instance in services.items():
+                is_running = bool(has_sentinel) and node in situation.reports and instance.verdict.state != NOT_READY
+                is_expected = expects_answers and is_running
+                if instance.member and service in engines and node in instance.member.nodes:
+                    peer = Peer(node, address, instance.member.test_queue if has_sentinel else "")
+                    for request, probe in engines[service].probes(peer).items():
+                        interval = MEMBER_INTERVALS[request]
+                        plan = Plan(
+                            key=(engines[service], peer), probe=probe, interval=interval, is_expected=is_expected
+                        )
+                        yield Target(node, service, request), plan
+                elif instance.scheme and instance.port:
+                    listener = Listener(service, (address, instance.port), has_tls=instance.scheme == "https")
+                    plan = self._http_plan(listener, HTTP_INTERVAL, is_expected=is_expected, is_guess=not has_sentinel)
+                    yield Target(node, service), plan
+
+    def for_caches(self, addresses: Mapping[str, str], port: int) -> Iterator[tuple[Target, Plan]]:
+        """Yield the plans for the peers' caches, which no report lists. *port* is that of the local one, or 0."""
+        for node, address in addresses.items() if port else ():
+            probe = partial(cache_gets, self._host, (address, port))
+            yield Target(node, CACHE), Plan(key=(address, port), probe=probe, is_guess=True)
+
+    def for_addresses(
+        self, holders: Mapping[str, str], listeners: Collection[Listener]
+    ) -> Iterator[tuple[Target, Plan]]:
+        """Yield the plans for those *listeners* of HAProxy whose floating address is on a peer in *holders*."""
+        for listener in listeners:
+            if (ip := listener.endpoint[0]) in holders:
+                # A firewall may keep the controllers away from an address, and not the clients.
+                plan = self._http_plan(listener, ADDRESS_INTERVAL, is_expected=True, is_guess=True)
+                yield Target(holders[ip], listener.service, address=ip), plan
+
+    def _http_plan(self, listener: Listener, interval: float, *, is_expected: bool, is_guess: bool) -> Plan:
+        return Plan(
+            key=listener,
+            probe=lambda _: http_requests(self._host, listener, connect_timeout=LATE * self._scale),
+            interval=interval,
+            allowance=HTTP_ALLOWANCE * self._scale,
+            is_expected=is_expected,
+            is_guess=is_guess,
+        )
+
+
+@contextmanager
+def http_requests(host: Host, listener: Listener, *, connect_timeout: float) -> Iterator[Send]:
+    """Yield the function that opens a new connection, and sends a request that fills a packet if that is due.
+
+    It is due after HTTP_INTERVAL, and after any request that was slow. A status from 502 to 504 is a failure.
     """
-    own = situation.reports[situation.node]
-    for service, engine in engines.items():
-        for request, probe in engine.own_probes().items():
-            yield Target(situation.node, service, request), Plan(key=engine, probe=probe)
-    for node, address in addresses.items():
-        if node in situation.absent:
-            continue
-        report = situation.reports.get(node) or situation.silent.get(node)
-        # A node without a sentinel is tried on the services that this one has.
-        has_sentinel = report and not report.is_older_version and (node in situation.reports or report.instances)
-        services = report.services if report and has_sentinel else own.services
-        if cache_port:
-            cache = (address, cache_port)
-            yield Target(node, CACHE), Plan(key=cache, probe=partial(cache_gets, host, cache), is_guess=True)
-        for service, instance in services.items():
-            is_expected = expects_answers and node in situation.reports and instance.verdict.state != NOT_READY
-            if instance.member and service in engines and node in instance.member.nodes:
-                peer = Peer(node, address, instance.member.test_queue if has_sentinel else "")
-                for request, probe in engines[service].probes(peer).items():
-                    plan = Plan(key=(engines[service], peer), probe=probe, is_expected=is_expected)
-                    yield Target(node, service, request), plan
-            elif instance.scheme and instance.port:
-                listener = Listener(service, (address, instance.port), has_tls=instance.scheme == "https")
-                yield (
-                    Target(node, service),
-                    _http_plan(host, listener, is_expected=is_expected, is_guess=not has_sentinel),
-                )
-
-
-def address_plans(
-    host: Host, holders: Mapping[str, str], listeners: Collection[Listener]
-) -> Iterator[tuple[Target, Plan]]:
-    """Yield the plans for those *listeners* of HAProxy whose floating address is on a peer in *holders*."""
-    for ip, holder in holders.items():
-        on_address = [listener for listener in listeners if listener.endpoint[0] == ip]
-        interval = max(HTTP_INTERVAL, 2 * INTERVAL * len(on_address))
-        for listener in on_address:
-            # A firewall may keep the controllers away from an address, and not the clients.
-            plan = _http_plan(host, listener, interval, is_expected=True, is_guess=True)
-            yield Target(holder, listener.service, address=ip), plan
-
-
-def _http_plan(
-    host: Host, listener: Listener, interval: float = HTTP_INTERVAL, *, is_expected: bool, is_guess: bool
-) -> Plan:
-    return Plan(
-        key=listener,
-        probe=lambda _: nullcontext(partial(send_http_request, host, listener)),
-        interval=interval,
-        allowance=HTTP_ALLOWANCE,
-        is_expected=is_expected,
-        is_guess=is_guess,
-    )
-
-
-def send_http_request(host: Host, listener: Listener, deadline: Deadline) -> None:
-    """Send a request that fills a packet, on a new connection. Raises HealthCheckError for a status from 502."""
     # Apache answers this without Horizon, and an API without its database.
     request = f"OPTIONS / HTTP/1.0\r\nHost: {with_port(*listener.endpoint)}\r\nX-Padding: {_PADDING}\r\n\r\n"
-    with Connection(host, listener.endpoint, deadline) as connection:
-        stream = tls.TlsConnection(connection, _TLS) if listener.has_tls else connection
-        stream.send(request.encode())
-        status = stream.receive(4096).partition(b" ")[2][:3]
-    if status in (b"502", b"503", b"504"):
-        raise HealthCheckError(f"{connection.label} answered with the status {status.decode()}")
+    due_at = 0.0
+
+    def send(deadline: Deadline) -> None:
+        nonlocal due_at
+        started = time.monotonic()
+        with Connection(host, listener.endpoint, deadline.within(connect_timeout)) as connection:
+            if started < due_at:
+                return
+            connection.deadline = deadline
+            stream = tls.TlsConnection(connection, _TLS) if listener.has_tls else connection
+            stream.send(request.encode())
+            status = stream.receive(4096).partition(b" ")[2][:3]
+        if status in (b"502", b"503", b"504"):
+            raise HealthCheckError(f"{connection.label} answered with the status {status.decode()}")
+        if time.monotonic() - started < HTTP_ALLOWANCE:
+            due_at = started + HTTP_INTERVAL - INTERVAL
+
+    yield send
 
 
 @contextmanager

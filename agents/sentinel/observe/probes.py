@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 from quorate.agents.common.engine import Probe
 from quorate.agents.sentinel.decide.reports import Target
+from quorate.agents.sentinel.decide.rule import LATE, WINDOW
 from quorate.lib.ocf.log import Log
 from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError, NotConnectedError
@@ -56,7 +57,9 @@ class Prober:
         self._sent_at: float | None = None
         self._last: tuple[float, float] | None = None
         self._is_refused = False
-        self._closed = threading.Event()
+        self._silent_at = -math.inf
+        self._is_closed = False
+        self._wake = threading.Event()
         threading.Thread(target=self._run, name=name, daemon=True).start()
 
     def delay(self, now: float, counts_from: float) -> float | None:
@@ -75,16 +78,26 @@ class Prober:
 
     def close(self) -> None:
         """End the thread after its current request."""
-        self._closed.set()
+        self._is_closed = True
+        self._wake.set()
+
+    def hurry(self) -> None:
+        """Send the next request now."""
+        if not self._is_unproven():
+            self._wake.set()
+
+    def _pause(self, seconds: float) -> None:
+        self._wake.wait(seconds)
+        self._wake.clear()
 
     def _is_unproven(self) -> bool:
         return self.plan.is_guess and self.plan.key not in self._proven
 
     def _run(self) -> None:
         # Requests that cost the server CPU time are spread out. The others share a wake-up.
-        self._closed.wait(random.uniform(0, self.plan.interval - INTERVAL))
+        self._pause(random.uniform(0, self.plan.interval - INTERVAL))
         last_error = ""
-        while not self._closed.is_set():
+        while not self._is_closed:
             pause = RETRY_INTERVAL
             try:
                 self._send_requests()
@@ -93,27 +106,30 @@ class Prober:
             except HealthCheckError as error:
                 self._is_refused = not _is_silence(error)
                 self._last = None if self._is_refused else (time.monotonic(), math.inf)
-                pause = RETRY_INTERVAL if self._is_refused else INTERVAL
+                if not self._is_refused:
+                    self._silent_at = time.monotonic()
+                    pause = INTERVAL
             except Exception as error:
                 self._last, self._is_refused = None, False
                 if repr(error) != last_error:
                     last_error = repr(error)
                     self._log.error(f"The probe '{threading.current_thread().name}' has failed: {last_error}")
             self._sent_at = None
-            self._closed.wait(UNPROVEN_INTERVAL if self._is_unproven() else pause)
+            if not self._is_closed:
+                self._pause(UNPROVEN_INTERVAL if self._is_unproven() else pause)
 
     def _send_requests(self) -> None:
         self._sent_at = time.monotonic()
         with self.plan.probe(Deadline(time, TIMEOUT)) as send:
-            while True:
+            while not self._is_closed:
                 sent_at = self._sent_at = time.monotonic()
                 send(Deadline(time, TIMEOUT))
                 now = time.monotonic()
                 self._last, self._sent_at, self._is_refused = (sent_at, now), None, False
                 self._proven.add(self.plan.key)
-                is_on_time = now - sent_at < INTERVAL + self.plan.allowance
-                if self._closed.wait(INTERVAL - now % INTERVAL + (self.plan.interval - INTERVAL if is_on_time else 0)):
-                    return
+                # A link that loses packets lets most requests through, so it takes many of them to show that.
+                is_on_time = now - sent_at < LATE + self.plan.allowance and now - self._silent_at > WINDOW
+                self._pause(INTERVAL - now % INTERVAL + (self.plan.interval - INTERVAL if is_on_time else 0))
 
 
 def _is_silence(error: HealthCheckError) -> bool:
@@ -130,6 +146,7 @@ class Probes:
         self._log = log
         self._probers: dict[Target, Prober] = {}
         self._proven: set[Hashable] = set()
+        self._late: set[Target] = set()
 
     def follow(self, plans: Mapping[Target, Plan]) -> None:
         """Measure exactly the targets of *plans* from now on."""
@@ -143,6 +160,16 @@ class Probes:
             self._probers[target] = Prober(plans[target], name, self._log, self._proven)
 
     def delays(self, now: float, counts_from: float) -> dict[Target, float]:
-        """Return the known results of :meth:`Prober.delay`."""
-        delays = {target: prober.delay(now, counts_from) for target, prober in self._probers.items()}
-        return {target: delay for target, delay in delays.items() if delay is not None}
+        """Return the known results of :meth:`Prober.delay`.
+
+        When a target becomes late, the other targets of its service are tested at once, for a fair comparison.
+        """
+        results = ((target, prober.delay(now, counts_from)) for target, prober in self._probers.items())
+        delays = {target: delay for target, delay in results if delay is not None}
+        late = {target for target, delay in delays.items() if delay >= LATE}
+        services = {target.service for target in late - self._late}
+        self._late = late
+        for target, prober in self._probers.items() if services else ():
+            if target.service in services and prober.plan.interval > INTERVAL:
+                prober.hurry()
+        return delays

@@ -18,7 +18,7 @@ from quorate.cib.topology.build import build
 from quorate.lab import layout, paths
 from quorate.lab.cluster import health
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.docker.restore import forget_evictions, forget_stops, wait_for_closed_decisions
+from quorate.lab.docker.restore import forget_penalties, wait_for_closed_decisions
 from quorate.lab.healing import healed_by, retry
 from quorate.lab.interrupt import terminable
 from quorate.lab.services import SERVICES
@@ -183,10 +183,10 @@ def await_recovery(cluster: ClusterUnderTest, timeout: float) -> None:
 
     They would otherwise take the next test's fault for a relapse, and keep that member or node out.
     """
-    forget_stops(cluster)
+    forget_penalties(cluster)
     health.wait_serving(cluster, timeout)
     wait_for_closed_decisions(cluster)
-    forget_evictions(cluster)
+    forget_penalties(cluster)
 
 
 def kill(cluster: ClusterUnderTest, node: str) -> int:
