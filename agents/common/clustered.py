@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 
 from quorate.agents.common.state import StateStore
-from quorate.lib.ocf import sentinel_client
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR, Parameter
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
@@ -239,6 +238,8 @@ class Clustered(Daemon):
 
     def monitor(self, depth: int) -> Rc:
         if self.context.probe and self.context.node:
+            from quorate.lib.ocf import sentinel_client
+
             # A cleanup causes a probe.
             sentinel_client.ask(self.host, f"pardon {self.name}", RUN_DIR)
         rc = super().monitor(depth)

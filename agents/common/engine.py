@@ -52,7 +52,7 @@ class Confirmation:
     Attributes:
         is_current: It belongs to the cluster that has all acknowledged data, and lacks none of that data.
         identity: The name by which the other members know its process, if they need one.
-        task: The work for which it may lag, such as "runs a schema change", or "".
+        task: Why it may lag without being sick, such as "runs a schema change", or "".
         clients_wait: Its real clients wait for something that the readiness check does not need.
         detail: What it knows about its own delay, for the operator, or "".
     """

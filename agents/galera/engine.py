@@ -62,7 +62,7 @@ class GaleraEngine(Engine):
         state = status.get("wsrep_local_state_comment", "")
         identity = status.get("wsrep_gcomm_uuid", "")
         if status.get("wsrep_cluster_status") != "Primary":
-            return Confirmation(is_current=False)
+            return Confirmation(is_current=False, task="is outside the primary component")
         if state != SYNCED:
             # A donor receives every write set, even while it applies none.
             return Confirmation(is_current=state == DONOR, identity=identity, task=f"is in the state {state}")

@@ -100,7 +100,8 @@ class Enforcer:
         }
         all_ports = [*self._api_ports(), *(port for ports in brokers.values() for port in ports)]
         floating = [address.ip for address in self._instances.configuration.settings.addresses]
-        peers = dict(self._exchange.addresses)
+        # An isolated node sends the datagram to itself.
+        peers = {**self._exchange.addresses, view.situation.node: self._exchange.socket.getsockname()[0]}
         prepare = partial(self._resets.prepare, {**brokers, WHOLE_NODE: all_ports}, peers.values(), floating)
         self._tasks.start("prepare for resets of the clients", prepare, interval=RESET_RULES_INTERVAL)
         for finding in view.findings:

@@ -353,8 +353,8 @@ class Topology:
     def cuts_off_sick_nodes(self) -> bool:
         """Whether the sentinels remove a dead member, so that no client waits for Corosync's token."""
         settings = [service.effective_parameters for service in self.services if service.name == SENTINEL]
-        may_act = any(each["sick_nodes"] == "act" and each["readiness_port"] != "0" for each in settings)
-        return may_act and len(self.nodes) >= 3
+        # The number of nodes does not count, because Corosync's options cannot change while nodes are added.
+        return any(each["sick_nodes"] == "act" and each["readiness_port"] != "0" for each in settings)
 
     @property
     def two_node(self) -> bool:

@@ -51,13 +51,13 @@ _NO_HOLD = 0.0
 _HANG_HOLD = 30.0
 """A hung process is only restarted after its monitor (every 10 s) has timed out."""
 _FENCING_HOLD = 20.0
-"""A lost node is fenced after about 10 s."""
+"""A lost node is fenced after about 15 s."""
 _OUTAGE_HOLD = 5.0
 """Long enough for every client to notice a total outage."""
 _DETECTION_HOLD = 5.0
 """The cluster reports itself healthy until it has detected the change."""
-_PARTITION_HOLD = 20.0
-"""The minority is fenced after about 10 s and reboots while still partitioned, where it must do no harm."""
+_PARTITION_HOLD = 30.0
+"""The minority is fenced after about 15 s and reboots while still partitioned, where it must do no harm."""
 _EVICTION_HOLD = 25.0
 """Galera suspects a silent peer after 5 s and evicts it after 15 s."""
 _DISK_FULL_HOLD = 25.0

@@ -12,15 +12,13 @@ import shutil
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import asdict
 from pathlib import Path
 from subprocess import TimeoutExpired
 
 import pytest
 
-from quorate.agents.common.stopped_member import Stop
+from quorate.agents.common.sql_readiness import TABLE as READINESS_TABLE
 from quorate.lab import paths
-from quorate.lib.ocf.declare import STOPPED_MEMBER
 from tests.support.browser import check_horizon
 from tests.support.clients import ApiClient, QueueClient, SqlClient, under_load
 from tests.support.lab.deployments import SHARED_HOST, SMALL, THREE, assert_clean
@@ -226,10 +224,9 @@ class TestRepairs(DeployedCloud):
 
     def test_a_failed_start_is_retried_but_a_sick_member_stays_out(self, machines: Machines) -> None:
         lab = machines.lab
-        # The containers share this clock with their host.
-        stop = Stop(cause="cpu", evidence="It waits for the CPU", times={"cpu": time.monotonic()}, ban=3600)
-        lab.exec("n3", ["tee", STOPPED_MEMBER.path("galera")], stdin=json.dumps(asdict(stop)))
-        lab.exec("n3", ["systemctl", "kill", "--signal=KILL", "mariadb"])
+        # The lock holds up all commits until the sentinels cut the member off, which ends the session.
+        lock = f"LOCK TABLES {READINESS_TABLE} READ; DO SLEEP(120)"
+        assert lab.exec("n3", ["mariadb", "-e", lock], timeout=150, check=False).rc
         wait_for_exit_reason(lab, "Stopped as sick")
         lab.exec("n1", ["systemctl", "mask", "--now", "nova-api"])
         wait_until("a start fails", lambda: any("nova-api_start" in str(failure) for failure in lab.health().failures))

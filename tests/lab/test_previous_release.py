@@ -11,6 +11,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -18,12 +19,11 @@ from typing import Any
 import pytest
 
 from quorate.admin.workstation.deploy.services.accounts import change_accounts
-from quorate.agents.sentinel.decide.majority import SETTLE_TIME
+from quorate.agents.common.sql_readiness import TABLE
 from quorate.agents.sentinel.decide.reports import Step
-from quorate.lab.cluster.decisions import decisions, stopped_resources
-from quorate.lab.cluster.iptables import CHAIN, REMOVE
+from quorate.agents.sentinel.decide.rule import WINDOW
+from quorate.lab.cluster.decisions import decisions
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.firewall import install_script
 from quorate.lab.logs import events
 from tests.support import releases
 from tests.support.clients import ApiClient, Client, QueueClient, SqlClient, under_load
@@ -51,9 +51,7 @@ config:
   openstack: {{keystone: {{identity: {{password_hash_rounds: 4}}}}}}
 """
 SENTINEL_RESTARTED = re.compile(r"done +Restart .*\bsentinel\b.* on (\w+)")
-SENTINEL_PORT = 5404
-VOTING_TIME = 5.0
-"""Seconds for which the fault outlasts the moment at which the removal is due. Votes are sent every second."""
+LOCK_TIME = 10
 
 
 def create_clients(machines: Machines) -> tuple[Client, ...]:
@@ -77,21 +75,13 @@ def findings(lab: Lab, nodes: Sequence[str]) -> list[dict[str, Any]]:
 
 
 @contextmanager
-def cut_off(lab: Lab, node: str, peers: Sequence[str]) -> Iterator[None]:
-    """Keep *peers* from hearing the sentinel of *node*, and from opening connections to it.
-
-    To their sentinels, that is a pulled service cable. But Corosync and the replication keep their connections, so
-    only a decision of the sentinels could make a member fail.
-    """
-    rules = {peer: [f"-A {CHAIN} -s {lab.address(node)} -p udp --dport {SENTINEL_PORT} -j DROP"] for peer in peers}
-    rules[node] = [f"-A {CHAIN} -s {lab.address(peer)} -p tcp --syn -j DROP" for peer in peers]
-    try:
-        for name, own in rules.items():
-            lab.exec(name, ["sh", "-c", install_script(own)])
+def blocked_applier(lab: Lab, node: str) -> Iterator[None]:
+    """Lock the table of the readiness checks on *node*, which holds up all commits for a few seconds."""
+    lock = f"LOCK TABLES {TABLE} READ; DO SLEEP({LOCK_TIME})"
+    with ThreadPoolExecutor(1) as pool:
+        session = pool.submit(lab.exec, node, ["mariadb", "-e", lock])
         yield
-    finally:
-        for name in lab.running():
-            lab.exec(name, ["sh", "-c", REMOVE])
+        session.result()
 
 
 def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None:
@@ -105,16 +95,13 @@ def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None
         return due == expected
 
     # A sentinel that has only just started would not vote anyway.
-    time.sleep(SETTLE_TIME)
+    time.sleep(2 * WINDOW)
     assert findings(lab, upgraded) == []
-    with cut_off(lab, old, upgraded):
-        wait_until(f"both sentinels withhold the removal of {old}", is_removal_withheld, 30)
-        time.sleep(VOTING_TIME)
+    with blocked_applier(lab, old):
+        wait_until(f"both sentinels withhold the removal of {old}", is_removal_withheld, LOCK_TIME)
     wait_until(f"{old} is back in service", lambda: not findings(lab, upgraded), 60)
     for node in upgraded:
         assert decisions(lab, node) == []
-    for node in THREE:
-        assert stopped_resources(lab, node) == set()
 
 
 @pytest.mark.timeout(3600)
@@ -153,7 +140,6 @@ def test_the_upgrade_loses_nothing_and_stops_no_member_as_sick(tmp_path: Path, m
                 for node in THREE:
                     assert sentinel_status(lab, node)["since"] > began
                     assert decisions(lab, node) == []
-                    assert stopped_resources(lab, node) == set()
 
         assert [each for each in events.cluster_events(lab, began) if each.kind in (events.FAILED, events.FENCED)] == []
         for node in THREE:

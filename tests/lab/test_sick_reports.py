@@ -13,7 +13,7 @@ import pytest
 
 from quorate.agents.network import carrier
 from quorate.agents.openstack.service_token import RENEW_AFTER
-from quorate.agents.sentinel.decide.majority import SETTLE_TIME
+from quorate.agents.sentinel.decide.rule import WINDOW
 from quorate.lab.cluster.decisions import decisions
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
@@ -135,7 +135,7 @@ def test_with_reports_only_the_status_names_the_node_and_nothing_is_stopped(lab:
     parameter = f"crm_resource --resource {sentinels.RESOURCE}"
     only_report = f"{parameter} -p sick_nodes -v report; crm_resource --wait"
     with changed(lab, PEER, only_report, undo=f"{parameter} -d sick_nodes; crm_resource --wait"):
-        time.sleep(SETTLE_TIME)
+        time.sleep(2 * WINDOW)
         with changed(lab, SICK_NODE, RAISE_ALARM, undo=CLEAR_ALARM):
             first_line = status_with(lab, PEER, "sick_nodes").splitlines()[0]
             assert first_line.startswith("CRITICAL")
@@ -143,13 +143,13 @@ def test_with_reports_only_the_status_names_the_node_and_nothing_is_stopped(lab:
             assert not decisions(lab, PEER)
 
 
-def test_a_member_that_relapses_stays_out_until_the_command_that_status_shows(lab: Lab) -> None:
+def test_a_member_that_relapses_is_banned_for_longer_unless_the_operator_ends_that(lab: Lab) -> None:
     shell(lab, SICK_NODE, RAISE_ALARM)
-    wait_until("the broker is stopped", lambda: decisions(lab, PEER), 60)
+    wait_until("the broker is cut off", lambda: decisions(lab, PEER), 60)
     wait_until("the broker is fully back", lambda: not decisions(lab, PEER)[0].is_open, 300)
     shell(lab, SICK_NODE, RAISE_ALARM)
-    wait_until("the broker is stopped again", lambda: len(decisions(lab, PEER)) == 2, 60)
-    time.sleep(SETTLE_TIME)
+    wait_until("the broker is cut off again", lambda: len(decisions(lab, PEER)) == 2, 60)
+    time.sleep(2 * WINDOW)
     status_with(lab, PEER, "quorate-recover rabbitmq --cleanup")
     assert lab.exec(SICK_NODE, ["pgrep", "-x", "beam.smp"], check=False).out == ""
     recover(lab, "rabbitmq", "--cleanup")

@@ -10,5 +10,7 @@ from quorate.agents.sentinel.background import Tasks
 class InlineTasks(Tasks):
     """A task has ended when :meth:`start` returns."""
 
-    def start(self, key: Hashable, function: Callable[[], object], *, interval: float = 0.0) -> None:
+    def start(
+        self, key: Hashable, function: Callable[[], object], *, interval: float = 0.0, then_wake: bool = False
+    ) -> None:
         self._run(key, function)

@@ -38,7 +38,7 @@ class ClientResets:
 
         Args:
             ports: The local ports by the service whose withdrawal resets them.
-            peers: The other nodes' IP addresses.
+            peers: The controllers' IP addresses.
             floating: The floating addresses, whose clients the local proxy may still lead to other nodes.
         """
         rules = self._rules(ports, peers, floating) if self._key and peers else ""

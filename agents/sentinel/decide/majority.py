@@ -252,7 +252,9 @@ def _cut_off_obstacles(situation: Situation, judgement: Judgement, service: str,
     node = suspicion.node
     yield from _obstacles(situation, judgement, service, node)
     member = situation.member(node, service)
-    answers = not any(each.node == node and each.request is Request.PLAIN for each in judgement.suspicions)
+    answers = judgement.useless[0] != node and not any(
+        (each.node, each.service, each.request) == (node, service, Request.PLAIN) for each in judgement.suspicions
+    )
     if member and member.confirmation and member.confirmation.task and answers:
         yield f"it {member.confirmation.task}"
     if any(each.node != node and each.service == service for each in judgement.suspicions):

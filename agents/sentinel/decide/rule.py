@@ -2,10 +2,11 @@
 
 Each sentinel times requests to its peers, and :class:`Window` adds up for how long each target has been late. The
 reports thus form a table with a row for each observer. :func:`suspicions` reads that table in three directions: what
-the peers see of a node, what a node sees of its peers, and what it sees of itself.
+the peers see of a node, what a node sees of its peers, and what it sees of itself. The last two rest on one sentinel, so
+they must last for CUT_OFF_AFTER even for a withdrawal.
 
 Invariants:
-    1. A suspicion needs the measurements of a majority, so no node can accuse another one alone.
+    1. A suspicion of another node needs the measurements of a majority, so no node can accuse one alone.
     2. A delay that all nodes share names none of them. Nor does it name the last node to recover from it, until the
        others have been well for most of the window.
 """
@@ -99,14 +100,15 @@ def suspicions(situation: Situation) -> list[Suspicion]:
         # Any mirror can delay a queue, so this shows harm but not who does it.
         if target.request is not Request.LED_QUEUE
     }
-    found = list(_broken_members(situation))
+    found = [*_broken_members(situation), *_isolation(situation)]
     for target in sorted({target for _, target in late}):
         found += _seen_by_peers(situation, target)
     for target in sorted({target._replace(node=observer) for observer, target in late if not target.address}):
-        found += _seen_of_peers(situation, target)
+        if not _is_api(situation, target.service):
+            found += _seen_of_peers(situation, target)
         found += _seen_of_itself(situation, target)
     found.sort(key=lambda suspicion: -suspicion.seconds)
-    return [*_whole_nodes(found), *found]
+    return [*_whole_nodes(situation, found), *found]
 
 
 def waiting_time(situation: Situation, observer: str, service: str, suspect: str = "") -> float:
@@ -122,7 +124,7 @@ def waiting_time(situation: Situation, observer: str, service: str, suspect: str
     return max((lateness.seconds for lateness in measured if lateness.is_current), default=0.0)
 
 
-def held_up(situation: Situation, seconds: float = WITHDRAW_AFTER) -> list[str]:
+def held_up(situation: Situation, seconds: float = WINDOW / 2) -> list[str]:
     """Return the services whose own work has waited for *seconds* on every member that reports."""
     services = []
     for service in situation.clusters:
@@ -132,10 +134,14 @@ def held_up(situation: Situation, seconds: float = WITHDRAW_AFTER) -> list[str]:
     return services
 
 
-def _stands_out(lateness: Lateness | None, elsewhere: Collection[float]) -> bool:
-    return (
-        lateness is not None and bool(elsewhere) and lateness.seconds >= max(WITHDRAW_AFTER, CONTRAST * min(elsewhere))
-    )
+def _is_api(situation: Situation, service: str) -> bool:
+    """An API is also late when its workers are busy, so that says little about a machine or its network."""
+    reports = (*situation.reports.values(), *situation.silent.values())
+    return any(report.services[service].scheme for report in reports if service in report.services)
+
+
+def _stands_out(lateness: Lateness | None, elsewhere: Collection[float], at_least: float) -> bool:
+    return lateness is not None and bool(elsewhere) and lateness.seconds >= max(at_least, CONTRAST * min(elsewhere))
 
 
 def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
@@ -145,7 +151,9 @@ def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
         measured = report.lateness.get(target, Lateness())
         # On hosts that are all busy, one can be a little slower for a long time.
         outlying = Lateness(measured.alone, measured.is_current)
-        if observer != target.node and _stands_out(outlying, _baseline(report.lateness, observer, target)):
+        if observer != target.node and _stands_out(
+            outlying, _baseline(report.lateness, observer, target), WITHDRAW_AFTER
+        ):
             witnessed[observer] = outlying
     if target.address:
         service, subject = f"address {target.address}", f"requests to {target.service} through {target.address}"
@@ -175,7 +183,7 @@ def _seen_of_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
         elsewhere = [
             row[at_peer].seconds for name, row in rows.items() if name not in (peer, target.node) and at_peer in row
         ]
-        if _stands_out(rows[target.node].get(at_peer), elsewhere):
+        if _stands_out(rows[target.node].get(at_peer), elsewhere, CUT_OFF_AFTER):
             witnessed[peer] = rows[target.node][at_peer]
     if target.request is Request.PLAIN:
         # All services on that node are clients of the peers.
@@ -187,17 +195,12 @@ def _seen_of_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
 
 
 def _seen_of_itself(situation: Situation, target: Target) -> Iterator[Suspicion]:
-    """Yield *target* if it is late for its own node, and the same on the nodes of a majority is not.
-
-    No other node can confirm that, so it must last longer.
-    """
-    own = situation.reports[target.node].lateness.get(target)
-    if own is None or own.seconds < CUT_OFF_AFTER:
-        return
+    """Yield *target* if it is late for its own node, and the same on the nodes of a majority is not."""
+    own = situation.reports[target.node].lateness.get(target, Lateness())
     witnessed = {}
     for peer, report in situation.reports.items():
         same = report.lateness.get(target._replace(node=peer))
-        if peer != target.node and same is not None and _stands_out(own, [same.seconds]):
+        if peer != target.node and same is not None and _stands_out(own, [same.seconds], CUT_OFF_AFTER):
             witnessed[peer] = own
     yield from (replace(each, is_own_report=True) for each in _suspicion(situation, target, witnessed, target.request))
 
@@ -242,11 +245,31 @@ def _broken_members(situation: Situation) -> Iterator[Suspicion]:
             )
 
 
-def _whole_nodes(found: Collection[Suspicion]) -> Iterator[Suspicion]:
+def _isolation(situation: Situation) -> Iterator[Suspicion]:
+    """Yield this node if it neither hears nor reaches a majority. The peers cannot then turn its clients away."""
+    unanswered = {
+        target.node
+        for target, lateness in situation.reports[situation.node].lateness.items()
+        if target.request is Request.PLAIN and lateness.is_current and lateness.seconds >= CUT_OFF_AFTER
+    }
+    if is_majority(unanswered - situation.reports.keys(), situation.nodes):
+        yield Suspicion(
+            node=situation.node,
+            service=WHOLE_NODE,
+            request=Request.PLAIN,
+            seconds=CUT_OFF_AFTER,
+            witnesses=(situation.node,),
+            evidence="It reaches neither the sentinels nor the services of a majority",
+            is_own_report=True,
+        )
+
+
+def _whole_nodes(situation: Situation, found: Collection[Suspicion]) -> Iterator[Suspicion]:
     """Yield each node on which several services fail plain requests, because only the machine is common to those."""
     plain = [each for each in found if each.request is Request.PLAIN and each.service and " " not in each.service]
     for node in sorted({suspicion.node for suspicion in plain}):
         strongest, *others = (suspicion for suspicion in plain if suspicion.node == node)
-        if others:
+        has_only_apis = all(_is_api(situation, each.service) for each in (strongest, *others))
+        if others and not (has_only_apis and node in situation.reports):
             services = ", ".join(sorted(each.service for each in (strongest, *others)))
             yield replace(strongest, service=WHOLE_NODE, evidence=f"{strongest.evidence}. This concerns {services}")

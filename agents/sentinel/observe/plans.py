@@ -98,7 +98,7 @@ class Planner:
     def _http_plan(self, listener: Listener, interval: float, *, is_expected: bool, is_guess: bool) -> Plan:
         return Plan(
             key=listener,
-            probe=lambda _: http_requests(self._host, listener, connect_timeout=LATE * self._scale),
+            probe=lambda _: http_requests(self._host, listener, scale=self._scale),
             interval=interval,
             allowance=HTTP_ALLOWANCE * self._scale,
             is_expected=is_expected,
@@ -107,7 +107,7 @@ class Planner:
 
 
 @contextmanager
-def http_requests(host: Host, listener: Listener, *, connect_timeout: float) -> Iterator[Send]:
+def http_requests(host: Host, listener: Listener, *, scale: float) -> Iterator[Send]:
     """Yield the function that opens a new connection, and sends a request that fills a packet if that is due.
 
     It is due after HTTP_INTERVAL, and after any request that was slow. A status from 502 to 504 is a failure.
@@ -119,10 +119,11 @@ def http_requests(host: Host, listener: Listener, *, connect_timeout: float) -> 
     def send(deadline: Deadline) -> None:
         nonlocal due_at
         started = time.monotonic()
-        with Connection(host, listener.endpoint, deadline.within(connect_timeout)) as connection:
+        with Connection(host, listener.endpoint, deadline.within(LATE * scale)) as connection:
             if started < due_at:
                 return
-            connection.deadline = deadline
+            # One request that a proxy has sent to a hung instance must not stand for the whole window.
+            connection.deadline = deadline.within(2 * HTTP_ALLOWANCE * scale)
             stream = tls.TlsConnection(connection, _TLS) if listener.has_tls else connection
             stream.send(request.encode())
             status = stream.receive(4096).partition(b" ")[2][:3]

@@ -20,7 +20,7 @@ from quorate.cib.topology.model import Node, Topology
 from quorate.lib.errors import Problem
 from quorate.lib.version import version_tuple
 
-_OLDEST_UPGRADABLE = (0, 3)
+_OLDEST_UPGRADABLE = (0, 4)
 
 
 def has_key(facts: Facts, site: SiteState) -> bool:
@@ -140,7 +140,7 @@ def require_upgradable(members: Mapping[str, Facts]) -> None:
         if version and version < _OLDEST_UPGRADABLE:
             raise Problem(
                 f"{node} has quorate-agents {facts.agents_version}, which this version cannot upgrade, so nothing was "
-                "changed. First deploy with Quorate 0.3.0, as its changelog describes, and then with this version"
+                "changed. First deploy with Quorate 0.4.0, as its changelog describes, and then with this version"
             )
 
 

@@ -8,6 +8,7 @@ import pytest
 
 from quorate.agents.capacity import DAY, Reading, measure
 from quorate.agents.common.clustered import Diverged, Joining
+from quorate.agents.common.engine import Confirmation
 from quorate.agents.common.membership import Membership
 from quorate.agents.common.recovery import APPROVAL_ATTRIBUTE, Approval, DataState
 from quorate.agents.ndb.client import ManagementClient
@@ -18,7 +19,6 @@ from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Ve
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION
-from quorate.lib.ocf.symptoms import Examination
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, SUCCESS, OcfError, Rc
 from quorate.lib.system.certificates import expiry_times
@@ -370,17 +370,19 @@ def test_only_the_sentinel_checks_the_disk_of_a_data_node(site: Site, disk_probl
 def test_only_a_started_data_node_is_current(site: Site) -> None:
     clock = running_node(site).clock
     agent = site.data_node()
-    assert agent.examine(Deadline(clock, 1)) == Examination(is_current=True)
+    assert agent.engine().confirm(Deadline(clock, 1)) == Confirmation(is_current=True)
     site.states[11] = "STARTING"
-    assert agent.examine(Deadline(clock, 1)) == Examination(is_current=False, task="copies the data from its peers")
+    assert agent.engine().confirm(Deadline(clock, 1)) == Confirmation(
+        is_current=False, task="copies the data from its peers"
+    )
     site.states[11] = "NO_CONTACT"
     with pytest.raises(HealthCheckError, match="not connected"):
-        agent.examine(Deadline(clock, 1))
+        agent.engine().confirm(Deadline(clock, 1))
 
 
 @pytest.mark.parametrize(("replicas", "nodes"), [("3", NAMES), ("1", ())])
 def test_data_nodes_replace_each_other_only_with_replicas(site: Site, replicas: str, nodes: tuple[str, ...]) -> None:
-    assert site.data_node(peers=PEERS | {"replicas": replicas}).replica_nodes() == nodes
+    assert site.data_node(peers=PEERS | {"replicas": replicas}).engine().nodes == nodes
 
 
 def test_no_rolling_restart_without_attrd(site: Site) -> None:

@@ -10,17 +10,16 @@ from collections.abc import Iterator
 
 import pytest
 
+from quorate.agents.common.engine import Confirmation, Request
 from quorate.agents.sentinel.decide.reports import (
     NOT_READY,
     READY,
     UNKNOWN,
-    Failures,
     Finding,
+    Lateness,
     Member,
     NodeReport,
-    Path,
-    Probe,
-    Reach,
+    Penalty,
     Report,
     StandIn,
     Step,
@@ -36,14 +35,13 @@ from quorate.agents.sentinel.observe.exchange import (
     Exchange,
     read_key,
 )
-from quorate.lib.ocf.symptoms import Cause, Examination, Symptom
 from tests.support.fake_host import FakeClock, FakeHost
-from tests.support.sentinel_reports import vote
 
 KEY = b"corosync"
 PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
 GOOD = NodeReport(instances={"db": Report("galera", Verdict(READY), ready_at=999.0)})
 BAD = NodeReport(instances={"db": Report("galera", Verdict(NOT_READY, "hung", is_broken=True), withdrawn=True)})
+VOTE = Finding(node="n3", service="galera", step=Step.CUT_OFF, cause="plain", evidence="slow", witnesses=("n1",))
 
 
 class Pair:
@@ -121,19 +119,21 @@ def test_long_reason_is_shortened(pair: Pair) -> None:
 
 
 def test_evidence_and_votes_arrive_unchanged(pair: Pair) -> None:
-    examination = Examination(is_current=True, symptoms=(Symptom(Cause.DISK, "slow", 2.5),), task="is a donor")
-    member = Member(nodes=("n1", "n2"), since=900.0, wait=1.5, leads_data=True, examination=examination)
-    vote = Finding(node="n3", service="galera", step=Step.STOP, cause=Cause.CPU, evidence="slow", witnesses=("n1",))
+    now = pair.clock.monotonic()
+    confirmation = Confirmation(is_current=True, identity="uuid", task="is a donor", clients_wait=True, detail="A lock")
+    member = Member(nodes=("n1", "n2"), since=900.0, client_service="sql", test_queue="q", confirmation=confirmation)
     report = NodeReport(
-        instances={"db": Report("galera", port=3306, writer="n1", is_steady=True, member=member)},
-        probes={Target("n3", "galera", Path.CLUSTER): Probe(Reach.CONNECTED, 0.9)},
+        instances={"db": Report("galera", port=3306, writer="n1", scheme="https", member=member)},
+        lateness={Target("n3", "galera", Request.CAUSAL_READ, "192.0.2.10"): Lateness(1.5, True, 0.5)},
         hears=frozenset({"n1"}),
-        connected=frozenset({1, 2}),
-        starvation=0.5,
         restriction="maintenance",
-        votes=(vote,),
-        loss={"n1": 0.0, "n3": 0.25},
-        exclusion=vote,
+        votes=(VOTE,),
+        penalties=(Penalty(finding=VOTE, length=60.0, until=now + 30, confirmed_at=now),),
+        blocks=frozenset({"galera"}),
+        pardons=frozenset({"rabbitmq"}),
+        holds=frozenset({"192.0.2.10"}),
+        stand_ins={"192.0.2.11": StandIn(node="n2", holder="n1")},
+        connected=frozenset({1, 2}),
     )
     pair.n2.send(report)
     assert pair.deliver() == {"n2": report}
@@ -177,18 +177,16 @@ def test_outdated_datagram_is_the_last_word_of_a_slow_peer_but_is_not_current(pa
     assert pair.deliver(pair.datagram(BAD)) == {}
     last = pair.n1.last_received(0)["n2"]
     assert last.datagram.report == BAD
-    assert last.pause == LIFETIME + 1
     pair.clock.sleep(LIFETIME + 1)
     pair.deliver(old)
     assert pair.n1.last_received(LIFETIME + 1) == {"n2": last}
 
 
-def test_restart_of_a_sentinel_is_no_pause(pair: Pair) -> None:
+def test_restarted_sentinel_is_heard_at_once(pair: Pair) -> None:
     pair.deliver(pair.datagram(GOOD))
     pair.clock.sleep(LIFETIME - 1)
     pair.n2.send(BAD)
     assert pair.deliver() == {"n2": BAD}
-    assert pair.n1.last_received(0)["n2"].pause == 0
 
 
 def test_datagram_for_an_earlier_sentinel_is_ignored(pair: Pair) -> None:
@@ -212,35 +210,21 @@ def test_version_0_4_is_heard_and_recognised() -> None:
         "stamp": ["run", 7.0],
         "echoes": {},
         "instances": {"db": instance},
-        "votes": [],
+        "hears": [],
+        "connected": [],
+        "restriction": "",
+        "votes": [{"node": "n3", "step": "stop"}],
     }
     report = decode(KEY, signed(json.dumps(body)), 100).report
-    assert report.members() == {"galera": Member(nodes=("n1", "n2", "n3"), since=40.0, wait=0.01)}
+    assert report.instances == {"db": Report("galera", Verdict(READY), ready_at=99.5)}
+    assert not report.votes
     assert report.is_older_version
 
 
 def test_version_0_4_gets_no_step_that_it_would_discard(pair: Pair) -> None:
-    report = NodeReport(instances={}, votes=(vote("n1"), vote("n1", Step.CUT_OFF)))
-    message = json.loads(pair.datagram(report)[32:])
-    assert [each["step"] for each in message["votes"]] == ["stop"]
-    assert "time" in message
-
-
-def test_measurements_and_votes_of_a_cut_off_arrive(pair: Pair) -> None:
-    member = Member(nodes=("n1", "n2"), since=pair.clock.monotonic(), can_be_cut_off=True, identity="uuid")
-    report = NodeReport(
-        instances={"db": Report("galera", member=member)},
-        retransmissions={Target("n1", "galera", Path.CLUSTER): 0.25},
-        holds=frozenset({"192.0.2.10"}),
-        failures={
-            Target("n1", "address 192.0.2.11"): Failures(port=80, through_holder=7, through_local=1, has_worked=True)
-        },
-        gateways={"gateway of link eth1": False},
-        stand_ins={"192.0.2.11": StandIn(node="n2", holder="n1")},
-        votes=(vote("n1", Step.CUT_OFF),),
-        blocks="n1",
-    )
-    assert pair.deliver(pair.datagram(report)) == {"n2": report}
+    message = json.loads(pair.datagram(NodeReport(instances=GOOD.instances, votes=(VOTE,)))[32:])
+    assert (message["votes"], message["time"]) == ([], 0)
+    assert message["instances"]["db"][8:10] == [False, None]
 
 
 @pytest.mark.parametrize(
@@ -266,8 +250,9 @@ def test_malformed_datagram_does_not_stop_the_sentinel(pair: Pair, body: str) ->
 
 
 def test_later_version_may_add_fields_and_states() -> None:
-    instance = ["galera", "new", "", "", False, None, 0, 7, False, None, "new"]
-    body = json.dumps({"node": "n2", "stamp": ["run", 0, "new"], "new": 1, "instances": {"db": instance}})
+    instance = ["galera", "new", "", "", False, None, 0, 7, False, None, "", None, "new"]
+    required = {"hears": [], "connected": [], "restriction": ""}
+    body = json.dumps({"node": "n2", "stamp": ["run", 0, "new"], "new": 1, "instances": {"db": instance}, **required})
     assert decode(KEY, signed(body), 0).report.instances == {"db": Report("galera", Verdict(UNKNOWN), writer=None)}
 
 

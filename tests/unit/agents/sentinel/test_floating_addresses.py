@@ -193,6 +193,28 @@ def test_a_copy_answers_is_not_taken_for_the_real_address_and_leaves_that_in_pla
 
 
 @pytest.mark.root
+def test_new_client_finds_the_copy_of_an_ipv6_address_by_the_next_claim(network: Network) -> None:
+    network.add_own_addresses()
+    address = FloatingAddress(IPV6, "eth1")
+    network.sh("n1", "ip link set lo up")
+    with network.on("n1"):
+        Copies(Cluster()).renew([address])
+        server = socket.create_server((IPV6, 5000), family=socket.AF_INET6)
+    with network.on("n2"):
+        client = socket.socket(socket.AF_INET6)
+    with server, client:
+        client.setblocking(False)
+        client.connect_ex((IPV6, 5000))
+        with network.on("n1"):
+            AddressClaims(Cluster(), Mock(), "n1").announce_copy(address, "n3")
+        server.settimeout(3)
+        server.accept()[0].close()
+    network.sh("n1", f"ip address add {IPV6}/64 dev eth1 nodad")
+    with network.on("n1"):
+        assert [held.expires for held in held_addresses(Cluster(), [IPV6])] == [False]
+
+
+@pytest.mark.root
 def test_a_copy_ends_by_itself(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stand_in, "LIFETIME", 1)
     with network.on("n1"):

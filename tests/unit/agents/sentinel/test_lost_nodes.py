@@ -5,13 +5,13 @@ from __future__ import annotations
 import ctypes
 import shlex
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.sentinel.act import aliases, lost_nodes
+from quorate.agents.sentinel.act import aliases
 from quorate.agents.sentinel.act.isolation import Isolation
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.observe import membership
@@ -243,7 +243,7 @@ def test_connections_are_closed_where_there_is_no_packet_filter() -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     cluster.iptables_result = Result(127, "", "iptables: no such file or directory")
     assert follow(cluster, view(1, 2), view(1), ports="25672") == [
-        "INFO: Cannot block n2 on ports 25672: iptables: no such file or directory",
+        "INFO: Cannot block lost node n2 on ports 25672: iptables: no such file or directory",
         "INFO: Closed 2 connections to lost node n2",
     ]
 
@@ -255,7 +255,7 @@ def test_connections_are_closed_where_the_packet_filter_cannot_be_used() -> None
         "WARNING: Cannot unblock rejoined nodes; the rules expire within 60 s: Permission denied",
         *2
         * [
-            "INFO: Cannot block n2 on ports 25672: Permission denied",
+            "INFO: Cannot block lost node n2 on ports 25672: Permission denied",
             "INFO: Closed 2 connections to lost node n2",
         ],
     ]
@@ -362,39 +362,3 @@ def test_aliases_learn_of_a_loss_before_fencing(
 
 def blocked_ports(rules: list[list[str]]) -> list[str]:
     return sorted(rule[rule.index("--ports") + 1] for rule in rules if "DROP" in rule)
-
-
-def test_evicted_node_is_blocked_on_its_members_ports_until_it_is_fenced(monkeypatch: pytest.MonkeyPatch) -> None:
-    timers: list[Callable[[], None]] = []
-    monkeypatch.setattr(lost_nodes, "_call_later", lambda seconds, function: timers.append(function))
-    cluster = FakeCluster(cib_with_state(LOST))
-    log = RecordingLog()
-    handler = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
-    handler.expect_eviction("n2", {4567, 3306})
-
-    def memberships() -> Iterator[View]:
-        yield from (view(1, 2), view(1))
-        assert blocked_ports(cluster.rules_at_closing) == ["25672", "3306,4567"]
-        monkeypatch.setattr("quorate.agents.sentinel.act.isolation.RULE_LIFETIME", 600.0)
-        timers.pop()()
-        assert blocked_ports(cluster.rules) == ["25672", "3306,4567"]
-        assert cluster.rules != cluster.rules_at_closing, "the new rules expire later"
-        cluster.text = cib_with_state(FENCED)
-        timers.pop()()
-        assert timers == []
-        yield view(1, 2)
-        assert blocked_ports(cluster.rules) == []
-        yield view(1)
-
-    handler.follow(memberships)
-    assert blocked_ports(cluster.rules) == ["25672"], "a later loss is an ordinary one"
-
-
-def test_stopped_member_is_blocked_briefly_and_only_on_its_ports(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lost_nodes, "MEMBER_BLOCK_TIME", 0.0)
-    cluster = FakeCluster(cib_with_state(MEMBER))
-    log = RecordingLog()
-    LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log).disconnect_member("n2", [4567])
-    assert cluster.ran == [["ss", "--tcp", "--kill", "dst 10.0.0.2 and ( sport = :4567 or dport = :4567 )"]]
-    assert blocked_ports(cluster.rules_at_closing) == ["4567"]
-    assert blocked_ports(cluster.rules) == []

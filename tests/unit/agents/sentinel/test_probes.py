@@ -1,99 +1,113 @@
-"""The probes of the peers, and which instance counts as unreachable."""
+"""What a prober makes of answers, waits and errors."""
 
 from __future__ import annotations
 
-import socket
+import errno
+import math
+import threading
 import time
-from itertools import permutations, product
+from collections.abc import Iterator
+from contextlib import nullcontext
 
 import pytest
 
-from quorate.agents.sentinel.decide.evidence import suspicions
-from quorate.agents.sentinel.decide.reports import NodeReport, Probe, Reach, Report, Situation, Target
-from quorate.agents.sentinel.observe.probes import connect_all, seen_by_proxy, timed
-from quorate.lib.probes.haproxy import Server
-from quorate.lib.probes.tcp import Connection, HealthCheckError
-from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.host import RealHost
+from quorate.agents.sentinel.decide.reports import Target
+from quorate.agents.sentinel.observe import probes
+from quorate.agents.sentinel.observe.probes import Plan, Probes
+from quorate.lib.ocf.readiness import Unverified
+from quorate.lib.probes.mysql import LoginRefused
+from quorate.lib.probes.tcp import HealthCheckError, NotConnectedError
+from tests.support.calling import RecordingLog
+from tests.support.waiting import until
 
-NODES = ("n1", "n2", "n3")
-LINKS = list(permutations(NODES, 2))
-
-
-def unreachable(broken: set[tuple[str, str]], heard: tuple[str, ...] = NODES) -> set[str]:
-    """Return the suspected nodes. A link from a node to itself stands for its readiness check."""
-    reports = {}
-    for peer in heard:
-        probes = {
-            Target(node, "api"): Probe(Reach.UNREACHABLE if (peer, node) in broken else Reach.CONNECTED)
-            for node in NODES
-            if node != peer
-        }
-        instance = Report("api", is_steady=(peer, peer) not in broken)
-        reports[peer] = NodeReport(instances={"api": instance}, probes=probes)
-    return {each.target.node for each in suspicions(Situation(now=0, node="n1", nodes=NODES, reports=reports))}
+TARGET = Target("n2", "galera")
+REFUSED = NotConnectedError("n2", OSError(errno.ECONNREFUSED, "refused"))
+UNREACHABLE = NotConnectedError("n2", OSError(errno.EHOSTUNREACH, "no route"))
 
 
-def test_node_that_drops_new_connections_is_unreachable() -> None:
-    assert unreachable({("n2", "n1"), ("n3", "n1")}) == {"n1"}
+class Server:
+    """A request waits for *may_answer*, and then raises *error* if that is set."""
+
+    def __init__(self) -> None:
+        self.error: Exception | None = None
+        self.requests = 0
+        self.may_answer = threading.Event()
+        self.may_answer.set()
+        self.log = RecordingLog()
+        self.probes = Probes(self.log)
+
+    def send(self, deadline: object) -> None:
+        self.requests += 1
+        self.may_answer.wait()
+        if self.error:
+            raise self.error
+
+    def follow(self, **options: bool) -> None:
+        self.probes.follow({TARGET: Plan(key=1, probe=lambda _: nullcontext(self.send), interval=0.01, **options)})
+
+    def more_requests(self) -> None:
+        count = self.requests + 3
+        until(lambda: self.requests >= count, 20)
+
+    def delay(self, ahead: float = 0.0, counts_from: float = -math.inf) -> float | None:
+        return self.probes.delays(time.monotonic() + ahead, counts_from).get(TARGET)
 
 
-def test_full_accept_queue_is_no_fault_of_the_network() -> None:
-    assert unreachable({(peer, "n1") for peer in NODES}) == set()
+@pytest.fixture
+def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[Server]:
+    for name in ("INTERVAL", "RETRY_INTERVAL", "UNPROVEN_INTERVAL"):
+        monkeypatch.setattr(probes, name, 0.01)
+    created = Server()
+    yield created
+    created.may_answer.set()
+    created.probes.follow({})
 
 
-@pytest.mark.parametrize("heard", [NODES, ("n1", "n2")])
-@pytest.mark.parametrize("targets", [("n2",), ("n2", "n3")])
-def test_one_node_cannot_get_a_peer_withdrawn(heard: tuple[str, ...], targets: tuple[str, ...]) -> None:
-    assert unreachable({("n1", target) for target in targets}, heard) == set()
-
-
-def test_invariants_hold_for_all_broken_links() -> None:
-    for choice in product((False, True), repeat=len(LINKS)):
-        broken = {link for link, is_broken in zip(LINKS, choice, strict=True) if is_broken}
-        reached = {target for _, target in set(LINKS) - broken}
-        assert not unreachable(broken) & reached
-        assert reached or not unreachable(broken)
+def test_request_under_way_counts_with_its_age_but_not_with_a_stall_of_the_sentinel(server: Server) -> None:
+    server.may_answer.clear()
+    server.follow()
+    until(lambda: server.requests, 20)
+    assert server.delay(ahead=100) >= 100
+    assert server.delay(ahead=100, counts_from=time.monotonic() + 99) < 50
 
 
 @pytest.mark.parametrize(
-    ("check", "reach"),
+    ("error", "if_expected", "otherwise"),
     [
-        ("* L4TOUT", Reach.UNREACHABLE),
-        ("L4CON", Reach.REFUSED),
-        ("L7RSP", Reach.CONNECTED),
-        ("L4OK", Reach.CONNECTED),
-        ("INI", None),
+        (HealthCheckError("late", timed_out=True), math.inf, math.inf),
+        (UNREACHABLE, math.inf, math.inf),
+        (REFUSED, math.inf, None),
+        (HealthCheckError("closed"), math.inf, None),
     ],
 )
-def test_only_haproxys_layer_4_counts(check: str, reach: Reach | None) -> None:
-    row = {"# pxname": "galera", "svname": "n1", "status": "DOWN", "weight": "1", "scur": "0", "check_status": check}
-    assert seen_by_proxy([Server(row)]).get(Target("n1", "galera")) is reach
+def test_refusal_is_a_failure_only_of_a_service_that_should_run(
+    server: Server, error: Exception, if_expected: float, otherwise: float | None
+) -> None:
+    server.error = error
+    server.follow(is_expected=True)
+    server.more_requests()
+    assert server.delay() == if_expected
+    server.follow(is_expected=False)
+    assert server.delay() == otherwise
 
 
-def test_refused_and_dropped_connections_are_distinguished() -> None:
-    with (
-        socket.create_server(("127.0.0.1", 0)) as working,
-        socket.create_server(("127.0.0.1", 0), backlog=0) as full,
-        socket.create_connection(full.getsockname()),
-    ):
-        expected = {
-            working.getsockname(): Reach.CONNECTED,
-            full.getsockname(): Reach.UNREACHABLE,
-            ("127.0.0.1", 1): Reach.REFUSED,
-        }
-        assert connect_all(expected, 0.2) == expected
+@pytest.mark.parametrize("error", [Unverified("no account"), LoginRefused(1045, "denied"), KeyError("bug")])
+def test_probe_that_cannot_try_accuses_no_peer(server: Server, error: Exception) -> None:
+    server.error = error
+    server.follow(is_expected=True)
+    server.more_requests()
+    until(lambda: server.delay() is None, 20)
+    assert len(server.log.lines) == isinstance(error, KeyError)
 
 
-def test_error_from_the_server_is_timed_like_an_answer() -> None:
-    def request(deadline: Deadline) -> None:
-        time.sleep(0.02)
-        raise HealthCheckError("Too many connections")
-
-    probe = timed(request)
-    assert probe.reach == Reach.CONNECTED
-    assert (probe.seconds or 0) >= 0.02
-
-
-def test_refused_request_is_no_quick_answer() -> None:
-    assert timed(lambda deadline: Connection(RealHost(), ("127.0.0.1", 1), deadline).close()) == Probe(Reach.REFUSED)
+def test_guess_counts_once_it_has_been_answered(server: Server) -> None:
+    server.error = UNREACHABLE
+    server.follow(is_guess=True)
+    server.more_requests()
+    assert server.delay() is None
+    server.error = None
+    server.more_requests()
+    server.probes.follow({})
+    server.error = UNREACHABLE
+    server.follow(is_guess=True)
+    until(lambda: server.delay() == math.inf, 20)

@@ -1,4 +1,4 @@
-"""The audit of the group ``harmless``, and forgetting stops between scenarios."""
+"""The audit of the group ``harmless``, and the wait between scenarios."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.remote import FakeRemote
 
 
 def status(step: str, *, at: float = 1e12, is_open: bool = False) -> str:
-    decision = {"at": at, "node": "n3", "step": step, "evidence": "slow", "is_open": is_open}
+    decision = {"at": at, "node": "n3", "service": "galera", "step": step, "evidence": "slow", "is_open": is_open}
     return json.dumps({"majority": {"decisions": [decision]}})
 
 
@@ -28,13 +28,13 @@ def remote() -> FakeRemote:
     ("restraint", "node", "command", "answer", "expected"),
     [
         (Restraint(), "n1", "ls", "galera.pid\n", VALID),
-        (Restraint(), "n1", "quorate-sentinel", status("stop"), INVALID),
+        (Restraint(), "n1", "quorate-sentinel", status("cut off"), INVALID),
         (Restraint(), "n1", "quorate-sentinel", "{}", UNKNOWN),
         (Restraint(), "n3", "sh", "galera.pid:2 2\n", INVALID),
         (Restraint(restarts="galera"), "n3", "sh", "galera.pid:2 2\n", VALID),
         (Restraint(restarts="galera"), "n1", "sh", "galera.pid:2 2\n", INVALID),
-        (Restraint(restarts="*"), "n3", "ls", "galera.stopped\n", INVALID),
-        (Restraint(allows_stops=True), "n1", "quorate-sentinel", status("stop"), VALID),
+        (Restraint(restarts="*"), "n3", "quorate-sentinel", status("cut off"), INVALID),
+        (Restraint(allows_stops=True), "n1", "quorate-sentinel", status("cut off"), VALID),
         (Restraint(allows_stops=True), "n1", "quorate-sentinel", status("evict"), INVALID),
     ],
 )
@@ -56,17 +56,11 @@ def test_a_reboot_is_invalid_even_if_no_sentinel_answers(remote: FakeRemote) -> 
     assert Restraint(allows_stops=True).audit(cluster, before, hit=["n1"]).value == INVALID
 
 
-def test_only_stopped_resources_are_cleaned_up(remote: FakeRemote) -> None:
-    remote.on("ls", "galera.pid\nrabbitmq.stopped\n", node="n2")
-    restore.forget_stops(fake_cluster(remote))
-    assert [line for line in remote.lines() if "recover" in line] == ["quorate-recover rabbitmq --cleanup"]
-
-
 def test_the_next_scenario_waits_for_an_open_decision(remote: FakeRemote, monkeypatch: pytest.MonkeyPatch) -> None:
-    answers = [status("stop"), status("stop", is_open=True)]
+    answers = [status("cut off"), status("cut off", is_open=True)]
     remote.on("quorate-sentinel", lambda call: answers.pop(), node="n2")
     monkeypatch.setattr(time, "sleep", lambda seconds: None)
     assert restore.wait_for_closed_decisions(fake_cluster(remote))
     assert answers == []
-    remote.on("quorate-sentinel", status("stop", is_open=True))
+    remote.on("quorate-sentinel", status("cut off", is_open=True))
     assert not restore.wait_for_closed_decisions(fake_cluster(remote), timeout=0)

@@ -147,15 +147,6 @@ def test_unhealthy_lab_is_recreated(world: World, audited: bool) -> None:
     assert progress.steps == ["checking that the lab is healthy", f"recreating the lab: {reason}"]
 
 
-def test_a_node_in_standby_is_brought_back_without_a_new_lab(world: World) -> None:
-    healthy = crm_mon_xml(world.remote.nodes, [("galera-clone", node) for node in world.remote.nodes])
-    in_standby = healthy.replace('<node name="n2" online="true"', '<node name="n2" online="true" standby="true"')
-    world.remote.on("crm_standby --node n2 --delete", lambda call: world.calls.append("online"))
-    world.remote.on("crm_mon", lambda call: healthy if "online" in world.calls else in_standby)
-    assert restore.LabRestorer(world.cluster, world.recreate).restore(audited=True) == ""
-    assert world.calls[0] == "online"
-
-
 def test_lab_that_fails_an_audit_is_recreated(world: World) -> None:
     world.found = (PASSED, DIFFERS)
     restorer = restore.LabRestorer(world.cluster, world.recreate)

@@ -18,7 +18,7 @@ import pytest
 
 from quorate.admin.workstation.nodeconfig.render import render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
-from quorate.agents.sentinel.observe.front_end import read_listeners
+from quorate.agents.sentinel.observe.listeners import read_listeners
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
@@ -127,7 +127,7 @@ def test_only_reads_and_logins_are_repeated_after_an_error(tmp_path_factory: pyt
     assert attempts == {**dict.fromkeys(repeated, 4), **dict.fromkeys(once, 1)}
 
 
-def test_the_sentinel_finds_each_listener_and_a_local_one_that_apache_does_not_have(
+def test_the_sentinel_finds_the_listeners_of_the_floating_addresses(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
     directory = tmp_path_factory.mktemp("proxy")
@@ -136,7 +136,7 @@ def test_the_sentinel_finds_each_listener_and_a_local_one_that_apache_does_not_h
         start_proxy(directory, stack, topology)
         until((directory / "admin.sock").exists, 20)
         listeners = read_listeners(RealHost(), str(directory / "admin.sock"), Deadline(time, 10))
-    assert {listener.endpoint: local.endpoint for listener, local in listeners.items()} == {
-        (f"{NETWORK}10", PORT): (f"{NETWORK}9", PORT),
-        (f"{NETWORK}10", 8080): ("127.0.0.2", 8080),
+    assert {listener.service: listener.endpoint for listener in listeners} == {
+        "keystone": (f"{NETWORK}10", PORT),
+        "dashboard": (f"{NETWORK}10", 8080),
     }

@@ -44,7 +44,7 @@ def openssl(directory: Path, *commands: str) -> None:
 
 def test_galera_uses_tls_only_for_sst_and_the_nodes_address_by_default() -> None:
     options = files("a", config="{galera: {wsrep_provider_options: 'gcache.size = 1G;'}}")[GALERA_OPTIONS]
-    assert re.search(r'listen_addr=tcp://192.0.2.1:4567;gcache.size=1G"\n', options)
+    assert re.search(r'listen_addr=tcp://192.0.2.1:4567;evs.join_retrans_period=PT0.25S;gcache.size=1G"\n', options)
     assert {"bind-address = 192.0.2.1", "sockopt = bind=192.0.2.1", "ssl-mode = VERIFY_CA"} <= {*options.splitlines()}
     assert not any("tls" in each for each in rendered().warnings)
 

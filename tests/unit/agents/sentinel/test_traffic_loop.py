@@ -1,34 +1,33 @@
-"""The coordinators of several sentinels, with real threads and sockets, and an agent whose result the test sets."""
+"""The traffic loops of several sentinels, with real threads and sockets, and an agent whose result the test sets."""
 
 from __future__ import annotations
 
 import socket
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
-from unittest.mock import MagicMock
 
 import pytest
 
-from quorate.agents.common import clustered, stopped_member
+from quorate.agents.common import clustered
+from quorate.agents.common.engine import Confirmation, Engine
 from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.network.haproxy import Haproxy
-from quorate.agents.sentinel import address_keeper, coordinator
-from quorate.agents.sentinel.coordinator import Coordinator
-from quorate.agents.sentinel.decide import evidence, majority, readiness
+from quorate.agents.sentinel import traffic_loop
+from quorate.agents.sentinel.decide import majority, readiness, rule
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Step
-from quorate.agents.sentinel.observe import configuration, exchange, members, probes, readiness_checks
+from quorate.agents.sentinel.instances import Instances
+from quorate.agents.sentinel.observe import configuration, exchange, readiness_checks
 from quorate.agents.sentinel.options import parse_options
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.agents.sentinel.traffic_loop import TrafficLoop
 from quorate.lib.ocf.agent import Agent, Context
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import LocalFault, Unverified
-from quorate.lib.ocf.symptoms import Examination
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError
@@ -44,10 +43,6 @@ PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
 THREE_PEERS = PEERS | {"n3": "127.0.0.3"}
 RECORD = WatchRecord("db", "small", pid=1, start=1, parameters={})
 MEMBER = WatchRecord("db", "member", pid=1, start=1, parameters={"peers": "n1=127.0.0.1 n2=127.0.0.2 n3=127.0.0.3"})
-ADDRESS = (
-    '<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2"><instance_attributes>'
-    '<nvpair name="ip" value="192.0.2.10"/></instance_attributes></primitive>'
-)
 N1 = frozenset({("small", "n1")})
 LOCKED = OcfError(DEGRADED, "locked")
 ALIASES = "".join(
@@ -65,15 +60,11 @@ class Pacemaker(Cluster):
         self.name = name
         self.xml = cib(("db", "")).replace("</resources>", f"{ALIASES}</resources>")
         self.ran: list[list[str]] = []
-        self.marked: set[str] = set()
         self.queries = 0
         self.may_answer = threading.Event()
         self.may_answer.set()
 
-    def run(self, argv: list[str], timeout: float) -> Result:
-        if argv[0] == "attrd_updater" and "--node" in argv:
-            change = self.marked.add if "--update" in argv else self.marked.discard
-            change(argv[argv.index("--node") + 1])
+    def run(self, argv: list[str], timeout: float, *, stdin: str = "") -> Result:
         if argv[0] == "cibadmin":
             self.queries += 1
             self.may_answer.wait()
@@ -96,6 +87,7 @@ class Node:
         self.checks = 0
         self.port = 3306
         self.cut_offs = 0
+        self.removed: list[tuple[str, list[str]]] = []
         self.avoided: frozenset[tuple[str, str]] | None = None
         self.writers: list[str | None] | None = None
         self.steered: frozenset[str] | None = None
@@ -103,7 +95,16 @@ class Node:
         self.pacemaker = Pacemaker(name)
         self.pacemaker.node()
         options = parse_options(arguments, run_dir=self.run_dir)
-        self.coordinator = Coordinator(RealHost(), self.log, load=self.load, cluster=self.pacemaker, options=options)
+        self.instances = Instances(RealHost(), self.log, load=self.load, cluster=self.pacemaker)
+        self.loop = TrafficLoop(RealHost(), self.log, instances=self.instances, cluster=self.pacemaker, options=options)
+        self.loop.start()
+        self.is_closed = False
+
+    def close(self) -> None:
+        if not self.is_closed:
+            self.is_closed = True
+            self.loop.close()
+            self.instances.close()
 
     def count_cut_off(self) -> None:
         self.cut_offs += 1
@@ -157,14 +158,21 @@ class Node:
             def end_readiness_checks(self) -> None:
                 node.ended.set()
 
+        class Current(Engine):
+            def confirm(self, deadline: Deadline) -> Confirmation:
+                return Confirmation(is_current=True, identity=node.pacemaker.name)
+
+            def cut_off(self, name: str, remaining: list[str]) -> None:
+                node.removed.append((name, remaining))
+
         class Member(Small, clustered.Clustered):
-            def examine(self, deadline: Deadline) -> Examination:
-                return Examination(is_current=True)
+            def engine(self) -> Engine:
+                return Current(nodes=tuple(self.peers()))
 
         return {"small": Small, "member": Member, "unchecked": Daemon}[name]
 
     def view(self, node: str = "n1") -> dict[str, Any]:
-        return dict(self.coordinator.readiness_document().get(node, {}).get("db", {}))
+        return dict(self.instances.document().get(node, {}).get("db", {}))
 
 
 def free_port() -> int:
@@ -174,35 +182,24 @@ def free_port() -> int:
 
 
 class Site:
-    """The test's thread is the event loop of the nodes in *alive*."""
-
     def __init__(self, directory: Path, peers: dict[str, str], *options: str, record: WatchRecord = RECORD) -> None:
         self.arguments = [f"--readiness={free_port()}", *options]
         self.arguments += [f"--peer={name}={address}" for name, address in peers.items()]
         self.nodes = [Node(name, self.arguments, directory / name) for name in peers]
-        self.alive = list(self.nodes)
         self.n1, self.n2 = self.nodes[:2]
         for node in self.nodes:
-            assert node.coordinator.connect() is not None
-            node.coordinator.watch(record)
+            node.instances.watch(record)
         self.until(lambda: all(node.view(peer).get("state") == READY for node in self.nodes for peer in peers))
 
     def close(self) -> None:
         for node in self.nodes:
             node.may_return.set()
             node.pacemaker.may_answer.set()
-            node.coordinator.close()
+            node.close()
             assert node.ended.wait(60)
 
     def until(self, condition: Callable[[], object]) -> None:
-        def step() -> object:
-            time.sleep(0.02)
-            for node in self.alive:
-                node.coordinator.receive()
-                node.coordinator.tick()
-            return condition()
-
-        until(step, 60)
+        until(condition, 60)
 
     def more_checks(self) -> None:
         target = self.n1.checks + 10
@@ -210,7 +207,7 @@ class Site:
 
     def withdraw_n1(self, error: Exception = LOCKED) -> None:
         self.n1.error = error
-        self.until(lambda: self.n2.avoided == N1 and self.n1.coordinator.withdrawn_nodes(3306))
+        self.until(lambda: self.n2.avoided == N1 and self.n1.instances.withdrawn_nodes(3306))
 
 
 @pytest.fixture(autouse=True)
@@ -218,21 +215,18 @@ def short_times(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     for module, name in ((exchange, "COROSYNC_CONF"), (exchange, "COROSYNC_KEY"), (configuration, "CIB_FILE")):
         monkeypatch.setattr(module, name, str(tmp_path / name))
     for module, names in (
-        (readiness_checks, ["MIN_PAUSE", "STEADY_AFTER"]),
+        (readiness_checks, ["MIN_PAUSE"]),
         (configuration, ["CIB_LIFETIME", "CIB_RETRY"]),
-        (probes, ["CONNECT_INTERVAL"]),
+        (traffic_loop, ["INTERVAL", "CALM_INTERVAL"]),
         (readiness, ["WITHDRAW_AFTER", "RETURN_AFTER"]),
-        (majority, ["WITHDRAW_AFTER", "RETURN_AFTER", "SETTLE_TIME"]),
     ):
         for name in names:
             monkeypatch.setattr(module, name, 0.05)
-    monkeypatch.setitem(majority.STOP_AFTER, evidence.Harm.ALL_CLIENTS, 0.1)
-    monkeypatch.setattr(coordinator, "read_key", lambda files: b"key")
+    monkeypatch.setattr(majority, "WINDOW", 1.0)
+    monkeypatch.setattr(traffic_loop, "read_key", lambda files: b"key")
     # The load of the test machine must not become evidence.
-    monkeypatch.setattr(coordinator, "SILENT_AFTER", 60.0)
-    monkeypatch.setattr(majority, "CUT_OFF_AFTER", 60.0)
-    monkeypatch.setattr(members.Examiner, "_measure_cpu", lambda self: None)
-    monkeypatch.setattr(members.Examiner, "_measure_disk", lambda self: None)
+    monkeypatch.setattr(traffic_loop, "SILENT_AFTER", 60.0)
+    monkeypatch.setattr(rule, "LATE", 60.0)
 
 
 @pytest.fixture
@@ -246,16 +240,16 @@ def test_instance_that_alone_fails_is_withdrawn_and_returns(site: Site) -> None:
     expected = {"agent": "small", "state": NOT_READY, "reason": "locked", "withdrawn": True, "age": None}
     assert site.n2.view() == expected
     assert site.n1.view() == expected | {"gauges": {"size": 3}}
-    assert not site.n1.coordinator.withdrawn_nodes(5000)
-    assert site.n2.coordinator.withdrawn_nodes(3306) == ["n1"]
+    assert not site.n1.instances.withdrawn_nodes(5000)
+    assert site.n2.instances.withdrawn_nodes(3306) == ["n1"]
     site.until(lambda: site.n1.pacemaker.ran)
     ((*variables, _, action),) = site.n1.pacemaker.ran
     assert "OCF_RESOURCE_INSTANCE=alias-3306" in variables
     assert action == "monitor"
     assert "CRM_meta_interval" not in " ".join(variables), "a health lease would answer a recurring monitor"
     site.n1.error = None
-    site.until(lambda: site.n2.avoided == frozenset() and not site.n1.coordinator.withdrawn_nodes(3306))
-    assert not site.n1.coordinator.is_sick("db")
+    site.until(lambda: site.n2.avoided == frozenset() and not site.n1.instances.withdrawn_nodes(3306))
+    assert not site.n1.instances.is_sick("db")
 
 
 def test_peer_removes_the_records_itself_while_it_hears_a_majority(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -269,17 +263,17 @@ def test_peer_removes_the_records_itself_while_it_hears_a_majority(site: Site, m
     site.until(lambda: removals)
     assert removals == [("n2", "alias-3306", ["n1"])]
     assert not site.n2.pacemaker.ran
-    monkeypatch.setattr(coordinator, "SILENT_AFTER", 0.0)
-    assert not site.n2.coordinator.removable_peers("alias-3306", 3306)
+    monkeypatch.setattr(traffic_loop, "SILENT_AFTER", 0.0)
+    site.until(lambda: not site.n2.instances.removable_peers("alias-3306", 3306))
 
 
 def test_records_of_an_unmanaged_alias_are_not_removed(site: Site) -> None:
     site.withdraw_n1()
-    assert site.n2.coordinator.removable_peers("alias-3306", 3306) == ["n1"]
+    assert site.n2.instances.removable_peers("alias-3306", 3306) == ["n1"]
     unmanaged = '<meta_attributes><nvpair name="is-managed" value="false"/></meta_attributes>'
     site.n2.pacemaker.xml = site.n2.pacemaker.xml.replace('type="dns-alias">', f'type="dns-alias">{unmanaged}')
-    site.until(lambda: not site.n2.coordinator.removable_peers("alias-3306", 3306))
-    assert site.n2.coordinator.withdrawn_nodes(3306) == ["n1"]
+    site.until(lambda: not site.n2.instances.removable_peers("alias-3306", 3306))
+    assert site.n2.instances.withdrawn_nodes(3306) == ["n1"]
 
 
 def test_instance_without_a_ready_peer_is_not_withdrawn(site: Site) -> None:
@@ -292,28 +286,30 @@ def test_instance_without_a_ready_peer_is_not_withdrawn(site: Site) -> None:
     assert not site.n1.view()["withdrawn"]
 
 
-def test_three_sentinels_stop_a_sick_member(tmp_path: Path) -> None:
+def test_three_sentinels_cut_off_a_sick_member_and_readmit_it_after_a_cleanup(tmp_path: Path) -> None:
     with closing(Site(tmp_path, THREE_PEERS, record=MEMBER)) as site:
         site.n1.error = LocalFault("broken")
-        site.until(lambda: site.n2.view()["reason"] == "Stopped by n2 and n3: broken" and site.n2.avoided == N1)
+        site.until(lambda: all(node.removed for node in site.nodes[1:]) and site.n1.cut_offs and site.n2.avoided == N1)
+        assert [node.removed for node in site.nodes] == [[], [("n1", ["n2", "n3"])], [("n1", ["n2", "n3"])]]
         assert [node.cut_offs for node in site.nodes] == [1, 0, 0]
-        assert [node.coordinator.is_sick("db") for node in site.nodes] == [True, False, False]
-        assert stopped_member.last_stop(RealHost(), "db", run_dir=site.n1.run_dir)
-        for node in site.nodes:
-            (decision,) = node.coordinator.majority_document()["decisions"]
-            assert decision["node"] == "n1"
-            assert decision["is_open"]
+        assert [node.instances.is_sick("db") for node in site.nodes] == [True, False, False]
+        assert [node.loop.ban_state("small").split()[0] for node in site.nodes] == ["banned", "ok", "ok"]
+        site.until(lambda: all(node.loop.document()["decisions"] for node in site.nodes))
+        (decision,) = site.n2.loop.document()["decisions"]
+        assert (decision["node"], decision["step"], decision["is_open"]) == ("n1", Step.CUT_OFF, True)
 
         site.n1.error = None
-        site.n1.coordinator.watch(MEMBER)
-        site.until(lambda: not site.n2.coordinator.majority_document()["decisions"][0]["is_open"])
-        site.until(lambda: not site.n2.avoided)
+        site.n1.instances.forget("db")
+        site.n1.loop.pardon("small")
+        site.until(lambda: site.n1.loop.ban_state("small") == "ok")
+        site.n1.instances.watch(MEMBER)
+        site.until(lambda: not site.n2.loop.document()["decisions"][0]["is_open"])
 
 
 def test_report_only_withdraws_a_sick_member_and_does_not_stop_it(tmp_path: Path) -> None:
     def is_reported(node: Node) -> bool:
-        findings = node.coordinator.majority_document()["findings"]
-        return any(each["step"] == Step.STOP and "sick_nodes" in each["obstacle"] for each in findings)
+        findings = node.loop.document()["findings"]
+        return any(each["step"] == Step.CUT_OFF and "sick_nodes" in each["obstacle"] for each in findings)
 
     with closing(Site(tmp_path, THREE_PEERS, "--report-only", record=MEMBER)) as site:
         site.n1.error = LocalFault("broken")
@@ -321,15 +317,15 @@ def test_report_only_withdraws_a_sick_member_and_does_not_stop_it(tmp_path: Path
         site.more_checks()
         for node in site.nodes:
             assert node.cut_offs == 0
-            assert not node.coordinator.is_sick("db")
-            assert node.coordinator.majority_document()["decisions"] == []
+            assert not node.instances.is_sick("db")
+            assert node.loop.document()["decisions"] == []
 
 
 def test_nothing_is_stopped_on_votes_that_anyone_could_forge(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(coordinator, "read_key", exchange.read_key)
+    monkeypatch.setattr(traffic_loop, "read_key", exchange.read_key)
     with closing(Site(tmp_path, THREE_PEERS, record=MEMBER)) as site:
         site.n1.error = LocalFault("broken")
-        site.until(lambda: "has no key" in str(site.n2.coordinator.majority_document()["findings"]))
+        site.until(lambda: "has no key" in str(site.n2.loop.document()["findings"]))
         site.more_checks()
         assert site.n1.cut_offs == 0
 
@@ -372,7 +368,7 @@ def test_check_that_never_returns_stays_withdrawn(site: Site, monkeypatch: pytes
     site.n1.may_return.clear()
     site.until(lambda: "has not returned" in site.n2.view()["reason"])
     assert site.n2.view()["state"] == UNKNOWN
-    assert site.n2.coordinator.withdrawn_nodes(3306) == ["n1"]
+    assert site.n2.instances.withdrawn_nodes(3306) == ["n1"]
 
 
 def test_unmanaged_instance_is_neither_checked_nor_steered(site: Site) -> None:
@@ -388,10 +384,11 @@ def test_unmanaged_instance_is_neither_checked_nor_steered(site: Site) -> None:
 
 def test_dead_sentinel_takes_nothing_out_of_service(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     site.withdraw_n1()
-    site.alive.remove(site.n1)
+    monkeypatch.setattr(site.n1.loop, "_report", lambda *_, is_due: None)
     site.n1.may_return.clear()
     monkeypatch.setattr(exchange, "LIFETIME", 0.1)
-    monkeypatch.setattr(coordinator, "LATE_UNTIL", 0.1)
+    monkeypatch.setattr(rule, "WINDOW", 0.1)
+    monkeypatch.setattr(traffic_loop, "SILENT_AFTER", 0.1)
     site.until(lambda: site.n2.avoided == frozenset() and not site.n2.view())
 
 
@@ -399,36 +396,35 @@ def test_instance_stays_withdrawn_while_its_sentinel_is_too_slow_to_answer_in_ti
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     site.withdraw_n1()
-    monkeypatch.setattr(coordinator, "LATE_UNTIL", 60.0)
+    monkeypatch.setattr(rule, "WINDOW", 60.0)
     monkeypatch.setattr(exchange, "LIFETIME", 0.0)
     site.until(lambda: not site.n2.view())
     site.more_checks()
-    assert site.n2.coordinator.withdrawn_nodes(3306) == ["n1"]
+    assert site.n2.instances.withdrawn_nodes(3306) == ["n1"]
 
 
 @pytest.mark.parametrize("peer_blocks", [True, False])
 def test_sentinel_waits_until_its_peer_has_blocked_a_lost_node_or_time_is_up(
     site: Site, monkeypatch: pytest.MonkeyPatch, peer_blocks: bool
 ) -> None:
-    monkeypatch.setattr(coordinator, "PEER_BLOCK_TIMEOUT", 60.0)
-    monkeypatch.setattr(coordinator, "LATE_UNTIL", 60.0)
-    site.n2.coordinator.lost_nodes.connected = frozenset({1, 2, 3})
+    monkeypatch.setattr(traffic_loop, "PEER_BLOCK_TIMEOUT", 60.0)
+    site.n2.loop.lost_nodes.connected = frozenset({1, 2, 3})
     site.more_checks()
-    waiting = threading.Thread(target=site.n1.coordinator.await_blocks, args=(frozenset({3}),))
+    waiting = threading.Thread(target=site.n1.loop.await_blocks, args=(frozenset({3}),))
     waiting.start()
     site.more_checks()
     assert waiting.is_alive()
     if peer_blocks:
-        site.n2.coordinator.lost_nodes.connected = frozenset({1, 2})
+        site.n2.loop.lost_nodes.connected = frozenset({1, 2})
     else:
-        monkeypatch.setattr(coordinator, "PEER_BLOCK_TIMEOUT", 0.0)
+        monkeypatch.setattr(traffic_loop, "PEER_BLOCK_TIMEOUT", 0.0)
     site.until(lambda: not waiting.is_alive())
     assert any("Not all other sentinels" in line for line in site.n1.log.lines) != peer_blocks
 
 
 def test_stopped_instance_is_forgotten_everywhere(site: Site) -> None:
     site.withdraw_n1()
-    site.n1.coordinator.forget("db")
+    site.n1.instances.forget("db")
     site.until(lambda: site.n1.ended.is_set() and site.n2.avoided == frozenset() and not site.n2.view())
 
 
@@ -436,7 +432,7 @@ def test_sentinel_restores_its_proxy_when_it_stops(site: Site) -> None:
     site.withdraw_n1()
     site.n2.may_return.clear()
     site.more_checks()
-    site.n2.coordinator.close()
+    site.n2.close()
     assert site.n2.avoided == frozenset()
 
 
@@ -447,7 +443,6 @@ def test_the_backend_of_a_generic_resource_is_steered(site: Site) -> None:
         '<primitive id="foreign" provider="other" type="openstack-api"/></resources>'
     )
     site.n2.pacemaker.xml = site.n2.pacemaker.xml.replace("</resources>", resources)
-    site.n2.coordinator.configuration.expire()
     site.until(lambda: {"aodh-api", "barbican-api", "keystone"} <= (site.n2.steered or set()))
     assert "foreign" not in (site.n2.steered or ())
 
@@ -471,21 +466,22 @@ def test_withdrawal_ends_after_an_unexpected_error_in_the_proxys_thread(site: Si
 
 
 def test_exchange_without_a_key_is_logged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(coordinator, "read_key", exchange.read_key)
+    monkeypatch.setattr(traffic_loop, "read_key", exchange.read_key)
     with closing(Site(tmp_path, PEERS)) as site:
         assert sum("Corosync has no key" in line for line in site.n1.log.lines) == 1
 
 
 @pytest.mark.parametrize("agent", ["unchecked", "missing"])
 def test_agent_without_a_readiness_check_is_left_out(site: Site, agent: str) -> None:
-    site.n1.coordinator.watch(WatchRecord("other", agent, pid=1, start=1, parameters={}))
-    assert list(site.n1.coordinator.readiness_document()["n1"]) == ["db"]
+    site.n1.instances.watch(WatchRecord("other", agent, pid=1, start=1, parameters={}))
+    assert list(site.n1.instances.document()["n1"]) == ["db"]
 
 
 def test_port_in_use_is_logged_once(site: Site, tmp_path: Path) -> None:
-    second = Node("n1", site.arguments, tmp_path / "second")
-    assert second.coordinator.connect() is second.coordinator.connect() is None
-    assert ["cannot use UDP port" in line for line in second.log.lines] == [True]
+    with closing(Node("n1", site.arguments, tmp_path / "second")) as second:
+        site.until(lambda: second.log.lines)
+        site.more_checks()
+        assert ["cannot use UDP port" in line for line in second.log.lines] == [True]
 
 
 def test_two_daemons_withdraw_an_instance_and_do_not_kill_it(tmp_path_factory: pytest.TempPathFactory) -> None:
@@ -510,9 +506,9 @@ def test_two_daemons_withdraw_an_instance_and_do_not_kill_it(tmp_path_factory: p
 
 def test_withdrawal_outlasts_a_change_of_other_peers(site: Site) -> None:
     site.withdraw_n1()
-    site.n2.coordinator.set_peers(PEERS | {"n3": "127.0.0.3"})
+    site.n2.loop.set_peers(PEERS | {"n3": "127.0.0.3"})
     assert site.n2.view("n1")["withdrawn"]
-    site.n2.coordinator.set_peers({"n2": PEERS["n2"]})
+    site.n2.loop.set_peers({"n2": PEERS["n2"]})
     site.until(lambda: site.n2.avoided == frozenset())
 
 
@@ -529,31 +525,13 @@ def test_running_daemon_exchanges_reports_with_a_new_peer(tmp_path_factory: pyte
         for needs_restart in ("peers", "peers n1=127.0.0.9 n2=127.0.0.2", "peers n1"):
             assert n1.request(needs_restart).startswith("error: ")
         assert n1.request("peers n1=127.0.0.1") == "ok\n"
-        assert "n2" not in n1.status()["readiness"]
+        until(lambda: "n2" not in n1.status()["readiness"], 60)
 
 
 def test_only_a_ready_instance_has_an_age(site: Site) -> None:
     assert 0 <= site.n2.view("n1")["age"] < 60
     site.withdraw_n1()
     assert site.n1.view()["age"] is None
-
-
-def test_unreachable_instance_is_withdrawn_and_its_node_is_marked(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(coordinator, "Links", lambda *_: MagicMock(gateways=dict))
-    monkeypatch.setattr(address_keeper, "AddressClaims", MagicMock())
-    with closing(Site(tmp_path, THREE_PEERS)) as site, ExitStack() as stack:
-        for node in site.nodes:
-            listener = stack.enter_context(socket.create_server((THREE_PEERS[node.pacemaker.name], 0), backlog=4096))
-            node.port = listener.getsockname()[1]
-            node.pacemaker.xml = node.pacemaker.xml.replace("</resources>", f"{ADDRESS}</resources>")
-        open_port = site.n1.port
-        site.n1.port = 1
-        site.until(lambda: site.n2.avoided == N1 and site.n2.pacemaker.marked == {"n1"})
-        assert site.n2.view()["reason"] == "Unreachable: n2 and n3 cannot connect to it"
-        site.n1.port = open_port
-        site.until(lambda: not site.n2.avoided and not site.n2.pacemaker.marked)
 
 
 def test_each_proxy_learns_the_writer_that_the_other_has_chosen(site: Site) -> None:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
+from quorate.agents.common.engine import Confirmation
 from quorate.agents.galera.agent import Galera
+from quorate.agents.galera.engine import GaleraEngine
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION
-from quorate.lib.ocf.symptoms import Cause, Examination
 from quorate.lib.system.deadline import Deadline
 from tests.support.calling import context
 from tests.support.fake_host import FakeCluster
@@ -18,10 +21,8 @@ ALTER = "ALTER TABLE flavors FORCE"
 LOCK_HOLDER = ("7", "root", "30", "", "", "nova")
 
 
-def examine(
-    *sessions: tuple[str, ...], component: str = "Primary", state: str = "Synced", flow_control: str = "true"
-) -> Examination:
-    """Examine a server whose process list has the rows *sessions*."""
+def confirm(*sessions: tuple[str, ...], component: str = "Primary", state: str = "Synced") -> Confirmation:
+    """Ask a server whose process list has the rows *sessions*."""
 
     def answer(user: str, statement: str) -> Answer:
         if "processlist" in statement:
@@ -31,44 +32,48 @@ def examine(
         status = {
             "wsrep_cluster_status": component,
             "wsrep_local_state_comment": state,
-            "wsrep_flow_control_requested": flow_control,
+            "wsrep_gcomm_uuid": "own",
         }
         return [(name, value) for name, value in status.items() if name in statement]
 
     host = started(FakeCluster(("n1", "n2", "n3"))).host
     FakeSqlServer(host, answer)
     agent = Galera(context(host, ACTION, instance="galera", node="n1"), Params(Galera.parameters, PEERS))
-    return agent.examine(Deadline(host.clock, 1))
+    return agent.engine().confirm(Deadline(host.clock, 1))
 
 
-def test_only_the_member_that_requests_flow_control_has_a_symptom() -> None:
-    assert examine(flow_control="false") == Examination(is_current=True)
-    assert [symptom.cause for symptom in examine().symptoms] == [Cause.FLOW_CONTROL]
-
-
-def test_member_outside_the_primary_component_is_not_current() -> None:
-    assert examine(component="non-Primary") == Examination(is_current=False)
+def test_only_a_member_of_the_primary_component_is_current() -> None:
+    assert confirm() == Confirmation(is_current=True, identity="own")
+    assert not confirm(component="non-Primary").is_current
 
 
 @pytest.mark.parametrize(("state", "is_current"), [("Donor/Desynced", True), ("Joined", False)])
 def test_donor_and_joiner_may_be_slow(state: str, is_current: bool) -> None:
-    assert examine(state=state) == Examination(is_current=is_current, task=f"is in the state {state}")
+    assert confirm(state=state) == Confirmation(is_current=is_current, identity="own", task=f"is in the state {state}")
 
 
-def test_schema_change_explains_flow_control() -> None:
+def test_schema_change_is_a_task() -> None:
     applier = ("2", "system user", "9", "copy to tmp table", ALTER, "nova")
-    assert examine(applier) == Examination(is_current=True, task="runs a schema change")
+    assert confirm(applier).task == "runs a schema change"
 
 
 @pytest.mark.parametrize("statement", ["UPDATE flavors SET name = 1", ALTER])
 @pytest.mark.parametrize("state", ["Waiting for table metadata lock", "Waiting to execute in isolation"])
 def test_blocked_applier_names_the_holder_of_the_lock(statement: str, state: str) -> None:
-    applier = ("2", "system user", "9", state, statement, "nova")
-    examination = examine(applier, LOCK_HOLDER)
-    assert [symptom.cause for symptom in examination.symptoms] == [Cause.BLOCKED_APPLIER, Cause.FLOW_CONTROL]
-    assert "session 7 on n1" in examination.symptoms[0].evidence
+    confirmation = confirm(("2", "system user", "9", state, statement, "nova"), LOCK_HOLDER)
+    assert "session 7 on n1" in confirmation.detail
+    assert not confirmation.task
 
 
 def test_client_that_waits_for_a_lock_is_no_blocked_applier() -> None:
     client = ("2", "nova", "9", "Waiting for table metadata lock", "SELECT * FROM flavors", "nova")
-    assert [symptom.cause for symptom in examine(client, LOCK_HOLDER).symptoms] == [Cause.FLOW_CONTROL]
+    assert not confirm(client, LOCK_HOLDER).detail
+
+
+@pytest.mark.parametrize(("remaining", "evicted"), [(["a", "b"], [{"n3": "c"}]), (["a"], []), (["a", "b", "c"], [])])
+def test_only_the_one_member_that_no_survivor_claims_is_evicted(remaining: list[str], evicted: list[dict]) -> None:
+    evictor = Mock()
+    datadir = Mock(members=lambda: ("a", "b", "c"))
+    parts = {"client": Mock(), "waits": Mock(), "datadir": datadir, "evictor": evictor}
+    GaleraEngine(Mock(), nodes=("n1", "n2", "n3"), port=3306, group_port=4567, **parts).cut_off("n3", remaining)
+    assert [call.args[0] for call in evictor.evict.call_args_list] == evicted

@@ -1,0 +1,133 @@
+"""The blocks of a banned node and the resets of its clients, with real nftables in network namespaces. n3 is sick."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+
+import pytest
+
+from quorate.agents.sentinel.act import bans, client_resets
+from quorate.agents.sentinel.act.bans import Blocker, Blocks
+from quorate.agents.sentinel.act.client_resets import ClientResets
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.system.host import RealHost
+from tests.support.bridged_hosts import BridgedHosts
+from tests.support.calling import RecordingLog
+from tests.support.inline_tasks import InlineTasks
+from tests.support.waiting import until
+
+pytestmark = pytest.mark.root
+PORT = 5672
+SENTINEL_PORT = 5404
+
+
+class Network(BridgedHosts):
+    """Each node listens on PORT."""
+
+    def __init__(self, prefix: str, stack: ExitStack) -> None:
+        super().__init__()
+        self.add_own_addresses()
+        self.family = socket.AF_INET6 if ":" in prefix else socket.AF_INET
+        self.addresses = {node: prefix + node[1] for node in ("n1", "n2", "n3")}
+        self.stack = stack
+        self.servers = {}
+        for node, address in self.addresses.items():
+            self.sh(node, "ip link set lo up")
+            with self.on(node):
+                self.servers[node] = stack.enter_context(socket.create_server((address, PORT), family=self.family))
+        self.log = RecordingLog()
+        self.blocker = Blocker(RealHost(), Cluster(), self.log, InlineTasks(self.log))
+        self.sick = frozenset({(self.addresses["n3"], PORT)})
+
+    def block(self, blocks: Blocks) -> None:
+        with self.on("n1"):
+            self.blocker.update(blocks)
+        assert not self.log.lines
+
+    def connect_to(self, client: str, server: str, *, uid: int = 0) -> socket.socket | str:
+        """Return the connection, "refused" or "silent"."""
+        with self.on(client):
+            connection = self.stack.enter_context(socket.socket(self.family))
+        os.fchown(connection.fileno(), uid, uid)
+        connection.settimeout(0.5)
+        try:
+            connection.connect((self.addresses[server], PORT))
+        except OSError as error:
+            return "silent" if isinstance(error, TimeoutError) else "refused"
+        return connection
+
+    def reaches(self, client: str, server: str) -> bool:
+        return not isinstance(self.connect_to(client, server), str)
+
+
+@pytest.fixture(params=["192.0.2.", "2001:db8::"])
+def network(request: pytest.FixtureRequest) -> Iterator[Network]:
+    with ExitStack() as stack:
+        yield stack.enter_context(closing(Network(request.param, stack)))
+
+
+def test_block_of_a_member_closes_nothing_and_passes_nothing(network: Network) -> None:
+    """A broker that sees a connection close before its peers have blocked the node exits."""
+    established = network.connect_to("n1", "n3")
+    accepted = network.stack.enter_context(network.servers["n3"].accept()[0])
+    network.block(Blocks(members=network.sick))
+    established.send(b"x")
+    for end in (accepted, established):
+        end.settimeout(0.2)
+        with pytest.raises(TimeoutError):
+            end.recv(1)
+    assert network.connect_to("n1", "n3") == "refused"
+    assert network.connect_to("n3", "n1") == "silent"
+    assert network.reaches("n1", "n2")
+    network.block(Blocks())
+    assert network.reaches("n1", "n3")
+    assert network.sh("n1", "nft list tables") == ""
+
+
+def test_block_ends_by_itself(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bans, "LEASE", 1)
+    network.block(Blocks(members=network.sick))
+    assert network.connect_to("n1", "n3") == "refused"
+    until(lambda: network.reaches("n1", "n3"), 20)
+
+
+def test_withdrawn_nodes_services_are_refused(network: Network) -> None:
+    network.block(Blocks(clients=network.sick))
+    assert network.connect_to("n3", "n1") == "refused"
+    assert network.reaches("n2", "n1")
+    assert network.reaches("n1", "n3")
+
+
+def test_cache_is_still_probed_and_is_emptied_before_its_return(network: Network) -> None:
+    network.block(Blocks(caches=network.sick))
+    with network.connect_to("n1", "n3"), network.servers["n3"].accept()[0]:
+        network.block(Blocks())
+    with network.servers["n3"].accept()[0] as flush:
+        assert flush.recv(99) == b"flush_all\r\n"
+
+
+@pytest.mark.parametrize(
+    ("key", "sender", "resets"), [(b"key", "n1", True), (b"guess", "n1", False), (b"key", "n2", False)]
+)
+def test_only_a_peer_with_the_key_makes_a_hung_node_reset_its_clients(
+    network: Network, monkeypatch: pytest.MonkeyPatch, key: bytes, sender: str, resets: bool
+) -> None:
+    """n2 is a hypervisor here."""
+    monkeypatch.setattr(client_resets, "LIFETIME", 1)
+    established = network.connect_to("n2", "n3")
+    with network.on("n3"):
+        ClientResets(Cluster(), b"key", "n3", SENTINEL_PORT).prepare(
+            {"rabbitmq": [PORT]}, [network.addresses["n1"]], ()
+        )
+    with network.on(sender), socket.socket(network.family, socket.SOCK_DGRAM) as sock:
+        # The neighbour must be known, or else the datagram would wait behind the next connection.
+        assert network.reaches(sender, "n3")
+        ClientResets(Cluster(), key, sender, SENTINEL_PORT).send(sock, "n3", network.addresses["n3"], "rabbitmq")
+    established.send(b"keepalive")
+    with pytest.raises(ConnectionResetError if resets else TimeoutError):
+        established.recv(1)
+    assert network.reaches("n1", "n3")
+    until(lambda: network.reaches("n2", "n3"), 20)
