@@ -190,11 +190,7 @@ class _Run:
         failure: Failed | None = None
         try:
             with self.progress.step("load before the fault"):
-                for recorder in self.recorders:
-                    recorder.start()
-                since_start = cpu_load.Meter()
-                self._warm_up()
-                self._measure_baseline(since_start)
+                self._measure_baseline(self._start_load())
             judged = [recorder for recorder in self.recorders if recorder.workload.name != STOCK_RPC]
             sampler = StatusSampler(self.cluster, self.log, self.progress, judged, self.scenario.deadline)
             sampling = sampler.running() if _judges_status(self.scenario, self.cluster) else nullcontext()
@@ -281,8 +277,24 @@ class _Run:
                 history.HARNESS_ERROR, message=f"cannot list the RabbitMQ users: {str(failure).splitlines()[0]}"
             )
 
-    def _warm_up(self) -> None:
-        needed = [(recorder, required_successes(recorder.profile)) for recorder in self.recorders]
+    def _start_load(self) -> cpu_load.Meter:
+        """Warm up all workloads, and return the meter that has run since the last of them started.
+
+        Those with a fixed rate start last. Once they are late, their new connections keep a small host saturated.
+        """
+        fixed = [recorder for recorder in self.recorders if recorder.profile.min_rate >= recorder.profile.rate > 0]
+        meter = self._warm_up([recorder for recorder in self.recorders if recorder not in fixed])
+        if not fixed:
+            return meter
+        if len(fixed) < len(self.recorders) and (utilization := meter.utilization(_MIN_CPU_SAMPLE)) > MAX_CPU:
+            self._halve_rates(f"CPU utilization is {utilization:.0%}")
+        return self._warm_up(fixed)
+
+    def _warm_up(self, recorders: Sequence[Recorder]) -> cpu_load.Meter:
+        for recorder in recorders:
+            recorder.start()
+        meter = cpu_load.Meter()
+        needed = [(recorder, required_successes(recorder.profile)) for recorder in recorders]
         started = time.monotonic()
         while cold := [recorder for recorder, count in needed if recorder.ok_count < count]:
             waited = time.monotonic() - started
@@ -292,6 +304,7 @@ class _Run:
             if waited > (self.halvings + 1) * SLOW_START:
                 self._halve_rates(f"{cold[0].workload.name} is still warming up after {waited:.0f} s")
             time.sleep(0.2)
+        return meter
 
     def _measure_baseline(self, meter: cpu_load.Meter) -> None:
         """Run the load without a fault, lowering the rates until enough CPU is free for a recovery."""

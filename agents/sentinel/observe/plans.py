@@ -22,11 +22,12 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 CACHE = "memcached"
-MEMBER_INTERVALS = {Request.PLAIN: INTERVAL, Request.CAUSAL_READ: 0.5, Request.ALARM: 0.5, Request.LED_QUEUE: 1.0}
+MEMBER_INTERVALS = {Request.PLAIN: 0.5, Request.CAUSAL_READ: 0.5, Request.ALARM: 1.0, Request.LED_QUEUE: 1.0}
 """Seconds between two requests while all answers come in time."""
+CACHE_INTERVAL = 1.0
 HTTP_INTERVAL = 2.0
 """Seconds. Each request costs an API about 3 ms of CPU time, which is the largest part of all probes."""
-ADDRESS_INTERVAL = 0.5
+ADDRESS_INTERVAL = 1.0
 """Seconds between two connections to each port of a floating address. Only some of them get a request."""
 HTTP_ALLOWANCE = 0.8
 """Seconds for a worker to finish other requests first, such as logins. The kernel accepts a connection at once."""
@@ -83,7 +84,7 @@ class Planner:
         """Yield the plans for the peers' caches, which no report lists. *port* is that of the local one, or 0."""
         for node, address in addresses.items() if port else ():
             probe = partial(cache_gets, self._host, (address, port))
-            yield Target(node, CACHE), Plan(key=(address, port), probe=probe, is_guess=True)
+            yield Target(node, CACHE), Plan(key=(address, port), probe=probe, interval=CACHE_INTERVAL, is_guess=True)
 
     def for_addresses(
         self, holders: Mapping[str, str], listeners: Collection[Listener]

@@ -162,14 +162,14 @@ class Probes:
     def delays(self, now: float, counts_from: float) -> dict[Target, float]:
         """Return the known results of :meth:`Prober.delay`.
 
-        When a target becomes late, the other targets of its service are tested at once, for a fair comparison.
+        When a target becomes late, the other targets of its service and of its node are tested at once.
         """
         results = ((target, prober.delay(now, counts_from)) for target, prober in self._probers.items())
         delays = {target: delay for target, delay in results if delay is not None}
         late = {target for target, delay in delays.items() if delay >= LATE}
-        services = {target.service for target in late - self._late}
-        self._late = late
-        for target, prober in self._probers.items() if services else ():
-            if target.service in services and prober.plan.interval > INTERVAL:
+        newly_late, self._late = late - self._late, late
+        for target, prober in self._probers.items() if newly_late else ():
+            is_related = any(target.service == other.service or target.node == other.node for other in newly_late)
+            if is_related and prober.plan.interval > INTERVAL:
                 prober.hurry()
         return delays
