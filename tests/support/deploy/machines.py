@@ -38,7 +38,7 @@ READS = {
     "keystone": "/etc/keystone/keystone.conf.d/",
     "haproxy": "/etc/haproxy/",
 }
-OLDER_VERSION = "0.3.0-rc1"
+OLDER_VERSION = "0.4.0-rc1"
 START_TIME = 30
 agents_digest = cache(survey.agents_digest)
 Files = dict[str, tuple[bytes, str]]

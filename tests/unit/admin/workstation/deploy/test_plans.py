@@ -115,12 +115,12 @@ def test_the_restart_of_an_only_instance_needs_consent(workstation: Workstation)
     assert "outage of keystone, because it runs on only" in workstation.run("restart keystone --yes", topology, code=2)
 
 
-def test_an_upgrade_from_0_3_installs_the_libraries_with_the_agents(workstation: Workstation) -> None:
+def test_an_upgrade_installs_missing_libraries_with_the_agents(workstation: Workstation) -> None:
     machines = workstation.machines
     old_agents = "0" * 64
     for node in machines.members:
         machines[node].agents = old_agents
-        machines[node].version = "0.3.0"
+        machines[node].version = "0.4.0"
         machines[node].packages -= set(AGENT_LIBRARIES)
 
     def require_libraries() -> None:

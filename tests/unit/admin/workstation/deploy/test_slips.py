@@ -65,9 +65,9 @@ class TestIdentity:
         assert "n2 has quorate-agents 99.0.0" in workstation.refusal(command)
 
     @every_command
-    def test_cluster_from_version_0_2(self, command: str, workstation: Workstation) -> None:
-        workstation.machines["n2"].version = "0.2.0"
-        assert "First deploy with Quorate 0.3.0" in workstation.refusal(command)
+    def test_cluster_from_version_0_3(self, command: str, workstation: Workstation) -> None:
+        workstation.machines["n2"].version = "0.3.0"
+        assert "First deploy with Quorate 0.4.0" in workstation.refusal(command)
 
     @pytest.mark.parametrize("command", ["restart keystone", "restart --machines"])
     def test_topology_with_another_cluster_name(self, command: str, workstation: Workstation) -> None:
