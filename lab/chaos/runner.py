@@ -44,6 +44,7 @@ from quorate.lab.logs import events, run_logs
 from quorate.lab.services import service
 from quorate.lab.workloads.base import Hosted, LoadProfile, Pooled, Workload
 from quorate.lab.workloads.endpoints import Resolver, resolver
+from quorate.lab.workloads.heartbeats import Heartbeats
 from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 from quorate.lib.cluster.parallel import call_each
@@ -280,15 +281,15 @@ class _Run:
     def _start_load(self) -> cpu_load.Meter:
         """Warm up all workloads, and return the meter that has run since the last of them started.
 
-        Those with a fixed rate start last. Once they are late, their new connections keep a small host saturated.
+        The heartbeats start last, because the first requests to an API are expensive, and both can saturate a host.
         """
-        fixed = [recorder for recorder in self.recorders if recorder.profile.min_rate >= recorder.profile.rate > 0]
-        meter = self._warm_up([recorder for recorder in self.recorders if recorder not in fixed])
-        if not fixed:
-            return meter
-        if len(fixed) < len(self.recorders) and (utilization := meter.utilization(_MIN_CPU_SAMPLE)) > MAX_CPU:
+        last = [recorder for recorder in self.recorders if recorder.workload.name == Heartbeats.name]
+        first = [recorder for recorder in self.recorders if recorder not in last]
+        if not first or not last:
+            return self._warm_up(self.recorders)
+        if (utilization := self._warm_up(first).utilization(_MIN_CPU_SAMPLE)) > MAX_CPU:
             self._halve_rates(f"CPU utilization is {utilization:.0%}")
-        return self._warm_up(fixed)
+        return self._warm_up(last)
 
     def _warm_up(self, recorders: Sequence[Recorder]) -> cpu_load.Meter:
         for recorder in recorders:

@@ -31,8 +31,9 @@ _OWN_WRITES = {"keystone": ("keystone",), "nova-api": ("nova-api",), "rabbitmq":
 _PROFILES = {
     **dict.fromkeys((*_API_READS, *_QUEUES), LoadProfile(rate=5.0)),
     **dict.fromkeys(_API_WRITES, LoadProfile(rate=2.0)),
+    Heartbeats.name: replace(Heartbeats.profile, min_rate=0.0),
 }
-"""Low rates, so that a host with two cores has CPU left for the recovery."""
+"""Low rates, so that a host with two cores has CPU left for the recovery. On a slow one, even the commits fall."""
 
 
 def _scenario(name: str, fault: Fault, writes: tuple[str, ...], hold: float = 0.0) -> Scenario:

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 HYPERVISORS = 1300
 _RATE = HYPERVISORS / 10
 _TIMEOUT = 5.0
+_COMMIT_TIME = 1.0
+"""Seconds of the timeout that are kept for the commit. A timeout closes the connection, which a conductor would not."""
 _CONNECTIONS_PER_NODE = 16
 _DATABASE = "chaos_heartbeats"
 _SCHEMA = (
@@ -100,7 +102,7 @@ class HeartbeatSession:
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> None:
         deadline = time.monotonic() + timeout
         try:
-            pool = self._borrowed = self._free[endpoint.node].get(timeout=timeout)
+            pool = self._borrowed = self._free[endpoint.node].get(timeout=max(timeout - _COMMIT_TIME, 0.0))
         except queue.Empty:
             raise Rejected("no connection of the pool became free") from None
         try:

@@ -85,7 +85,7 @@ class Target(NamedTuple):
 class Lateness(NamedTuple):
     """For how many *seconds* of the window a target has failed or been late. It *is_current* if that goes on.
 
-    *alone* is the part of that time in which the same request to another node was far quicker.
+    *alone* is the part of that time in which it was far slower than the same request to another node, or than normal.
     """
 
     seconds: float = 0.0

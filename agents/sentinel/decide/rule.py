@@ -52,7 +52,7 @@ class Window:
         """Add the *delays* that stand for the last *elapsed* seconds. Return the lateness of each of their targets."""
         now /= self._scale
         if late := [target for target, delay in delays.items() if delay >= LATE * self._scale]:
-            alone = [target for target in late if delays[target] >= CONTRAST * _quickest_elsewhere(delays, target)]
+            alone = [target for target in late if delays[target] >= CONTRAST * self._normal_delay(delays, target)]
             self._samples.append(_LateSample(now, round(1000 * elapsed / self._scale), late, alone))
         while self._samples and now - self._samples[0].at >= WINDOW:
             self._samples.popleft()
@@ -65,10 +65,12 @@ class Window:
         current = {target for sample in self._samples if now - sample.at < RECENT for target in sample.late}
         return {each: Lateness(late_for[each] / 1000, each in current, alone_for[each] / 1000) for each in delays}
 
-
-def _quickest_elsewhere(delays: Mapping[Target, float], target: Target) -> float:
-    same_request = (delay for other, delay in delays.items() if other != target and other[1:] == target[1:])
-    return min(same_request, default=0.0)
+    def _normal_delay(self, delays: Mapping[Target, float], target: Target) -> float:
+        if target.request is Request.OWN_CHECK:
+            # It has many steps, so it is often just late on a node that starts another service.
+            return LATE * self._scale
+        same_request = (delay for other, delay in delays.items() if other != target and other[1:] == target[1:])
+        return min(same_request, default=0.0)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -152,7 +154,7 @@ def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
         # On hosts that are all busy, one can be a little slower for a long time.
         outlying = Lateness(measured.alone, measured.is_current)
         if observer != target.node and _stands_out(
-            outlying, _baseline(report.lateness, observer, target), WITHDRAW_AFTER
+            outlying, _baseline(situation, observer, target), WITHDRAW_AFTER
         ):
             witnessed[observer] = outlying
     if target.address:
@@ -162,16 +164,23 @@ def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
     yield from _suspicion(situation, target._replace(service=service), witnessed, subject)
 
 
-def _baseline(row: Mapping[Target, Lateness], observer: str, target: Target) -> list[float]:
+def _baseline(situation: Situation, observer: str, target: Target) -> list[float]:
     """Return what *observer* can compare with *target*."""
+    row = situation.reports[observer].lateness
     direct = target._replace(address="")
     elsewhere = [
         lateness.seconds
         for other, lateness in row.items()
         if other.node not in (observer, target.node) and other[1:] == direct[1:]
     ]
-    # A proxy uses all instances, so any of them can explain its delay.
-    return [max(elsewhere)] if target.address and elsewhere else elsewhere
+    if target.address and elsewhere:
+        # A proxy uses all instances, so any of them can explain its delay.
+        return [max(elsewhere)]
+    if _is_api(situation, target.service):
+        # While the database or the broker waits, it is chance on which node all workers wait too.
+        shared = [lateness.seconds for other, lateness in row.items() if other.request is Request.OWN_CHECK]
+        return [max(seconds, *shared, 0.0) for seconds in elsewhere]
+    return elsewhere
 
 
 def _seen_of_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
@@ -196,7 +205,9 @@ def _seen_of_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
 
 def _seen_of_itself(situation: Situation, target: Target) -> Iterator[Suspicion]:
     """Yield *target* if it is late for its own node, and the same on the nodes of a majority is not."""
-    own = situation.reports[target.node].lateness.get(target, Lateness())
+    measured = situation.reports[target.node].lateness.get(target, Lateness())
+    # A check that hangs was already late before it was far too slow.
+    own = Lateness(min(measured.seconds, measured.alone + CONTRAST * LATE), measured.is_current)
     witnessed = {}
     for peer, report in situation.reports.items():
         same = report.lateness.get(target._replace(node=peer))

@@ -146,7 +146,7 @@ class Probes:
         self._log = log
         self._probers: dict[Target, Prober] = {}
         self._proven: set[Hashable] = set()
-        self._late: set[Target] = set()
+        self._late_at: dict[Target, float] = {}
 
     def follow(self, plans: Mapping[Target, Plan]) -> None:
         """Measure exactly the targets of *plans* from now on."""
@@ -162,12 +162,14 @@ class Probes:
     def delays(self, now: float, counts_from: float) -> dict[Target, float]:
         """Return the known results of :meth:`Prober.delay`.
 
-        When a target becomes late, the other targets of its service and of its node are tested at once.
+        When a target is late for the first time in WINDOW, the other targets of its service and of its node are tested
+        at once. Doing that more often would add to the load of a cluster that is only busy.
         """
         results = ((target, prober.delay(now, counts_from)) for target, prober in self._probers.items())
         delays = {target: delay for target, delay in results if delay is not None}
         late = {target for target, delay in delays.items() if delay >= LATE}
-        newly_late, self._late = late - self._late, late
+        recent = {target: at for target, at in self._late_at.items() if now - at < WINDOW}
+        newly_late, self._late_at = late - recent.keys(), recent | dict.fromkeys(late, now)
         for target, prober in self._probers.items() if newly_late else ():
             is_related = any(target.service == other.service or target.node == other.node for other in newly_late)
             if is_related and prober.plan.interval > INTERVAL:

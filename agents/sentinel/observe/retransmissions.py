@@ -49,11 +49,17 @@ def parse_sockets(listing: str) -> dict[tuple[str, str], SocketCounters]:
 
 
 def repeated_segments() -> int:
-    """Return how many segments this network namespace has sent again. Raises OSError."""
-    names, values = (
-        line.split() for line in Path("/proc/thread-self/net/snmp").read_text().splitlines() if line.startswith("Tcp:")
-    )
-    return int(values[names.index("RetransSegs")])
+    """Return how many segments this network namespace has sent again, except needlessly. Raises OSError.
+
+    A receiver that was only busy reports the second copy with a D-SACK (RFC 2883).
+    """
+    return _counter("snmp", "Tcp:", "RetransSegs") - _counter("netstat", "TcpExt:", "TCPDSACKRecv")
+
+
+def _counter(file: str, group: str, name: str) -> int:
+    lines = Path("/proc/thread-self/net", file).read_text().splitlines()
+    names, values = (line.split() for line in lines if line.startswith(group))
+    return int(values[names.index(name)])
 
 
 class Retransmissions:

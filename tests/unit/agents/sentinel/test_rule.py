@@ -151,6 +151,23 @@ def test_stalled_disk_costs_a_broker_only_if_clients_wait(site: Site, clients_wa
     assert bool(site.steps(Step.CUT_OFF)) == clients_wait
 
 
+@pytest.mark.parametrize(("delay", "is_withdrawn"), [(0.5, False), (1.0, True)])
+def test_own_check_names_a_member_only_if_it_is_far_too_slow(site: Site, delay: float, is_withdrawn: bool) -> None:
+    own_check = ("n3", "galera", Request.OWN_CHECK)
+    site.faults = [lambda observer, target: delay if observer == "n3" and target[:3] == own_check else None]
+    site.run(10)
+    assert bool(site.steps(Step.WITHDRAW)) == is_withdrawn
+
+
+@pytest.mark.parametrize("database_waits", [False, True])
+def test_late_api_is_not_withdrawn_while_the_database_waits(site: Site, database_waits: bool) -> None:
+    site.faults = [unanswered(site, "n3", "keystone")]
+    if database_waits:
+        site.faults += [unanswered(site, node, "galera", request=Request.OWN_CHECK) for node in site.nodes]
+    site.run(4)
+    assert bool(site.steps(Step.WITHDRAW)) != database_waits
+
+
 def test_slow_leader_of_quorum_queues_does_harm_although_no_check_waits(site: Site) -> None:
     site.faults = [unanswered(site, "n3", "rabbitmq", request=Request.LED_QUEUE)]
     site.run(10)

@@ -39,11 +39,13 @@ def shortcomings(scenario: Scenario) -> list[str]:
     checkers = [runner.availability(scenario, name) for name in names - {STOCK_RPC}]
     services = {workloads.make(name).service for name in names}
     has_all_clients = {"sql-proxy", RPC} <= names and bool(services & {"keystone", "nova-api"})
+    commits = scenario.profiles.get(Heartbeats.name, Heartbeats.profile)
     checks = {
         "a limit": all(checker.max_failover is not None and checker.max_failover <= limit for checker in checkers),
         "a failover before the healing": all(checker.fails_over for checker in checkers),
         "API, SQL and RPC clients": has_all_clients or bool(names & set(SERVER_WORKLOADS)),
-        "a cloud's commits": Heartbeats.name in names and Heartbeats.name not in scenario.profiles,
+        "a cloud's commits": Heartbeats.name in names and commits.rate == Heartbeats.profile.rate,
+        "all those commits on a busy host": commits.min_rate == commits.rate or scenario.name.startswith("smoke-"),
         "time for a relapse": not scenario.hold or scenario.hold >= limit + scenario.deadline + RELAPSE_TIME,
     }
     return [f"{scenario.name} lacks {what}" for what, holds in checks.items() if not holds]
