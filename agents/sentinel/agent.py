@@ -87,7 +87,7 @@ class Sentinel(Daemon):
             "time_scale",
             "integer",
             "1",
-            shortdesc="Patience with late requests",
+            shortdesc="Factor for the times of late requests",
             longdesc="Multiplies the times after which a request is late (0.2 s), a node is withdrawn (1.5 s in 8 s) "
             "and a member is cut off (3 s in 8 s). Raise it if the network or the disks are often that slow.",
             minimum=1,

@@ -77,7 +77,7 @@ class Closed(HealthCheckError):
 
 
 class Unrouted(HealthCheckError):
-    """The broker has confirmed a message, but has routed it to no queue, although nobody has deleted the route."""
+    """The broker has confirmed a message, but has routed it to no queue, although the route was not deleted."""
 
 
 class Blocked(HealthCheckError):

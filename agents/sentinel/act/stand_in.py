@@ -27,7 +27,7 @@ COMMAND_TIMEOUT = 2.0
 
 
 def can_stand_in(address: FloatingAddress) -> bool:
-    """Return whether a copy of *address* can be told from the one that IPaddr2 adds."""
+    """Return whether a copy of *address* can be distinguished from the one that IPaddr2 adds."""
     return address.prefix not in (("128",) if is_ipv6(address.ip) else ("32", "255.255.255.255"))
 
 

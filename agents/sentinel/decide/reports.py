@@ -83,7 +83,7 @@ class Target(NamedTuple):
 
 
 class Lateness(NamedTuple):
-    """For how many *seconds* of the window a target has failed or been late. It *is_current* if that goes on.
+    """For how many *seconds* of the window a target has failed or been late. It *is_current* if that persists.
 
     *alone* is the part of that time in which it was far slower than the same request to another node, or than normal.
     """

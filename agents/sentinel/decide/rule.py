@@ -2,8 +2,8 @@
 
 Each sentinel times requests to its peers, and :class:`Window` adds up for how long each target has been late. The
 reports thus form a table with a row for each observer. :func:`suspicions` reads that table in three directions: what
-the peers see of a node, what a node sees of its peers, and what it sees of itself. The last two rest on one sentinel, so
-they must last for CUT_OFF_AFTER even for a withdrawal.
+the peers see of a node, what a node sees of its peers, and what it sees of itself. The last two rest on one sentinel,
+so they must last for CUT_OFF_AFTER even for a withdrawal.
 
 Invariants:
     1. A suspicion of another node needs the measurements of a majority, so no node can accuse one alone.
@@ -93,7 +93,7 @@ class Suspicion:
 
 
 def suspicions(situation: Situation) -> list[Suspicion]:
-    """Return all that stands out and goes on. For each service on a node, the strongest evidence comes first."""
+    """Return all that stands out and persists. For each service on a node, the strongest evidence comes first."""
     late = {
         (observer, target)
         for observer, report in situation.reports.items()
@@ -153,9 +153,7 @@ def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
         measured = report.lateness.get(target, Lateness())
         # On hosts that are all busy, one can be a little slower for a long time.
         outlying = Lateness(measured.alone, measured.is_current)
-        if observer != target.node and _stands_out(
-            outlying, _baseline(situation, observer, target), WITHDRAW_AFTER
-        ):
+        if observer != target.node and _stands_out(outlying, _baseline(situation, observer, target), WITHDRAW_AFTER):
             witnessed[observer] = outlying
     if target.address:
         service, subject = f"address {target.address}", f"requests to {target.service} through {target.address}"

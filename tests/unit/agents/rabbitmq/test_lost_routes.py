@@ -46,7 +46,7 @@ def test_next_check_finds_lost_bindings_without_waiting(site: Site, sentinel: Ra
 
 
 @pytest.mark.parametrize("event", ["reconnect", "sentinel restarts", "renewal is due", "monitor runs"])
-def test_new_route_does_not_hide_a_loss_that_nobody_has_seen(site: Site, sentinel: RabbitMQ, event: str) -> None:
+def test_new_route_does_not_hide_an_unreported_loss(site: Site, sentinel: RabbitMQ, event: str) -> None:
     site.broker.lose_bindings()
     if event == "reconnect":
         site.broker.connections[0].reply(spec.Connection.Close(320, "CONNECTION_FORCED", 0, 0))

@@ -205,7 +205,7 @@ def test_throttle_limits_writes_during_the_block(disk: disks.Disk, init: subproc
 
 @pytest.mark.root
 def test_oom_killer_ends_only_the_chosen_process(init: subprocess.Popen[bytes]) -> None:
-    # The victim keeps its blocks. A freed block would be reused without a request to the kernel, which the limit never sees.
+    # The victim keeps its blocks. A freed block would be reused without the kernel, so the limit would not see it.
     allocate = "import time\nkept = []\nfor _ in range(1200): kept.append(b'x' * (1 << 18)); time.sleep(0.05)"
     with (
         cgroup_of(init, "pids") as processes,
