@@ -66,8 +66,8 @@ class Window:
         return {each: Lateness(late_for[each] / 1000, each in current, alone_for[each] / 1000) for each in delays}
 
     def _normal_delay(self, delays: Mapping[Target, float], target: Target) -> float:
-        if target.request is Request.OWN_CHECK:
-            # It has many steps, so it is often just late on a node that starts another service.
+        if target.request in (Request.OWN_CHECK, Request.CPU_TIME):
+            # A node times these only on itself. They are often just late there, as when it starts another service.
             return LATE * self._scale
         same_request = (delay for other, delay in delays.items() if other != target and other[1:] == target[1:])
         return min(same_request, default=0.0)

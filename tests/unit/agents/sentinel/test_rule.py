@@ -168,6 +168,12 @@ def test_late_api_is_not_withdrawn_while_the_database_waits(site: Site, database
     assert bool(site.steps(Step.WITHDRAW)) != database_waits
 
 
+@pytest.mark.parametrize(("delay", "alone"), [(0.5, 0.0), (1.0, 0.25)])
+def test_short_wait_for_a_cpu_does_not_stand_out(delay: float, alone: float) -> None:
+    target = Target("n1", "ndb-data", Request.CPU_TIME)
+    assert Window().add(0.0, 0.25, {target: delay})[target] == Lateness(0.25, True, alone)
+
+
 def test_slow_leader_of_quorum_queues_does_harm_although_no_check_waits(site: Site) -> None:
     site.faults = [unanswered(site, "n3", "rabbitmq", request=Request.LED_QUEUE)]
     site.run(10)
