@@ -1,7 +1,7 @@
 """Send test messages through a broker with pika, within a deadline.
 
 A *route* leads from a topic exchange through a fanout exchange to a queue, which takes a message through the broker's
-tables for both kinds of oslo.messaging's exchanges. Both exchanges are auto-delete, and have one binding. So whoever
+tables for both kinds of oslo.messaging's exchanges. Both exchanges are auto-delete, and have one binding. So what
 deletes any part of a route deletes the topic exchange in the same transaction, and the next message gets NOT_FOUND.
 If the broker returns a message instead, its tables contradict each other. See ``maybe_auto_delete`` in
 https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_binding.erl, and for both Mnesia and
