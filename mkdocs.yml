@@ -18,36 +18,38 @@ validation:
   unrecognized_links: warn
   anchors: warn
 
+# The runbooks have an index of their own.
+not_in_nav: |
+  /runbooks/
+
 nav:
   - Overview: README.md
   - contents.md
-  - guides/tutorial.md
-  - In an outage:
-      - guides/troubleshooting.md
-      - guides/recovery.md
-      - guides/backup.md
-  - Set up:
+  - Tutorials:
+      - guides/tutorial.md
       - guides/deploy.md
       - guides/first-server.md
-      - guides/migrate.md
-      - guides/configure.md
+  - Outages:
+      - guides/troubleshooting.md
+      - guides/recovery.md
+  - Routine tasks:
+      - guides/change.md
+      - guides/backup.md
+      - guides/growth.md
+      - guides/add-service.md
       - guides/tls.md
       - guides/dns.md
       - guides/compute.md
-  - Operate:
-      - guides/change.md
-      - guides/growth.md
-      - guides/add-service.md
-      - guides/cib.md
-      - guides/health.md
       - guides/galera.md
       - guides/ndb.md
       - guides/rabbitmq.md
       - guides/quorum-queues.md
-  - Test:
+      - guides/migrate.md
+      - guides/configure.md
+      - guides/cib.md
+      - guides/drill.md
       - guides/lab.md
       - guides/faults.md
-      - guides/drill.md
   - Reference:
       - reference/topology.md
       - reference/cli.md
@@ -57,15 +59,16 @@ nav:
       - reference/state.md
       - reference/lint-rules.md
       - reference/ndb-rules.md
-  - Results:
-      - results/tests.md
       - results/failover.md
       - results/comparison.md
       - results/scale.md
-  - Project:
+      - results/tests.md
+  - Explanation:
       - architecture.md
+      - guides/health.md
       - limits.md
       - upstream-bugs.md
       - SECURITY.md
+  - Project:
       - CONTRIBUTING.md
       - CHANGELOG.md
