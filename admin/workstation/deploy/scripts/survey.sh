@@ -2,8 +2,9 @@
 # Usage: survey QUESTION...
 # Prints one JSON object that describes this machine, and changes nothing. survey.py declares its type.
 #
-# A question is package=NAME, program=NAME, file=PATH, options=PATH or keys=OWNER:DIRECTORY. The answers come in the
-# order of the questions, so they contain no names. All text is in base64, so it cannot change the structure.
+# A question is package=NAME, program=NAME, interface=NAME, file=PATH, options=PATH or keys=OWNER:DIRECTORY.
+# The answers come in the order of the questions, so they contain no names. All text is in base64, so it cannot change
+# the structure.
 export LC_ALL=C
 agents=/usr/lib/ocf/lib/quorate
 
@@ -31,6 +32,7 @@ answer() {
     case $1 in
         package=*) installed_version "$subject" ;;
         program=*) command -v "$subject" ;;
+        interface=*) [ -e "/sys/class/net/$subject" ] && echo yes || ip -brief link show dev "$subject" ;;
         file=*) [ -f "$subject" ] && echo "$(digest "$subject") $(stat -c '%U %G %a' "$subject")" ;;
         options=*)
             roots_content "$subject" | grep -aE '^(\[|amqp_durable_queues |rabbit_\w*(queue|fanout) |expiration|allow_expired_window)'
