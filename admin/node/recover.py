@@ -490,6 +490,7 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
     host = agent.host
     resource = agent.context.instance
     node = agent.node()
+    agent.require_mounted()
     replica = _replica(agent)
     serving = _sources(agent, without_majority=options.without_majority)
     target = "" if options.no_copy else rebuild.destination(host, replica, options.copy_to)

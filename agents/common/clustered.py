@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 
+from quorate.agents.common import mounts
 from quorate.agents.common.state import StateStore
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR, Parameter
@@ -114,6 +115,17 @@ class Clustered(Daemon):
             raise OcfError(ERR_CONFIGURED, "Parameter peers mixes IPv4 and IPv6 addresses: use one address family")
         if self.context.action == "start":
             self._require_listed()
+        self.require_mounted()
+
+    def require_mounted(self) -> None:
+        """Raise OcfError(ERR_ARGS) if the disk with the data is not mounted."""
+        mounts.require_mounted(self.host.files, self.context.instance, self.data_path)
+
+    def _record_mount(self) -> None:
+        try:
+            mounts.record_mount(self.host.files, self.context.instance, self.data_path())
+        except (OcfError, OSError) as error:
+            self.log.warning(f"{self.context.action}: cannot record the mount point of the data: {error}")
 
     def _require_listed(self) -> None:
         if self.node() not in self.peers():
@@ -154,6 +166,7 @@ class Clustered(Daemon):
             if obstacle and self._does_majority_run():
                 raise obstacle
             super()._start()
+        self._record_mount()
 
     def _does_majority_run(self) -> bool:
         # A node that is cut off cannot connect to its peers, so only their published states count.
@@ -249,6 +262,10 @@ class Clustered(Daemon):
                 self.found_stopped()
             except OcfError as error:
                 self.log.info(f"monitor: {error.reason}")
+        # The service may have been started by hand, by another agent or by an earlier version.
+        is_thorough = self.context.probe or depth >= 10
+        if rc == SUCCESS and is_thorough and not self.host.files.exists(self._marker(mounts.DATA_MOUNT)):
+            self._record_mount()
         # After a disconnection, mark_connected() publishes the state first.
         if rc == SUCCESS and not self.context.probe and store.is_publish_pending() and not store.is_disconnected():
             store.clear_publish_pending()
