@@ -135,7 +135,7 @@ def _containers_digest() -> str:
     return hashlib.sha256(b"\0".join(path.read_bytes() for path in sources)).hexdigest()[:12]
 
 
-def _deployed_topology(lab: Lab) -> Topology:
+def deployed_topology(lab: Lab) -> Topology:
     """Return the topology with the lab's sizes. Without systemd, ``systemd:`` resources use Debian's init scripts."""
     topology = with_lab_settings(lab.topology)
     if lab.has_systemd:
@@ -152,7 +152,7 @@ def _deployed_topology(lab: Lab) -> Topology:
 
 def cib_xml(lab: Lab) -> str:
     """Render the CIB for the lab's topology."""
-    return render_cib(build(_deployed_topology(lab)))
+    return render_cib(build(deployed_topology(lab)))
 
 
 def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare: bool) -> bool:
@@ -265,7 +265,7 @@ def _create_containers(lab: Lab, release: int, image: str, layer: str, topology_
     secrets = lab.secrets
     # As an operator would, render first to get the key of the DNS server and the files of the hypervisor.
     # The hypervisor must get the type of queues that the deployment will choose.
-    topology = _deployed_topology(lab)
+    topology = deployed_topology(lab)
     machines = dict.fromkeys(lab.nodes, Facts(system=f"debian {release}"))
     stored = read_secrets(lab.folder / SITE / "secrets")
     replace_secrets(lab.folder / SITE, with_broker_version(Site(topology), stored, machines))
@@ -326,7 +326,7 @@ def _reset_cib(lab: Lab, progress: Progress) -> None:
             lab.cleanup()  # resources that reached migration-threshold are not retried otherwise
 
 
-def _add_repository_hosts(lab: Lab, release: int) -> None:
+def add_repository_hosts(lab: Lab, release: int) -> None:
     """Let the nodes find Debian's repositories until their next boot. The lab's DNS server knows only its own zone."""
     script = 'for line; do grep -qxF "$line" /etc/hosts || echo "$line" >>/etc/hosts; done'
     lines = apt.hosts_lines(apt.machine_sources(release))
@@ -334,7 +334,7 @@ def _add_repository_hosts(lab: Lab, release: int) -> None:
         lab.exec(node, ["sh", "-c", script, "sh", *lines])
 
 
-def _grant_aliases(lab: Lab, rendered: Rendered) -> None:
+def grant_aliases(lab: Lab, rendered: Rendered) -> None:
     """Let the running DNS server accept updates of new aliases. Its zone stays as it is."""
     server = lab.container(DNS)
     files = [file for file in server_files(lab.topology, rendered, DNS) if file.path == NAMED_CONF]
@@ -349,13 +349,13 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
         may_rewrite: If false, return False instead of rewriting the nodes' files. Creating a lab again is about as fast
             as restarting its services in turn, and it leaves nothing behind.
     """
-    topology = _deployed_topology(lab)
+    topology = deployed_topology(lab)
     if lab.on_ndb:
         built = str(mysql_cluster.archive(lab.client, progress))
         topology = replace(topology, config=replace(topology.config, ndb_archive=built))
     if may_rewrite and topology.declared and DNS in lab.layout.servers:
         # No image has the packages of a declared service.
-        _add_repository_hosts(lab, record.release)
+        add_repository_hosts(lab, record.release)
     cluster = Cluster(topology, lab.remote, lab.name)
     # A lab follows its checkout, also back to an earlier commit.
     session = Session(cluster, lab.folder / SITE, progress, intent=Intent(downgrades=True))
@@ -371,7 +371,7 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
             return False
         steps = plan_deployment(context, bare=bare).steps
         if may_rewrite and record.provisioned and DNS in lab.layout.servers:
-            _grant_aliases(lab, context.files.rendered)
+            grant_aliases(lab, context.files.rendered)
         execute(session, steps)
         if bare:
             return True

@@ -159,6 +159,9 @@ def create_node(
         labels = {engine.LAB_LABEL: layout.name}
         mounts.append(docker.types.Mount(IMAGE_STORE, layout.container("images"), labels=labels))
     options = systemd.container_options() if with_systemd else dict(_WITHOUT_SYSTEMD)
+    if with_systemd:
+        # BOOT makes a reboot exit with an error. A poweroff exits with 0, and Docker restarts nothing that it killed.
+        options["restart_policy"] = {"Name": "on-failure"}
     names = [f"{network.addresses[node.name]}={network.interface}" for network in layout.further_networks]
     options["environment"] = {**options.get("environment", {}), INTERFACES_VARIABLE: " ".join(names)}
     container = _create(

@@ -180,7 +180,7 @@ def stock_machines(names: Sequence[str], release: int, directory: Path, *, minim
     """
     client = engine.connect()
     image = layers.ensure_stock(client, release, minimal=minimal)
-    (directory / "machines.yaml").write_text(f"{node_list(names)}{FENCING}services: {{}}\n")
+    (directory / "machines.yaml").write_text(f"{node_list(names)}{FENCING}tls: sst\nservices: {{}}\n")
     lab = open_lab(NAME, client, directory / "machines.yaml")
     machines = Machines(lab, image, directory)
     try:
