@@ -125,7 +125,8 @@ def _wait_started(context: Context) -> None:
 
 def _may_lack_accounts(context: Context) -> bool:
     diff = context.diff
-    if diff.adding or diff.is_pending(markers.RUN):
+    # A site whose Keystone lacks a user, such as that of the hypervisors, lacks it in the broker too.
+    if diff.adding or diff.catalog or diff.is_pending(markers.RUN):
         return True
     return any(ACCOUNTS in node.files or DURABLE_COMMIT in node.files or node.prepares_ndb for node in diff.nodes)
 

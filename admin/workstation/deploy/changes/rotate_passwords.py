@@ -25,7 +25,7 @@ def discard_passwords(files: dict[str, bytes]) -> str:
     files[GENERATION] = b"%d\n" % generation
     trustees = {f"{project}-service-password" for project in openstack.TRUSTEES}.intersection(files)
     for name in files.keys() - {"readiness-db-password", *trustees}:
-        if name.endswith(("-db-password", "-service-password")) or name == "amqp-password":
+        if name.endswith(("-db-password", "-service-password", "amqp-password")):
             del files[name]
     exception = "".join(f" {name} stays, because trusts refer to that user." for name in sorted(trustees))
     return f"Create the services' accounts with the suffix _{generation}, with new passwords.{exception}"
