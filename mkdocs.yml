@@ -52,6 +52,7 @@ nav:
       - guides/faults.md
   - Reference:
       - reference/topology.md
+      - reference/topology-keys.md
       - reference/cli.md
       - reference/agents.md
       - reference/agent-behaviour.md

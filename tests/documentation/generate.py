@@ -10,7 +10,7 @@ import argparse
 import html
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import click
 
@@ -23,6 +23,8 @@ from quorate.agents.declared_state import declarations
 from quorate.agents.registry import AGENTS
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import THEMES
+from quorate.cib.topology import keys, shape
+from quorate.cib.topology.declaration_keys import FACTS
 from quorate.cli.main import quorate_command
 from quorate.lab.chaos.known_failures import KNOWN_FAILURES
 from quorate.lib.ocf.declare import RUN_DIR, NodeAttribute, Parameter, ServiceFile, State, StateFile
@@ -164,6 +166,47 @@ def _state() -> Iterator[str]:
                 yield _table((title, "Purpose", "Lifetime", "If it is lost"), rows)
 
 
+def _alternatives(value: shape.Shape) -> Sequence[shape.Shape]:
+    return value.shapes if isinstance(value, shape.Either) else (value,)
+
+
+def _nested_keys(value: shape.Shape, prefix: str = "") -> dict[str, shape.Key]:
+    """Return the keys below *value* by their paths, without tables of Pacemaker's options, which have no text."""
+    found: dict[str, shape.Key] = {}
+    for alternative in _alternatives(value):
+        if isinstance(alternative, shape.Sequence):
+            found |= _nested_keys(alternative.item, prefix)
+        elif isinstance(alternative, shape.Table):
+            found |= _nested_keys(alternative.item, f"{prefix}NAME." if prefix else "")
+        elif isinstance(alternative, shape.Record) and any(key.description for key in alternative.keys.values()):
+            for name, key in alternative.keys.items():
+                found[prefix + name] = key
+                found |= _nested_keys(key.shape, f"{prefix}{name}.")
+    return found
+
+
+def _key_table(by_path: Mapping[str, shape.Key]) -> str:
+    rows = []
+    for path, key in by_path.items():
+        choices = key.shape.choices if isinstance(key.shape, shape.Scalar) else ()
+        values = "One of " + ", ".join(f"`{choice}`" for choice in choices) + "." if choices else ""
+        rows.append((f"`{path}`", "yes" if key.required else "", f"{key.description} {values}"))
+    return _table(("Key", "Required", "Description"), rows)
+
+
+def _topology_keys() -> Iterator[str]:
+    yield _key_table(keys.TOPOLOGY.keys)
+    for name, key in keys.TOPOLOGY.keys.items():
+        # All services have the same keys, and the reference of the agents has their parameters.
+        if nested := _nested_keys(keys.SERVICE if name == "services" else key.shape):
+            yield f"## {name}"
+            yield _key_table(nested)
+    yield "## Declared services"
+    for agent, facts in FACTS.items():
+        yield f"### {agent}"
+        yield _key_table(facts)
+
+
 def _known_failures() -> Iterator[str]:
     yield _table(("Scenario", "What the clients see"), ((f"`{name}`", text) for name, text in KNOWN_FAILURES.items()))
 
@@ -184,6 +227,7 @@ GENERATORS = {
     "ndb-rules": _ndb_rules,
     "state": _state,
     "tests": _tests,
+    "topology-keys": _topology_keys,
 }
 
 

@@ -101,8 +101,8 @@ def test_the_schema_knows_declarations() -> None:
 
 
 def test_the_reference_has_every_key() -> None:
-    page = (paths.PROJECT / "docs/reference/topology.md").read_text()
-    section = page.partition("### Declared services")[2].partition("\n## ")[0]
+    page = (paths.PROJECT / "docs/reference/topology-keys.md").read_text()
+    section = page.partition("## Declared services")[2].partition("\n## ")[0]
     assert [key for facts in FACTS.values() for key in facts if f"`{key}`" not in section] == []
 
 
