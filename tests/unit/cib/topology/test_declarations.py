@@ -64,7 +64,7 @@ def parameters(cib: etree._Element, name: str) -> dict[str, str]:
 
 
 def test_it_gets_a_clone_an_order_a_proxy_port_and_an_alias() -> None:
-    cib = cib_of(DECLARED)
+    cib = cib_of(DECLARED + "tls: sst\n")
     assert cib.xpath("//primitive[starts-with(@id, 'acme')]/@type") == ["openstack-api", "openstack-daemon"]
     assert parameters(cib, "acme-api") == {
         "project": "acme",
