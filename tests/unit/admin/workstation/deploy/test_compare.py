@@ -142,6 +142,8 @@ NEEDS_NO_RESTART = (
     "/etc/corosync/*",
     ACCOUNTS,
     DURABLE_COMMIT,
+    # A deployment reloads systemd-logind.
+    "/etc/systemd/logind.conf.d/*",
     # Keystone reads these for every request, and the agents read those for every action.
     "/etc/keystone/*-keys/*",
     "/etc/quorate/*readiness*",
