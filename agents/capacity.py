@@ -21,6 +21,7 @@ from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.sql import NdbSql
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks.disk_limit import disk_free_limit
+from quorate.lib.cluster.status_codes import Code
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.system import libraries
 from quorate.lib.system.certificates import read_expiry
@@ -31,6 +32,8 @@ LAST_BACKUP = "quorate-last-backup"
 PURGE_UNIT = "quorate-nova-purge.service"
 """The unit that ``config.nova-purge-days`` installs beside nova-api."""
 DAY = 86400
+FULL_DISK = 0.99
+"""The used share from which a disk counts as full."""
 # https://dev.mysql.com/doc/refman/8.4/en/mysql-cluster-ndbinfo-memoryusage.html
 _MEMORY_QUERY = "SELECT used, total FROM ndbinfo.memoryusage WHERE memory_type = 'Data memory' AND total > 0"
 
@@ -58,6 +61,7 @@ class Rule:
         warning: A format with ``subject``, and either ``value`` or ``date``.
     """
 
+    code: Code
     metric: str
     documentation: str
     label: str = ""
@@ -68,6 +72,7 @@ class Rule:
 
 RULES = {
     Kind.NDB_MEMORY: Rule(
+        code=Code.NDB_MEMORY,
         metric="quorate_ndb_data_memory_used_ratio",
         documentation="The used share of DataMemory on the fullest data node.",
         # Writes fail at about 95%, because NDB keeps MinFreePct for restarts.
@@ -76,6 +81,7 @@ RULES = {
         advice="raise the parameter data_memory of ndb-mgmd, or archive and purge Nova's deleted rows",
     ),
     Kind.NDB_CHECKPOINTS: Rule(
+        code=Code.NDB_CHECKPOINTS,
         metric="quorate_ndb_checkpoints_used_ratio",
         documentation="The used share of NDB's numbers for global checkpoints.",
         # This leaves four months at the gcp_interval of durable commits.
@@ -84,6 +90,7 @@ RULES = {
         advice="back up and restore it; see 'Reset the checkpoint numbers' in the NDB guide",
     ),
     Kind.DISK: Rule(
+        code=Code.DISK_LOW,
         metric="quorate_data_disk_used_ratio",
         documentation="The used share of the space or the inodes that a data directory can get.",
         label="path",
@@ -92,6 +99,7 @@ RULES = {
         advice="enlarge the file system, or remove other files from it; compare df and df -i",
     ),
     Kind.QUEUE: Rule(
+        code=Code.QUEUE_BACKLOG,
         metric="quorate_rabbitmq_queue_ready_messages",
         documentation="The messages that no consumer has taken, for the longest queues.",
         label="queue",
@@ -100,6 +108,7 @@ RULES = {
         advice="start its consumer, or stop its publisher and delete it; see: rabbitmqctl list_queues name consumers",
     ),
     Kind.CERTIFICATE: Rule(
+        code=Code.CERTIFICATE_EXPIRES,
         metric="quorate_certificate_expiry_timestamp_seconds",
         documentation="When the certificate file expires.",
         label="path",
@@ -108,6 +117,7 @@ RULES = {
         advice="see 'Renew a certificate' in the TLS guide; NDB's own certificates come from ndb_sign_keys",
     ),
     Kind.PURGE: Rule(
+        code=Code.PURGE_FAILED,
         metric="quorate_nova_purge_failed",
         documentation="1 if this node's last purge of Nova's deleted rows has failed.",
         threshold=1,
@@ -115,6 +125,7 @@ RULES = {
         advice=f"see journalctl -u {PURGE_UNIT}. The warning ends with the next run, or with systemctl reset-failed",
     ),
     Kind.BACKUP: Rule(
+        code=Code.BACKUP_OLD,
         metric="quorate_last_backup_timestamp_seconds",
         documentation="When the last complete backup began.",
         threshold=2 * DAY,
@@ -123,6 +134,11 @@ RULES = {
         f"crm_attribute --name {LAST_BACKUP} --delete",
     ),
 }
+
+
+def code_of_shortage(kind: Kind, value: float) -> Code:
+    """Return the code for a reading that has passed its threshold."""
+    return Code.DISK_FULL if kind is Kind.DISK and value >= FULL_DISK else RULES[kind].code
 
 
 @dataclass(frozen=True)

@@ -57,7 +57,7 @@ COMMANDS = {
     ),
     "status": LazyCommand(
         "status:status",
-        "Show every resource by node: Pacemaker's state, whether it answers, and its replication state.",
+        "Show whether APIs, SQL and RPC work, and one cause and next step for each sick node.",
     ),
 }
 

@@ -6,7 +6,7 @@ from functools import cache
 
 import click
 
-from quorate.admin.node.status.command import DEFAULT_TIMEOUT, FULL_HELP, LOCAL_HELP, collect, show
+from quorate.admin.node.status.command import DEFAULT_TIMEOUT, DETAILS_HELP, FULL_HELP, LOCAL_HELP, collect, show
 from quorate.admin.node.status.model import Verdict
 from quorate.admin.node.status.observation import Evidence
 from quorate.cli.access import Access, cluster_options
@@ -27,18 +27,21 @@ class MonitoringPlugin(click.Command):
 @cluster_options
 @click.option("--local", is_flag=True, help=LOCAL_HELP)
 @click.option("--full", is_flag=True, help=FULL_HELP)
+@click.option("--details", is_flag=True, help=DETAILS_HELP)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON, one line per report.")
 @click.option(
     "--watch", type=int, is_flag=False, flag_value=5, metavar="[SECONDS]", help="Repeat, by default every 5 s."
 )
 @click.option("--timeout", metavar="SECONDS", default=DEFAULT_TIMEOUT, show_default=True, help="Limit for the report.")
-def status(*, access: Access, local: bool, full: bool, as_json: bool, watch: int | None, timeout: int) -> int:
-    """Show every resource by node: Pacemaker's state, whether it answers, and its replication state.
+def status(
+    *, access: Access, local: bool, full: bool, details: bool, as_json: bool, watch: int | None, timeout: int
+) -> int:
+    """Show whether APIs, SQL and RPC work, and one cause and next step for each sick node.
 
-    Root causes come first, each with the resources that it affects and the next step. The report also shows where
-    HAProxy and the DNS aliases send clients. On a cluster node, the other members are checked over ssh if that needs
-    no prompt. With --host, only the nodes that you name are. The rest are judged by their sentinels, Pacemaker's
-    state, their node attributes and a connection to their ports. All need the node package.
+    A running change, a restore and maintenance are named first. Each cause has a stable code, which leads to its
+    runbook. On a cluster node, the other members are checked over ssh if that needs no prompt. With --host, only the
+    nodes that you name are. The rest are judged by their sentinels, Pacemaker's state, their node attributes and a
+    connection to their ports. All need the node package.
 
     An instance gets the expensive checks only if its sentinel or its monitor does not show that it works.
 
@@ -56,4 +59,4 @@ def status(*, access: Access, local: bool, full: bool, as_json: bool, watch: int
     remote = cache((access if access.hosts or access.lab is not None else Access()).remote)
     ssh = None if local or access.lab is not None else access.ssh
     evidence = Evidence.FULL if full else Evidence.RECENT
-    return show(lambda: collect(remote(), ssh, timeout, evidence), as_json=as_json, watch=watch)
+    return show(lambda: collect(remote(), ssh, timeout, evidence), as_json=as_json, watch=watch, details=details)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -10,7 +11,11 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from quorate.agents.capacity import RULES, Reading, Unmeasured
+from quorate.agents.capacity import RULES, Reading, Unmeasured, code_of_shortage
+from quorate.agents.common.engine import Request
+from quorate.agents.sentinel.decide.reports import NOT_READY, UNKNOWN
+from quorate.agents.sentinel.decide.rule import WINDOW
+from quorate.lib.cluster.status_codes import Code, code_of_finding
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)
@@ -37,6 +42,43 @@ class Metrics(Collector):
         yield from self._liveness()
         yield from self._readiness()
         yield from self._capacity()
+        causes = GaugeMetricFamily(
+            "quorate_cause",
+            "1 for each cause that this sentinel knows, with the code that quorate-status shows.",
+            labels=["code", "node", "subject"],
+        )
+        for labels in sorted({*self._own_causes(), *self._causes_on_any_node()}):
+            causes.add_metric(labels, 1)
+        yield causes
+
+    def _own_causes(self) -> Iterator[tuple[Code, str, str]]:
+        node = self.status["node"]
+        for resource, report in self.status["readiness"].get(node, {}).items():
+            if report["state"] == NOT_READY:
+                yield Code.NOT_READY, node, resource
+            elif report["withdrawn"]:
+                yield Code.WITHDRAWN, node, resource
+            elif report["state"] == UNKNOWN:
+                yield Code.NOT_VERIFIED, node, resource
+        for reading in self.readings:
+            if isinstance(reading, Reading) and reading.warning(time.time()):
+                yield code_of_shortage(reading.kind, reading.value), node, reading.subject
+
+    def _causes_on_any_node(self) -> Iterator[tuple[Code, str, str]]:
+        """A node that hangs cannot be scraped, so its peers export what they know about it."""
+        majority = self.status.get("majority", {})
+        for finding in majority.get("findings", ()):
+            yield code_of_finding(finding["service"]), finding["node"], finding["service"]
+        for node in majority.get("silent", ()):
+            yield Code.SENTINEL_SILENT, node, ""
+        for address, node in majority.get("stand_ins", {}).items():
+            yield Code.ADDRESS_STAND_IN, node, address
+        for service in majority.get("held_up", ()):
+            yield Code.SHARED_FAILURE, "", service
+        for late in majority.get("late", ()):
+            is_own_check = late["request"].upper() in (Request.OWN_CHECK.name, Request.CPU_TIME.name)
+            if late["seconds"] >= WINDOW / 2 and not is_own_check:
+                yield Code.REQUESTS_FAIL, late["node"], late["service"]
 
     def _capacity(self) -> Iterator[Metric]:
         readings = [entry for entry in self.readings if isinstance(entry, Reading)]

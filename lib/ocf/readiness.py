@@ -25,6 +25,10 @@ class Unverified(OcfError):
         super().__init__(DEGRADED, reason)
 
 
+class NoCredentials(Unverified):
+    """The resource is configured without an account for the check, so waiting does not help."""
+
+
 class LocalFault(OcfError):
     """The instance is not ready for a cause that was found on this node, and that only its recovery removes."""
 

@@ -186,7 +186,7 @@ def test_quorum_loss(lab: Lab) -> None:
         wait_until("memcached stops", lambda: not runs("memcached"), 60)
         assert lab.exec("n1", ["mariadb", "-e", "CREATE DATABASE without_quorum"], check=False, timeout=60).rc
         assert lab.running() == ("n1",), "a node was fenced without quorum"
-        print(report := lab.exec("n1", ["quorate-status"], check=False, timeout=60).out)
+        print(report := lab.exec("n1", ["quorate-status", "--json"], check=False, timeout=60).out)
         wait_until("the back ends stop", lambda: not runs("mariadbd") and not runs("beam.smp"), 150)
         for node in ("n2", "n3"):
             assert f"stonith_admin --confirm {node}" in report

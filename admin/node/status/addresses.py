@@ -11,13 +11,15 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address, ip_interface
 from typing import TYPE_CHECKING
+from xml.etree.ElementTree import Element
 
 from quorate.admin.node.doctor.node import Node
 from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.forked import Job
-from quorate.admin.node.status.model import Row, Verdict
 from quorate.admin.node.status.observation import AddressTest, Observation, Reach
+from quorate.admin.node.status.rows import Row, Verdict
 from quorate.lib.cluster import crm_mon
+from quorate.lib.cluster.status_codes import Code
 from quorate.lib.errors import Failed
 from quorate.lib.probes.tcp import tcp_check
 from quorate.lib.system import systemd
@@ -40,15 +42,30 @@ def address_jobs(node: Node, pacemaker_status: str) -> dict[str, Job]:
         return {}
     holders = {instance.resource: instance.node for instance in instances if instance.healthy and not instance.clone}
     peers = [address for name, addresses in node.addresses.items() if name != node.name for address in addresses]
-    jobs: dict[str, Job] = {}
-    for primitive in node.cib.iterfind("configuration/resources//primitive[@type='IPaddr2']"):
-        resource = primitive.attrib["id"]
-        parameter = primitive.find("instance_attributes/nvpair[@name='ip']")
-        if parameter is not None and holders.get(resource):
-            jobs[resource] = partial(
-                probe, node.host, parameter.get("value", ""), holder=holders[resource], peers=peers
-            )
-    return jobs
+    return {
+        resource: partial(probe, node.host, address, holder=holders[resource], peers=peers)
+        for resource, address in _floating_addresses(node.cib).items()
+        if holders.get(resource)
+    }
+
+
+def stand_ins_by_resource(cib: Element, majority: Majority | None) -> dict[str, str]:
+    """Return the node that the sentinels have chosen to answer for each IPaddr2 resource that has a stand-in."""
+    stand_ins = majority.stand_ins if majority else {}
+    chosen = {ip_address(address): node for address, node in stand_ins.items()}
+    found = {}
+    for resource, address in _floating_addresses(cib).items():
+        with suppress(KeyError, ValueError):
+            found[resource] = chosen[ip_address(address)]
+    return found
+
+
+def _floating_addresses(cib: Element) -> dict[str, str]:
+    return {
+        primitive.attrib["id"]: parameter.get("value", "")
+        for primitive in cib.iterfind("configuration/resources//primitive[@type='IPaddr2']")
+        for parameter in primitive.findall("instance_attributes/nvpair[@name='ip']")[:1]
+    }
 
 
 def probe(host: Host, address: str, holder: str, peers: Sequence[str]) -> Iterator[AddressTest]:
@@ -115,8 +132,21 @@ def with_address_tests(row: Row, observations: Sequence[Observation], majority: 
     else:
         cause = f"{address} accepts no connection from {failed[0]}, and the fault can be on either node"
         advice = "test it from a third node: run quorate-status there, or name every node with --host"
-        return replace(row, answers=False, verdict=Verdict.UNKNOWN, cause=cause, advice=advice)
+        return replace(row, answers=False).failing(Verdict.UNKNOWN, Code.ADDRESS_UNVERIFIED, cause, advice)
     advice = "check the link, the firewall and HAProxy on {node}; to move the address away for an hour, run: "
     advice += "crm_resource --ban --resource {resource} --node {node} --lifetime PT1H"
     cause = f"Clients cannot reach {address}: {evidence}"
-    return replace(row, answers=False, verdict=Verdict.CRITICAL, cause=cause, advice=advice)
+    return replace(row, answers=False).failing(Verdict.CRITICAL, Code.ADDRESS_UNREACHABLE, cause, advice)
+
+
+def with_stand_in(row: Row, observations: Sequence[Observation], majority: Majority) -> Row:
+    """Return the *row* of a floating address as a warning, if a peer serves its clients instead of the holder."""
+    sick = {finding.node for finding in majority.findings if not finding.is_about_service}
+    witnesses = [observation for observation in observations if observation.node not in (row.node, *sick)]
+    stand_ins = [source.stand_ins[row.resource] for source in witnesses if row.resource in source.stand_ins]
+    results = {source.addresses[row.resource].reach for source in witnesses if row.resource in source.addresses}
+    if not stand_ins or stand_ins[0] == row.node or Reach.FAILED_ON_WORKING_LINK in results:
+        return row
+    cause = f"{stand_ins[0]} answers for the address until Pacemaker has moved it"
+    advice = "correct the cause on the node that had the address; the clients are served meanwhile"
+    return replace(row, answers=True).failing(Verdict.WARNING, Code.ADDRESS_STAND_IN, cause, advice)

@@ -9,9 +9,9 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status.model import CLUSTER, ClusterState, Row, Verdict
 from quorate.admin.node.status.observation import Observation
 from quorate.admin.node.status.observe import is_foreign_proxy
+from quorate.admin.node.status.rows import CLUSTER, ClusterState, Row, Verdict
 from quorate.admin.node.status.traffic import DATABASES, records_by_alias, servers_in_use
 from quorate.agents import registry
 from quorate.agents.openstack.http_service import HttpService

@@ -32,7 +32,7 @@ _LOGIN_SHARE = 0.4
 """The share of it for a login, once another node has answered. A silent node is probably only busy."""
 _SHORT_LOGIN_SHARE = 0.08
 """The share for a login if Pacemaker is missing a node, and for the members that the operator has not named."""
-_SICK_SHARE = 0.08
+_SICK_SHARE = 0.01
 """The share of it for which a node is still waited for, once the other nodes' answers say that it is sick."""
 _NICENESS = -10
 _OWN_TIME = 1.0
@@ -45,6 +45,7 @@ MEMBERS = ("sh", "-c", "crm_node --name && crm_node --partition")
 """Prints a node's name in the cluster, and then those of all members."""
 LOCAL_HELP = "On a cluster node, do not log in to the other members."
 FULL_HELP = "Run every check now, instead of using the sentinels' recent results, and wait for every node."
+DETAILS_HELP = "Also show every cause, each resource by node, and where HAProxy and DNS send clients."
 _MAX_NODES = 32
 """The most nodes that Corosync supports. A node that lists more must not make us log in to all of them."""
 _CLEAR_SCREEN = "\x1b[H\x1b[2J"
@@ -151,7 +152,7 @@ class _Collector:
         if observation.missing_nodes():
             self._misses_node = True
         self._answers.append(observation)
-        sick = {finding.node for finding in agreed(self._answers).findings if finding.is_about_node}
+        sick = agreed(self._answers).unusable_nodes()
         self._sick_since = {name: self._sick_since.get(name, self._elapsed()) for name in sick}
         return observation
 
@@ -214,7 +215,7 @@ def _observe_here(seconds: float, evidence: Evidence) -> Observation:
     return observe(host, Deadline(host.clock, seconds - used), evidence)
 
 
-def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None) -> int:
+def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None, details: bool = False) -> int:
     """Print a report and return its exit code. With *watch*, repeat after that many seconds until interrupted.
 
     A Problem gives exit code UNKNOWN, because a monitoring system would take its usual code for CRITICAL.
@@ -231,9 +232,9 @@ def show(get_report: Callable[[], Report], *, as_json: bool, watch: float | None
             print(report.as_json(), flush=True)
         elif watch:
             clear = _CLEAR_SCREEN if sys.stdout.isatty() else ""
-            print(f"{clear}{time.strftime('%X')} {report.as_text()}", flush=True)
+            print(f"{clear}{time.strftime('%X')} {report.as_text(details=details)}", flush=True)
         else:
-            print(report.as_text(), flush=True)
+            print(report.as_text(details=details), flush=True)
         if watch is None:
             return int(report.verdict)
         time.sleep(watch)
@@ -243,8 +244,8 @@ def argument_parser() -> argparse.ArgumentParser:
     """Return the command-line parser, from which the manual page is also generated."""
     parser = argparse.ArgumentParser(
         prog="quorate-status",
-        description="Show every resource by node: Pacemaker's state, whether the service answers, its replication "
-        "state, where HAProxy and DNS send clients, and each root cause with its next step. "
+        description="Show whether APIs, SQL and RPC work, whether a further failure would be survived, one cause with "
+        "its code and next step for each sick node, and one row for each node. "
         "Without --host, the other nodes are checked over ssh if that needs no prompt. A node that is not checked is "
         "judged by what the others know about it.",
         epilog="Exit code, as for a monitoring plugin: 0 OK, "
@@ -256,6 +257,7 @@ def argument_parser() -> argparse.ArgumentParser:
     access.add_options(parser)
     parser.add_argument("--local", action="store_true", help=LOCAL_HELP)
     parser.add_argument("--full", action="store_true", help=FULL_HELP)
+    parser.add_argument("--details", action="store_true", help=DETAILS_HELP)
     parser.add_argument("--json", action="store_true", help="print JSON, one line per report")
     parser.add_argument("--watch", type=int, nargs="?", const=5, metavar="SECONDS", help="repeat (default: every 5 s)")
     parser.add_argument(
@@ -300,6 +302,7 @@ def main() -> int:
             lambda: collect(remote(), None if options.local else options.ssh, options.timeout, evidence),
             as_json=options.json,
             watch=options.watch,
+            details=options.details,
         )
     except KeyboardInterrupt:
         return 130

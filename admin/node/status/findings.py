@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Any
 
-from quorate.lib.redact import redact
+from quorate.agents.common.engine import Request
+
+_UNRESPONSIVE_AFTER = 1.0
+"""Seconds for which plain requests to a node with a silent sentinel must have been late."""
 
 
 class Step(StrEnum):
@@ -61,36 +62,51 @@ class Decision:
 
 
 @dataclass(frozen=True)
+class LateRequest:
+    """Requests of *observer* to *service* on *node*, or through its floating *address*, that fail or are late now.
+
+    Attributes:
+        request: The name of a :class:`quorate.agents.common.engine.Request`, in lower case.
+        seconds: For how much of the sentinel's window they have been late.
+    """
+
+    observer: str
+    node: str
+    service: str
+    request: str = ""
+    address: str = ""
+    seconds: float = 0
+
+    def is_kind(self, *requests: Request) -> bool:
+        return self.request.upper() in [request.name for request in requests]
+
+
+@dataclass(frozen=True)
 class Majority:
-    """The key ``majority`` of a sentinel's status. *held_up* has the agents whose clients wait on all members."""
+    """The key ``majority`` of a sentinel's status.
+
+    Attributes:
+        held_up: The agents whose clients wait on all members.
+        late: The late requests of this sentinel, and of the peers that it hears.
+        silent: The members of Corosync whose sentinels it no longer hears.
+        stand_ins: The node that answers for each floating address which Pacemaker still has on a withdrawn node.
+    """
 
     held_up: list[str] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     decisions: list[Decision] = field(default_factory=list)
+    late: list[LateRequest] = field(default_factory=list)
+    silent: list[str] = field(default_factory=list)
+    stand_ins: dict[str, str] = field(default_factory=dict)
 
+    def unresponsive(self) -> dict[str, list[str]]:
+        """Return the witnesses for each silent node that also fails the plain requests of at least two others."""
+        witnesses: dict[str, set[str]] = {node: set() for node in self.silent}
+        for late in self.late:
+            if late.node in witnesses and late.is_kind(Request.PLAIN) and late.seconds >= _UNRESPONSIVE_AFTER:
+                witnesses[late.node].add(late.observer)
+        return {node: sorted(observers) for node, observers in witnesses.items() if len(observers) > 1}
 
-_ENTRY = {"node": str, "service": str, "step": str, "evidence": str, "witnesses": [str]}
-MAJORITY_SHAPE = {
-    "held_up": [str],
-    "findings": [{**_ENTRY, "obstacle": str}],
-    "decisions": [{**_ENTRY, "undo": str, "at": (int, float), "is_open": bool}],
-}
-
-
-def parse_majority(fields: Mapping[str, Any]) -> Majority | None:
-    """Convert JSON data that has MAJORITY_SHAPE, or return None if it is empty. Unknown steps are left out."""
-    if not fields:
-        return None
-
-    def entries(key: str) -> list[dict[str, Any]]:
-        return [
-            {**entry, "step": Step(entry["step"]), "evidence": redact(entry.get("evidence", ""))}
-            for entry in fields.get(key, ())
-            if entry.get("node") and entry.get("step") in list(Step)
-        ]
-
-    return Majority(
-        held_up=fields.get("held_up", []),
-        findings=[Finding(**entry) for entry in entries("findings")],
-        decisions=[Decision(**entry) for entry in entries("decisions")],
-    )
+    def unusable_nodes(self) -> set[str]:
+        """Return the nodes from which no timely answer is to be expected."""
+        return {finding.node for finding in self.findings if finding.is_about_node}.union(self.unresponsive())

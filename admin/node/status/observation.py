@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
-from typing import Any
 
-from quorate.admin.node.status.findings import MAJORITY_SHAPE, Majority, parse_majority
+from quorate.admin.node.status.activities import Change
+from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.indirect import Symptom
-from quorate.admin.node.status.shortages import SHORTAGE_SHAPE, Shortage, parse_shortages
+from quorate.admin.node.status.shortages import Shortage
 from quorate.agents.sentinel.decide.reports import UNKNOWN
 from quorate.lib.cluster.crm_mon import parse as parse_crm_mon
 from quorate.lib.errors import Failed
 from quorate.lib.redact import redact
-from quorate.lib.untrusted import decode_json
+from quorate.lib.untrusted import decode_dataclass
 
-PACEMAKER_DOWN = "Pacemaker does not respond"
-"""The *error* of an Observation if crm_mon has failed. One that is only late shows nothing."""
+NO_WEIGHT = "weight 0"
+"""The *problem* of a Backend that is up, but withdrawn. The other values begin with HAProxy's own state."""
 
 
 class Evidence(StrEnum):
@@ -60,6 +60,7 @@ class Check:
         joining: Whether the problem is only that it is still copying data from its peers.
         diverged: Whether the problem is that it may have writes which its peers lack.
         unverified: Whether the problem is only that the check could not do what a client does.
+        lacks_credentials: Whether that is because the resource is configured without an account for the check.
         late: Whether the problem is only that the time for the status was over before the check's own timeout.
         brief: Whether it has left the expensive parts to the sentinel and the monitors.
         cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
@@ -86,6 +87,7 @@ class Check:
     unreplicated: str = ""
     backends: list[Backend] = field(default_factory=list)
     hindrance: str = ""
+    lacks_credentials: bool = False
 
 
 @dataclass(frozen=True)
@@ -138,39 +140,23 @@ class AddressTest:
     reach: Reach
 
 
-READINESS_SHAPE = {str: {str: {"state": str, "reason": str, "withdrawn": bool, "age": (float, type(None))}}}
-_CHECK = {
-    **dict.fromkeys(("running", "joining", "diverged", "unverified", "late", "brief"), bool),
-    **dict.fromkeys(("problem", "replication", "cluster", "member", "missing_safeguard", "unreplicated"), str),
-    "answers": (bool, type(None)),
-    "peers": {str: bool},
-    "members": [str],
-    "backends": [
-        {**dict.fromkeys(("name", "service", "server", "problem"), str), "is_writer": bool, "account_error": int}
-    ],
-    "hindrance": str,
-}
-_OBSERVATION = {
-    **dict.fromkeys(("node", "crm_mon", "error"), str),
-    "checks": {str: _CHECK},
-    "symptoms": [{"resource": str, "node": str, "problem": str, "joining": bool, "diverged": bool, "degraded": bool}],
-    "readiness": READINESS_SHAPE,
-    "reported": {str: str},
-    "aliases": {str: {"name": str, "targets": [str], "listed": [str], "absent": [str], "error": str}},
-    "peers": {str: [str]},
-    "late": bool,
-    "majority": MAJORITY_SHAPE,
-    "addresses": {str: {"address": str, "holder": str, "reach": str}},
-    "shortages": [SHORTAGE_SHAPE],
-    "unmeasured": [str],
-}
+@dataclass(frozen=True)
+class ReportedFailure:
+    """A sentinel's report to Pacemaker. *outcome* begins with a :class:`.reporter.OutcomeKind`, or is ``pending``."""
+
+    instance: str
+    reason: str
+    outcome: str
 
 
-def parse_readiness(fields: dict[str, dict[str, dict[str, Any]]]) -> dict[str, dict[str, Readiness]]:
-    """Convert JSON data that has READINESS_SHAPE."""
-    return {
-        node: {name: Readiness(**verdict) for name, verdict in verdicts.items()} for node, verdicts in fields.items()
-    }
+@dataclass(frozen=True)
+class SentinelStatus:
+    """The parts of a sentinel's status that are used here. See :func:`quorate.agents.sentinel.status.document`."""
+
+    node: str = ""
+    readiness: dict[str, dict[str, Readiness]] = field(default_factory=dict)
+    majority: Majority | None = None
+    reports: list[ReportedFailure] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -188,6 +174,8 @@ class Observation:
         addresses: Its tests of the floating addresses, by resource id.
         shortages: What will run out. It is not measured for fresh evidence, which a change asks for again and again.
         unmeasured: Why some shortages may be missing.
+        stand_ins: The node that answers for a floating address instead of its holder, by resource id.
+        change: What it knows about a command that changes the cluster.
     """
 
     node: str
@@ -204,6 +192,13 @@ class Observation:
     addresses: dict[str, AddressTest] = field(default_factory=dict)
     shortages: list[Shortage] = field(default_factory=list)
     unmeasured: list[str] = field(default_factory=list)
+    stand_ins: dict[str, str] = field(default_factory=dict)
+    change: Change = field(default_factory=Change)
+
+    @property
+    def is_pacemaker_down(self) -> bool:
+        """Whether crm_mon has failed on a node that could run its checks. False if crm_mon only timed out."""
+        return bool(self.checks) and not self.crm_mon and not self.late
 
     def missing_nodes(self) -> list[str]:
         """Return the nodes that Pacemaker has lost or shows as offline, or none if it has not answered."""
@@ -220,27 +215,7 @@ class Observation:
     def decode(cls, node: str, output: str, error: str) -> Observation:
         """Parse the last line of *output*. If that fails, return an empty observation of *node* with *error*."""
         try:
-            fields = decode_json(output.strip().rpartition("\n")[2], _OBSERVATION)
-            for check in fields["checks"].values():
-                check["backends"] = [Backend(**server) for server in check.get("backends", ())]
-            return cls(
-                node=fields["node"] or node,
-                crm_mon=fields["crm_mon"],
-                checks={name: Check(**check) for name, check in fields["checks"].items()},
-                error=fields["error"],
-                symptoms=[Symptom(**symptom) for symptom in fields.get("symptoms", ())],
-                readiness=parse_readiness(fields.get("readiness", {})),
-                reported=fields.get("reported", {}),
-                aliases={name: Records(**records) for name, records in fields.get("aliases", {}).items()},
-                peers=fields.get("peers", {}),
-                late=fields.get("late", False),
-                majority=parse_majority(fields.get("majority", {})),
-                addresses={
-                    name: AddressTest(test["address"], test["holder"], Reach(test["reach"]))
-                    for name, test in fields.get("addresses", {}).items()
-                },
-                shortages=parse_shortages(fields.get("shortages", ())),
-                unmeasured=fields.get("unmeasured", []),
-            )
-        except (KeyError, TypeError, ValueError):
+            observation = decode_dataclass(output.strip().rpartition("\n")[2], cls)
+        except ValueError:
             return cls(node, error=redact(error.strip().rpartition("\n")[2]) or "invalid response")
+        return replace(observation, node=observation.node or node)

@@ -13,20 +13,19 @@ from xml.etree.ElementTree import Element
 
 from quorate.admin.node.doctor.node import Node, Request, Service, Source
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status.addresses import address_jobs
-from quorate.admin.node.status.findings import MAJORITY_SHAPE, parse_majority
+from quorate.admin.node.status.activities import Change, read_change
+from quorate.admin.node.status.addresses import address_jobs, stand_ins_by_resource
 from quorate.admin.node.status.forked import Job, run_forked
 from quorate.admin.node.status.indirect import Symptom, degraded_monitors, published_symptoms
 from quorate.admin.node.status.observation import (
-    PACEMAKER_DOWN,
-    READINESS_SHAPE,
+    NO_WEIGHT,
     Backend,
     Check,
     Evidence,
     Observation,
     Readiness,
     Records,
-    parse_readiness,
+    SentinelStatus,
 )
 from quorate.admin.node.status.shortages import Shortage
 from quorate.agents import capacity, registry
@@ -41,7 +40,7 @@ from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR
-from quorate.lib.ocf.readiness import Unverified, preload
+from quorate.lib.ocf.readiness import NoCredentials, Unverified, preload
 from quorate.lib.probes import haproxy
 from quorate.lib.probes.dns import address_records
 from quorate.lib.probes.mysql import LoginRefused, SqlError
@@ -52,7 +51,7 @@ from quorate.lib.system import systemd
 from quorate.lib.system.cib import primitive_and_parents
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import TIMED_OUT, Result
-from quorate.lib.untrusted import decode_json
+from quorate.lib.untrusted import decode_dataclass
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
@@ -71,6 +70,9 @@ LIVE_SHARE = 0.65
 """With recent evidence: the share of the time limit for the live checks."""
 DETAIL_SHARE = 0.45
 """The share of the live checks' time for one that only adds detail to the sentinel's result."""
+HURRIED_SHARE = 0.05
+"""With recent evidence: the share of the time limit for the live checks if the sentinel names a sick peer. A check that
+takes longer is probably waiting for that peer."""
 FRESH_TIME = 7.0
 """Seconds to wait for the sentinel's next results."""
 FRESH_POLL_INTERVAL = 0.5
@@ -78,12 +80,6 @@ OVERVIEW_LIFETIME = 2.0
 """Seconds by which the answers of Pacemaker and the sentinel may be older than the checks."""
 _LATE = Check(running=True, answers=None, problem="The check did not finish in time", late=True)
 _MEASURED_LATE = "The measurements did not finish in time"
-_SENTINEL_SHAPE = {
-    "node": str,
-    "readiness": READINESS_SHAPE,
-    "majority": MAJORITY_SHAPE,
-    "reports": [dict.fromkeys(("instance", "reason", "outcome"), str)],
-}
 
 
 class _JobKind(Enum):
@@ -95,6 +91,7 @@ class _JobKind(Enum):
     ALIAS = auto()
     ADDRESS = auto()
     CAPACITY = auto()
+    CHANGE = auto()
 
 
 @dataclass(frozen=True)
@@ -107,6 +104,7 @@ _PACEMAKER = _JobKey(_JobKind.PACEMAKER)
 _SENTINEL = _JobKey(_JobKind.SENTINEL)
 _SYMPTOMS = _JobKey(_JobKind.SYMPTOMS)
 _CAPACITY = _JobKey(_JobKind.CAPACITY)
+_CHANGE = _JobKey(_JobKind.CHANGE)
 _Results = dict[_JobKey, Any]
 
 
@@ -123,13 +121,16 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         asked_at = host.clock.monotonic()
         host.call_with_timeout(lambda: nodes.append(_load_node(host, evidence)), deadline.at_most(deadline.length / 2))
         node = nodes[0]
-        verdicts = _own_verdicts(node, results.get(_SENTINEL, {})) if evidence is Evidence.RECENT else {}
+        sentinel = results.get(_SENTINEL, SentinelStatus())
+        verdicts = _own_verdicts(node, sentinel) if evidence is Evidence.RECENT else {}
         if evidence is Evidence.FRESH:
             verdicts = _await_verdicts(node, asked_at, deadline.share(0.4).within(FRESH_TIME))
         end = deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
         if evidence is Evidence.RECENT:
             end = end.within(deadline.length * LIVE_SHARE)
-        jobs = _jobs(node, end, evidence=evidence, verdicts=verdicts, missing=_observation_of(results).missing_nodes())
+        sick_peers = sentinel.majority.unusable_nodes() - {node.name} if sentinel.majority else set()
+        missing = sick_peers.union(_observation_of(results).missing_nodes())
+        jobs = _jobs(node, end, evidence=evidence, verdicts=verdicts, missing=missing)
         for resource, job in address_jobs(node, _observation_of(results).crm_mon).items():
             jobs[_JobKey(_JobKind.ADDRESS, resource)] = job
         peers = {
@@ -138,7 +139,10 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
             if isinstance(service.agent, Clustered)
         }
         spread = 0.0 if evidence is Evidence.RECENT else end.remaining() - CHECK_TIME
-        results |= run_forked(jobs, end.remaining() + VERDICT_TIME, spread)
+        seconds = end.remaining() + VERDICT_TIME
+        if evidence is Evidence.RECENT and sick_peers:
+            seconds = min(seconds, deadline.length * HURRIED_SHARE)
+        results |= run_forked(jobs, seconds, spread)
         if host.clock.monotonic() - asked_at > OVERVIEW_LIFETIME:
             results |= _overview(host, deadline.within(QUERY_TIMEOUT))
     except TimeoutError as cause:
@@ -164,6 +168,8 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         addresses=results_of(_JobKind.ADDRESS),
         shortages=shortages,
         unmeasured=unmeasured,
+        stand_ins=stand_ins_by_resource(node.cib, overview.majority),
+        change=results.get(_CHANGE, Change()),
     )
 
 
@@ -188,22 +194,24 @@ def _overview(host: Host, deadline: Deadline) -> _Results:
 def _observation_of(overview: _Results) -> Observation:
     """Return what Pacemaker and the sentinel have answered."""
     view = overview.get(_PACEMAKER)
-    sentinel = overview.get(_SENTINEL, {})
-    reports = [report for report in sentinel.get("reports", ()) if report["outcome"].startswith(OutcomeKind.REPORTED)]
+    sentinel = overview.get(_SENTINEL, SentinelStatus())
+    reports = [report for report in sentinel.reports if report.outcome.startswith(OutcomeKind.REPORTED)]
     observation = Observation(
-        sentinel.get("node", ""),
-        readiness=parse_readiness(sentinel.get("readiness", {})),
-        reported={report["instance"]: redact(report["reason"]) for report in reports},
-        majority=parse_majority(sentinel.get("majority", {})),
+        sentinel.node,
+        readiness=sentinel.readiness,
+        reported={report.instance: redact(report.reason) for report in reports},
+        majority=sentinel.majority,
     )
     if view is None:
         return replace(observation, error="crm_mon did not answer in time", late=True)
-    return replace(observation, error=PACEMAKER_DOWN) if view.rc else replace(observation, crm_mon=view.out)
+    if view.rc:
+        return replace(observation, error="Pacemaker does not respond")
+    return replace(observation, crm_mon=view.out)
 
 
-def _own_verdicts(node: Node, sentinel: Mapping[str, Any]) -> dict[str, Readiness]:
+def _own_verdicts(node: Node, sentinel: SentinelStatus) -> dict[str, Readiness]:
     """Return the results for the instances of *node* in the *sentinel*'s answer, by resource id."""
-    verdicts = parse_readiness(sentinel.get("readiness", {})).get(node.name, {})
+    verdicts = sentinel.readiness.get(node.name, {})
     return {name: verdict for name, verdict in verdicts.items() if verdict.state != UNKNOWN}
 
 
@@ -215,7 +223,7 @@ def _await_verdicts(node: Node, since: float, deadline: Deadline) -> dict[str, R
     clock = node.host.clock
     while True:
         elapsed = clock.monotonic() - since
-        verdicts = _own_verdicts(node, next(_ask_sentinel(node.host, deadline), {}))
+        verdicts = _own_verdicts(node, next(_ask_sentinel(node.host, deadline), SentinelStatus()))
         ages = {name: verdict.age for name, verdict in verdicts.items() if verdict.age is not None}
         fresh = {name: verdicts[name] for name, age in ages.items() if age < elapsed}
         if len(fresh) == len(ages) or deadline.remaining() < 2 * FRESH_POLL_INTERVAL:
@@ -228,7 +236,10 @@ def _jobs(
 ) -> dict[_JobKey, Job]:
     """Return what to run for the resources of *node*, given the sentinel's *verdicts* that count as *evidence*."""
     services = [service for service in node.services() if service.is_ours and node.source is Source.CIB]
-    jobs: dict[_JobKey, Job] = {_SYMPTOMS: partial(_symptoms, node, services)}
+    jobs: dict[_JobKey, Job] = {
+        _SYMPTOMS: partial(_symptoms, node, services),
+        _CHANGE: lambda: [read_change(node.host)],
+    }
     degraded = {symptom.resource for symptom in degraded_monitors(node.cib) if symptom.node == node.name}
     for service in services:
         # In this action, Agent.may_change() refuses a test write while the resource is unmanaged.
@@ -270,14 +281,14 @@ def _ask_pacemaker(host: Host, deadline: Deadline) -> Iterator[Result]:
         yield result
 
 
-def _ask_sentinel(host: Host, deadline: Deadline) -> Iterator[dict[str, Any]]:
+def _ask_sentinel(host: Host, deadline: Deadline) -> Iterator[SentinelStatus]:
     with suppress(HealthCheckError, ValueError):
         with Connection(host, f"{RUN_DIR}/sentinel.sock", deadline.within(QUERY_TIMEOUT)) as connection:
             connection.send(b"status\n")
             reply = b""
             while not reply.endswith(b"\n"):
                 reply += connection.receive(65536)
-        yield decode_json(reply.decode(), _SENTINEL_SHAPE)
+        yield decode_dataclass(reply.decode(), SentinelStatus)
 
 
 def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Symptom], str]]:
@@ -310,7 +321,7 @@ def _shortages(node: Node, services: list[Service], deadline: Deadline) -> Itera
             if isinstance(agent, Daemon) and agent.processes.main():
                 unmeasured.append(redact(f"{entry.kind} of {entry.resource}: {entry.error}"))
         elif cause := entry.warning(node.host.clock.time()):
-            shortages.append(Shortage(entry.kind, entry.subject, cause))
+            shortages.append(Shortage(entry.kind, entry.subject, cause, value=entry.value))
             yield shortages, [*unmeasured, _MEASURED_LATE]
     yield shortages, unmeasured
 
@@ -391,9 +402,14 @@ def _check_instance(agent: Daemon, *, brief: bool = False) -> Check:
     except OcfError as error:
         if isinstance(error, ControlError) and _lacked_time(error, agent.deadline):
             return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.reason}"))
-        joining = isinstance(error, Joining)
-        unverified = isinstance(error, Unverified)
-        return Check(running=True, answers=True, problem=redact(error.reason), joining=joining, unverified=unverified)
+        return Check(
+            running=True,
+            answers=True,
+            problem=redact(error.reason),
+            joining=isinstance(error, Joining),
+            unverified=isinstance(error, Unverified),
+            lacks_credentials=isinstance(error, NoCredentials),
+        )
     except Exception as error:
         return Check(running=True, answers=None, problem=redact(f"The check failed: {type(error).__name__}: {error}"))
 
@@ -405,7 +421,7 @@ def _lacked_time(error: ControlError, deadline: Deadline) -> bool:
 
 def _backend(server: haproxy.Server) -> Backend:
     if server.is_up:
-        problem = "" if server.weight else "weight 0"
+        problem = "" if server.weight else NO_WEIGHT
     elif server.status.startswith("DOWN"):
         problem = f"DOWN ({server.check.removeprefix('* ')})"
     else:

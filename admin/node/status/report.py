@@ -12,21 +12,14 @@ from dataclasses import dataclass, replace
 
 from quorate.admin.node.doctor import queues
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status import sick_nodes, traffic
-from quorate.admin.node.status.addresses import with_address_tests
+from quorate.admin.node.status import activities, clients, sick_nodes, traffic, waiting
+from quorate.admin.node.status.addresses import with_address_tests, with_stand_in
 from quorate.admin.node.status.causes import with_root_causes
 from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.indirect import Symptom
-from quorate.admin.node.status.model import (
-    CLUSTER,
-    ClusterState,
-    Report,
-    Row,
-    Verdict,
-    cluster_row,
-    for_command,
-)
-from quorate.admin.node.status.observation import PACEMAKER_DOWN, Check, Observation, Readiness
+from quorate.admin.node.status.model import Report
+from quorate.admin.node.status.observation import Check, Observation, Readiness
+from quorate.admin.node.status.rows import CLUSTER, ClusterState, Row, Verdict, cluster_row, for_command
 from quorate.admin.node.status.shortages import merge_shortages
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
@@ -35,6 +28,7 @@ from quorate.agents.common.recovery import recovery_advice
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
+from quorate.lib.cluster.status_codes import Code
 from quorate.lib.errors import Failed
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.redact import redact
@@ -48,12 +42,15 @@ _END_MAINTENANCE = "end the maintenance, because no test write is made until the
 _WAIT_FOR_JOIN = "wait until it has joined, and stop no other node meanwhile"
 _WAIT_LONGER = "{node} is busy, hung or off; to wait longer for it, add --timeout 60"
 _CONFIRM_OFF = "Only if you have seen that it is off, run: stonith_admin --confirm {node}"
+_ASK_THE_NODE = "run quorate-status on {node} for the cause"
+_CHECK_FIREWALL = "if this lasts, check the firewall and the network of {node}"
 _CLEAN_UP = "correct the cause, then run: quorate-recover {resource} --cleanup"
 
 
 @dataclass(frozen=True)
 class _NodeProblem:
     state: ClusterState
+    code: Code
     advice: str
 
     @property
@@ -79,8 +76,11 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
     """
     majority = sick_nodes.agreed(observations)
     report = _judge(sick_nodes.without_sick_claims(observations, majority), majority, login_errors or {})
+    change = activities.combine([observation.change for observation in observations])
     return replace(
         report,
+        rows=tuple(activities.explained(row, change) for row in report.rows),
+        activities=tuple(activities.describe(change, report.rows)),
         findings=tuple(majority.findings),
         decisions=tuple(majority.decisions),
         shortages=merge_shortages({observation.node: observation.shortages for observation in observations}),
@@ -103,6 +103,7 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
         first = _instances(view, resource)[0]
         resource_rows = [with_address_tests(row, observations, majority) for row in resource_rows]
         resource_rows = [sick_nodes.with_finding(row, first, majority) for row in resource_rows]
+        resource_rows = [with_stand_in(row, observations, majority) for row in resource_rows]
         resource_rows = _with_divergence(resource_rows, resource, by_node)
         rows += [
             *resource_rows,
@@ -112,8 +113,10 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
         ]
         if symptom := _symptoms(by_node, resource).get(""):
             advice = stranded.ADVICE.format(resource=for_command(resource, "RESOURCE"))
-            rows.append(cluster_row(ClusterState.STRANDED, Verdict.WARNING, symptom.problem, advice))
-        usable = any(row.verdict in (Verdict.OK, Verdict.UNKNOWN) for row in resource_rows)
+            rows.append(cluster_row(ClusterState.STRANDED, Verdict.WARNING, Code.STRANDED, symptom.problem, advice))
+        usable = any(
+            row.verdict in (Verdict.OK, Verdict.UNKNOWN) or row.code is Code.ADDRESS_STAND_IN for row in resource_rows
+        )
         if not usable and not any(instance.agent.startswith("stonith:") for instance in _instances(view, resource)):
             unavailable.append(resource)
     unavailable += [name for name in sick_nodes.held_up_resources(view, rows, majority) if name not in unavailable]
@@ -121,13 +124,14 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
     rows += traffic.warnings(view, rows, observations)
     rows = with_root_causes(view, rows, unavailable, by_node)
     rows = sick_nodes.with_sick_nodes(view, rows, unavailable=unavailable, observations=by_node, majority=majority)
+    rows += waiting.request_rows(view, rows, majority)
+    rows = waiting.with_peers_as_causes(view, rows, majority)
     online = [node.name for node in view.nodes if node.online and not node.unclean]
     indirect = {name: login_errors.get(name, "") for name in online if name not in by_node}
     if indirect and all(observation.error for observation in observations):
         cause = next(observation.error for observation in observations if observation.crm_mon)
-        rows.append(
-            cluster_row(ClusterState.UNKNOWN, Verdict.UNKNOWN, cause, "try again, or name every node with --host")
-        )
+        advice = "try again, or name every node with --host"
+        rows.append(cluster_row(ClusterState.UNKNOWN, Verdict.UNKNOWN, Code.CHECK_LATE, cause, advice))
     checked = tuple(observation.node for observation in observations if observation.checks)
     return Report(
         rows=tuple(rows),
@@ -136,6 +140,9 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
         indirect=indirect,
         backends=traffic.describe_backends(observations),
         aliases=traffic.describe_aliases(observations),
+        clients=tuple(clients.client_views(view, rows, unavailable, observations, majority)),
+        redundancy=clients.redundancy(view, rows),
+        nodes=tuple(clients.node_summaries(view, rows, observations)),
     )
 
 
@@ -167,7 +174,7 @@ def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[s
         if 0 < count < len(working):
             cause = f"Its {resource} cluster has {count} member(s), but Pacemaker runs {len(working)} instances"
             advice = "if this lasts, run quorate-status on the other nodes: one of them may form a second cluster"
-            yield cluster_row(ClusterState.INCOMPLETE, Verdict.WARNING, cause, advice, node=node)
+            yield cluster_row(ClusterState.INCOMPLETE, Verdict.WARNING, Code.MEMBERS_MISSING, cause, advice, node=node)
 
 
 def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[str, Symptom]:
@@ -185,9 +192,14 @@ def _hindrance_rows(resource: str, observations: Sequence[Observation]) -> Itera
     """Yield a warning for each instance on which some clients wait. Its own row stays OK, because it is ready."""
     for observation in observations:
         if resource in observation.checks and (cause := observation.checks[resource].hindrance):
-            advice = "a restart does not help; see 'Find out why the database waits' in the health guide"
+            advice = "let the blocking session finish, or end it with KILL; a restart does not help"
             row = cluster_row(
-                ClusterState.HINDERED, Verdict.WARNING, f"{resource}: {cause}", advice, node=observation.node
+                ClusterState.HINDERED,
+                Verdict.WARNING,
+                Code.DATABASE_WAITS,
+                f"{resource}: {cause}",
+                advice,
+                node=observation.node,
             )
             yield replace(row, concerns=resource)
 
@@ -196,10 +208,12 @@ def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Itera
     """Yield a warning for each instance that lacks a protection. Its own row stays OK, because clients can use it."""
     for observation in observations:
         if resource in observation.checks and (cause := observation.checks[resource].missing_safeguard):
-            advice = f"restart {resource} there, one node at a time; if this remains, see the troubleshooting guide"
-            yield cluster_row(ClusterState.UNPROTECTED, Verdict.WARNING, cause, advice, node=observation.node)
+            advice = f"restart {resource} there, one node at a time"
+            yield cluster_row(
+                ClusterState.UNPROTECTED, Verdict.WARNING, Code.UNPROTECTED, cause, advice, node=observation.node
+            )
         if resource in observation.checks and (cause := observation.checks[resource].unreplicated):
-            yield cluster_row(ClusterState.UNREPLICATED, Verdict.WARNING, cause, queues.FIX)
+            yield cluster_row(ClusterState.UNREPLICATED, Verdict.WARNING, Code.QUEUES_UNREPLICATED, cause, queues.FIX)
 
 
 def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequence[Observation]) -> Row:
@@ -216,7 +230,7 @@ def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequen
     if (absent := ", ".join(sorted(peers - present))) and not is_running:
         remaining = " or ".join(sorted(peers & present)) or "{node}"
         step = f"bring back {absent}, which is safest; if you cannot, run that command once, as root on {remaining}"
-        return replace(row, advice=step) if view.quorate and row.node else row
+        return replace(row, code=Code.MEMBER_ABSENT, advice=step) if view.quorate and row.node else row
     step = "wait for Pacemaker's next attempt; if this lasts, compare the nodes: quorate-recover {resource} --dry-run"
     return replace(row, cause=f"An earlier start failed: {cause}", advice=step if view.quorate else _RESTORE_QUORUM)
 
@@ -243,7 +257,7 @@ def _with_divergence(rows: list[Row], resource: str, observations: Mapping[str, 
     advice += rebuild_command("{resource}", "{node}")
     unlisted = [Row(resource, name, "Stopped") for name in causes if all(row.node != name for row in rows)]
     return [
-        replace(row, verdict=Verdict.CRITICAL, cause=causes[row.node], advice=advice) if row.node in causes else row
+        row.failing(Verdict.CRITICAL, Code.DIVERGED, causes[row.node], advice) if row.node in causes else row
         for row in (*rows, *unlisted)
     ]
 
@@ -254,10 +268,11 @@ def _instances(view: ClusterStatus, resource: str) -> list[Instance]:
 
 def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row]:
     for observation in observations:
-        if observation.checks and observation.error != PACEMAKER_DOWN:
+        if observation.checks and not observation.is_pacemaker_down:
             yield cluster_row(
                 ClusterState.UNKNOWN,
                 Verdict.UNKNOWN,
+                Code.CHECK_LATE,
                 observation.error,
                 "read pacemaker.log on {node}",
                 node=observation.node,
@@ -266,6 +281,7 @@ def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row
             yield cluster_row(
                 ClusterState.DOWN,
                 Verdict.CRITICAL,
+                Code.PACEMAKER_DOWN,
                 observation.error,
                 "systemctl start pacemaker",
                 node=observation.node,
@@ -284,9 +300,9 @@ def _rows_without_pacemaker(observations: Sequence[Observation]) -> Iterator[Row
                 replication=check.replication,
                 cause=check.problem,
             )
-            if check.problem and observation.error != PACEMAKER_DOWN:
+            if check.problem and not observation.is_pacemaker_down:
                 verdict = Verdict.UNKNOWN if check.answers is None or check.unverified else Verdict.WARNING
-                row = replace(row, verdict=verdict, advice="see the troubleshooting guide")
+                row = row.failing(verdict, _code_of_check(check), check.problem, "correct the cause on {node}")
             yield row
 
 
@@ -311,18 +327,30 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         advice = "start or reconnect a majority of the nodes; see corosync-quorumtool"
         if not view.dc:
             advice = f"wait a minute for the election; if this lasts, {advice}"
-        yield cluster_row(ClusterState.NO_QUORUM, Verdict.CRITICAL, cause, advice)
+        yield cluster_row(ClusterState.NO_QUORUM, Verdict.CRITICAL, Code.NO_QUORUM, cause, advice)
     for node in view.nodes:
         if problem := _node_problem(view, node):
-            yield cluster_row(problem.state, Verdict.WARNING, problem.cause, problem.advice, node=node.name)
+            yield cluster_row(
+                problem.state, Verdict.WARNING, problem.code, problem.cause, problem.advice, node=node.name
+            )
     if not view.instances:
-        yield cluster_row(ClusterState.EMPTY, Verdict.UNKNOWN, "No resource is configured", "load the configuration")
+        yield cluster_row(
+            ClusterState.EMPTY,
+            Verdict.UNKNOWN,
+            Code.NO_RESOURCES,
+            "No resource is configured",
+            "load the configuration",
+        )
     # Without a device, the operator has chosen `fencing: none`, about which the generator warns.
     has_device = any(instance.agent.startswith("stonith:") for instance in view.instances)
     if has_device and view.options.get("stonith-enabled") == "false":
         cause = "Fencing is disabled, so a hung or partitioned node can cause a split brain"
         yield cluster_row(
-            ClusterState.UNFENCED, Verdict.WARNING, cause, "crm_attribute --name stonith-enabled --update true"
+            ClusterState.UNFENCED,
+            Verdict.WARNING,
+            Code.FENCING_DISABLED,
+            cause,
+            "crm_attribute --name stonith-enabled --update true",
         )
     explained = {"", *(node.name for node in view.nodes if node.maintenance)}
     unmanaged = [instance for instance in view.instances if not instance.managed and instance.node not in explained]
@@ -337,7 +365,7 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
         )
         whole_cluster = view.options.get("maintenance-mode") == "true"
         advice = f"end the maintenance with: {'crm maintenance off' if whole_cluster else '; '.join(commands)}"
-        yield cluster_row(ClusterState.UNMANAGED, Verdict.WARNING, cause, advice)
+        yield cluster_row(ClusterState.UNMANAGED, Verdict.WARNING, Code.MAINTENANCE, cause, advice)
 
 
 def _node_problem(view: ClusterStatus, node: NodeState) -> _NodeProblem | None:
@@ -345,24 +373,26 @@ def _node_problem(view: ClusterStatus, node: NodeState) -> _NodeProblem | None:
     fences_others = view.quorate or view.options.get("no-quorum-policy") == "ignore"
     # Without a DC, the quorum is not known yet. A partition fences its own members even without quorum.
     if node.unclean and not node.online and view.dc and not fences_others:
-        return _NodeProblem(ClusterState.UNCLEAN, f"bring it back. {_CONFIRM_OFF}")
+        return _NodeProblem(ClusterState.UNCLEAN, Code.NODE_UNCLEAN, f"bring it back. {_CONFIRM_OFF}")
     if node.unclean and node.name in view.failed_fencing:
         return _NodeProblem(
             ClusterState.UNCLEAN,
+            Code.FENCING_FAILED,
             f"its fencing has failed, so repair the fence device or switch the node off. {_CONFIRM_OFF}",
         )
     if node.unclean:
         # Without --verbose, the history leaves out the attempts that have failed.
         return _NodeProblem(
             ClusterState.UNCLEAN,
+            Code.NODE_UNCLEAN,
             "wait for fencing, which blocks recovery; see stonith_admin --history {node} --verbose",
         )
     if not node.online or node.pending:
-        return _NodeProblem(ClusterState.OFFLINE, "power it on, and start Pacemaker there")
+        return _NodeProblem(ClusterState.OFFLINE, Code.NODE_OFFLINE, "power it on, and start Pacemaker there")
     if node.standby:
-        return _NodeProblem(ClusterState.IN_STANDBY, "crm node online {node}")
+        return _NodeProblem(ClusterState.IN_STANDBY, Code.STANDBY, "crm node online {node}")
     if node.maintenance:
-        return _NodeProblem(ClusterState.IN_MAINTENANCE, "crm node ready {node}")
+        return _NodeProblem(ClusterState.IN_MAINTENANCE, Code.MAINTENANCE, "crm node ready {node}")
     return None
 
 
@@ -373,35 +403,47 @@ def _active_rows(view: ClusterStatus, resource: str, observations: Mapping[str, 
         observation = observations.get(node)
         readiness = _readiness(observations, resource, node)
         check = _check_of(observations, resource, node)
-        late = check if check and check.late else None
-        if late:
+        if check and check.late:
             check = None
-        row = replace(_active_row(view, instance, check), withdrawn=bool(readiness and readiness.withdrawn))
+        row = _active_row(view, instance, check)
+        if row.code is Code.NOT_READY and observation and check is not observation.checks.get(resource):
+            row = replace(row, code=Code.PORT_UNREACHABLE, advice=_CHECK_FIREWALL)
+        row = replace(row, withdrawn=bool(readiness and readiness.withdrawn))
         row = replace(row, age=readiness.age if readiness and (check is None or check.brief) else None)
         if not check and (problem := lost.get(node)):
             # Pacemaker shows the resources of a lost node as Started until it has been fenced.
-            yield Row(
-                resource, node, problem.state, verdict=Verdict.WARNING, cause=problem.cause, advice=problem.advice
+            yield Row(resource, node, problem.state).failing(
+                Verdict.WARNING, problem.code, problem.cause, problem.advice
             )
         elif row.verdict in (Verdict.OK, Verdict.UNKNOWN) and readiness and _is_out_of_service(readiness, check):
             yield _not_ready(row, readiness, _symptoms(observations, resource).get(node))
-        elif not check and not row.verdict and (symptom := _indirect_symptom(observations, resource, node)):
+        elif not check and not row.verdict and (peers := _blocked_peers(observations, resource, node)):
+            cause = f"Its port accepts no connection from {peers}"
+            yield row.failing(Verdict.WARNING, Code.PORT_UNREACHABLE, cause, _ASK_THE_NODE)
+        elif not check and not row.verdict and (symptom := _symptoms(observations, resource).get(node)):
             yield from _with_symptom(row, symptom, readiness)
         elif check or row.verdict or instance.agent not in _CHECKED_AGENTS:
             yield row
-        elif observation and not late:
-            known = _READY_BY_SENTINEL if readiness and readiness.state == READY else ""
-            yield replace(_not_checked(resource, node, row.pacemaker, observation), replication=known, age=row.age)
-        elif readiness and readiness.state == READY:
-            yield replace(row, replication=_READY_BY_SENTINEL)
-        elif late:
-            step = "try again with --timeout 60; if the check still does not finish, read the service's log on {node}"
-            yield replace(row, verdict=Verdict.UNKNOWN, cause=late.problem, advice=step)
-        elif _CHECKED_AGENTS[instance.agent].readiness_interval:
-            cause = readiness.reason if readiness else "Not checked: no sentinel reports whether it is ready"
-            yield replace(row, verdict=Verdict.UNKNOWN, cause=cause, advice="run quorate-status on {node}")
         else:
-            yield row
+            yield _without_check(row, instance, observation, readiness)
+
+
+def _without_check(row: Row, instance: Instance, observation: Observation | None, readiness: Readiness | None) -> Row:
+    """Judge a started instance whose live check has not run or not finished, and of which no problem is known."""
+    late = observation.checks.get(row.resource) if observation else None
+    is_ready = readiness is not None and readiness.state == READY
+    if observation and not late:
+        unchecked = _not_checked(row.resource, row.node, row.pacemaker, observation)
+        return replace(unchecked, replication=_READY_BY_SENTINEL if is_ready else "", age=row.age)
+    if is_ready:
+        return replace(row, replication=_READY_BY_SENTINEL)
+    if late:
+        step = "try again with --timeout 60; if the check still does not finish, read the service's log on {node}"
+        return row.failing(Verdict.UNKNOWN, Code.CHECK_LATE, late.problem, step)
+    if _CHECKED_AGENTS[instance.agent].readiness_interval:
+        cause = readiness.reason if readiness else "Not checked: no sentinel reports whether it is ready"
+        return row.failing(Verdict.UNKNOWN, Code.NOT_VERIFIED, cause, "run quorate-status on {node}")
+    return row
 
 
 def _stopped_rows(view: ClusterStatus, resource: str) -> list[Row]:
@@ -423,16 +465,16 @@ def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
 
 
 def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
-    if readiness.state == NOT_READY:
-        cause = readiness.reason
-        step = "correct the cause; see the troubleshooting guide"
-        # The sentinel sees that a client fails. Unlike the monitor, it does not look for a cause such as overload.
-        if symptom and cause not in symptom.problem:
-            cause += f". {symptom.problem}"
-    else:
-        cause = sick_nodes.STILL_WITHDRAWN
+    if readiness.state != NOT_READY:
         step = "wait: it gets its clients back within seconds"
-    return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)
+        return row.failing(Verdict.WARNING, Code.WITHDRAWN, "It is ready again, but still withdrawn", step)
+    cause = readiness.reason
+    # The sentinel sees that a client fails. Unlike the monitor, it does not look for a cause such as overload.
+    if symptom and cause not in symptom.problem:
+        cause += f". {symptom.problem}"
+    if symptom and symptom.joining:
+        return row.failing(Verdict.WARNING, Code.JOINING, cause, _WAIT_FOR_JOIN)
+    return row.failing(Verdict.WARNING, Code.NOT_READY, cause, "correct the cause on {node}")
 
 
 def _with_symptom(row: Row, symptom: Symptom, readiness: Readiness | None) -> Iterator[Row]:
@@ -442,11 +484,13 @@ def _with_symptom(row: Row, symptom: Symptom, readiness: Readiness | None) -> It
         cause = f"{row.resource} is ready for clients. {symptom.problem}"
         step = "run quorate-status --full --timeout 60 on {node}"
         yield replace(
-            cluster_row(ClusterState.DEGRADED, Verdict.WARNING, cause, step, node=row.node), concerns=row.resource
+            cluster_row(ClusterState.DEGRADED, Verdict.WARNING, Code.DEGRADED, cause, step, node=row.node),
+            concerns=row.resource,
         )
+    elif symptom.joining:
+        yield row.failing(Verdict.WARNING, Code.JOINING, symptom.problem, _WAIT_FOR_JOIN)
     else:
-        step = _WAIT_FOR_JOIN if symptom.joining else "run quorate-status on {node} for the cause"
-        yield replace(row, verdict=Verdict.WARNING, cause=symptom.problem, advice=step)
+        yield row.failing(Verdict.WARNING, Code.NOT_READY, symptom.problem, _ASK_THE_NODE)
 
 
 def _check_of(observations: Mapping[str, Observation], resource: str, node: str) -> Check | None:
@@ -454,17 +498,14 @@ def _check_of(observations: Mapping[str, Observation], resource: str, node: str)
     own = observations[node].checks.get(resource) if node in observations else None
     if own and own.peers and (peers := _cannot_connect(observations, resource, node)):
         # The checks are not simultaneous, so the service may also have just started.
-        return Check(True, True, f"It answers locally, but not to {peers}: if this lasts, check the firewall")
+        return Check(True, True, f"It answers locally, but not to {peers}")
     return own
 
 
-def _indirect_symptom(observations: Mapping[str, Observation], resource: str, node: str) -> Symptom | None:
-    """Return what the other nodes know to be wrong with an instance that has no check of its own."""
+def _blocked_peers(observations: Mapping[str, Observation], resource: str, node: str) -> str:
+    """Like :func:`_cannot_connect`, but return "" if the instance's agent has published a better explanation."""
     symptom = _symptoms(observations, resource).get(node)
-    peers = _cannot_connect(observations, resource, node)
-    if peers and (symptom is None or symptom.degraded):
-        return Symptom(resource, node, f"Its port accepts no connection from {peers}")
-    return symptom
+    return "" if symptom and not symptom.degraded else _cannot_connect(observations, resource, node)
 
 
 def _cannot_connect(observations: Mapping[str, Observation], resource: str, node: str) -> str:
@@ -482,8 +523,8 @@ def _not_checked(resource: str, node: str, state: str, observation: Observation 
     cause = f"Not checked: {observation.error if observation and observation.error else 'the node sent no result'}"
     step = "make sure that {node} is up, and that you can run quorate-status there as root without a prompt"
     if observation and observation.late:
-        step = _WAIT_LONGER
-    return Row(resource, node, state, verdict=Verdict.UNKNOWN, cause=cause, advice=step)
+        return Row(resource, node, state).failing(Verdict.UNKNOWN, Code.CHECK_LATE, cause, _WAIT_LONGER)
+    return Row(resource, node, state).failing(Verdict.UNKNOWN, Code.NOT_CHECKED, cause, step)
 
 
 def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
@@ -509,57 +550,67 @@ def _pacemaker_state(instance: Instance) -> str:
 
 def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) -> Row:
     """Judge an instance by its live check. Old failures and warnings stay in crm_mon long after they have ended."""
-    resource = instance.resource
-    node = instance.node
     state = _pacemaker_state(instance)
-    answers = check.answers if check else None
-    replication = check.replication if check else ""
-    problem = check.problem if check else ""
-    reason = _last_reason(view, resource, node)
-    retrying = bool(reason) and state not in crm_mon.ACTIVE_ROLES and not (check and check.answers)
-    if retrying:
-        # In a restart loop, the last exit reason says more than a missing process or a closed port.
-        problem = reason
-    verdict = Verdict.WARNING
-    cause = problem or reason or f"The instance is {state}"
-    if not view.quorate and (problem or state not in crm_mon.ACTIVE_ROLES):
-        step = _RESTORE_QUORUM
-    elif instance.blocked:
-        step = _CLEAN_UP + " --node {node}"
-    elif check and check.unverified and state in crm_mon.ACTIVE_ROLES:
-        verdict = Verdict.UNKNOWN
-        step = "set up the check as the cause says; clients may be unaffected" if instance.managed else _END_MAINTENANCE
-    elif not instance.managed and problem:
+    is_active = state in crm_mon.ACTIVE_ROLES
+    row = Row(instance.resource, instance.node, state)
+    problem = ""
+    if check:
+        row = replace(row, answers=check.answers, replication=check.replication)
+        problem = check.problem
+    if is_active and not problem:
+        return row if instance.managed else replace(row, pacemaker=f"{state} (unmanaged)")
+    reason = _last_reason(view, instance.resource, instance.node)
+    is_retrying = bool(reason) and not is_active and not row.answers
+    # In a restart loop, the last exit reason says more than a missing process or a closed port.
+    cause = reason if is_retrying else problem or reason or f"The instance is {state}"
+    if not view.quorate:
+        return row.failing(Verdict.WARNING, Code.NO_QUORUM, cause, _RESTORE_QUORUM)
+    if instance.blocked:
+        return row.failing(Verdict.WARNING, Code.BLOCKED, cause, _CLEAN_UP + " --node {node}")
+    if check and check.unverified and is_active:
+        if not instance.managed and not check.lacks_credentials:
+            return row.failing(Verdict.UNKNOWN, Code.MAINTENANCE, cause, _END_MAINTENANCE)
+        step = "set up the check as the cause says; clients may be unaffected"
+        return row.failing(Verdict.UNKNOWN, _code_of_check(check), cause, step)
+    if not instance.managed and (problem or is_retrying):
         step = "Pacemaker does not manage this resource: repair it manually, or end the maintenance"
-    elif retrying:
-        step = "Pacemaker is retrying; if the same reason returns, act on it: see the troubleshooting guide"
-    elif state not in crm_mon.ACTIVE_ROLES:
+        return row.failing(Verdict.WARNING, _code_of_check(check) if check else Code.INSTANCE_FAILED, cause, step)
+    if is_retrying:
+        step = "Pacemaker is retrying; if the same reason returns, correct it on {node}"
+        return row.failing(Verdict.WARNING, Code.INSTANCE_FAILED, cause, step)
+    if check is None or not is_active:
         step = "wait for Pacemaker to finish; if this lasts, read the service's log on that node"
-    elif not problem:
-        state += "" if instance.managed else " (unmanaged)"
-        verdict = Verdict.OK
-        cause = ""
-        step = ""
-    else:
-        if answers is None:
-            verdict = Verdict.UNKNOWN
-        step = _step_after_check(instance, check)
-    return Row(
-        resource, node, state, answers=answers, replication=replication, verdict=verdict, cause=cause, advice=step
-    )
+        return row.failing(Verdict.WARNING, Code.IN_TRANSITION, cause, step)
+    verdict = Verdict.UNKNOWN if check.answers is None else Verdict.WARNING
+    return row.failing(verdict, _code_of_check(check), cause, _step_after_check(instance, check))
 
 
-def _step_after_check(instance: Instance, check: Check | None) -> str:
+def _code_of_check(check: Check) -> Code:
+    """Return the code for the problem that *check* has found."""
+    if check.late:
+        return Code.CHECK_LATE
+    if check.lacks_credentials:
+        return Code.NO_CREDENTIALS
+    if check.unverified or check.answers is None:
+        return Code.NOT_VERIFIED
+    if check.joining:
+        return Code.JOINING
+    if not check.running:
+        return Code.NOT_RUNNING
+    return Code.NOT_READY if check.answers else Code.NO_ANSWER
+
+
+def _step_after_check(instance: Instance, check: Check) -> str:
     """Return the advice for a started and managed instance whose *check* has found a problem."""
-    if check is None or check.answers is None:
-        return "run quorate-doctor on that node"
+    if check.answers is None:
+        return "run quorate-doctor on {node}"
     if check.joining:
         return _WAIT_FOR_JOIN
     if instance.agent not in _CHECKED_AGENTS:
         target = for_command(instance.clone or instance.resource, "RESOURCE")
         return f"its agent does not notice this, so run: crm_resource --restart --resource {target} --node {{node}}"
     if check.answers:
-        return "correct the cause, and restart it if you change its files; see the troubleshooting guide"
+        return "correct the cause on {node}, and restart the service if you change its files"
     return "wait for the monitors, which restart it unless it is only slow or a back end is down"
 
 
@@ -567,22 +618,27 @@ def _stopped_row(view: ClusterStatus, instance: Instance, node: str) -> Row:
     resource = instance.resource
     node_problem = next((_node_problem(view, member) for member in view.nodes if member.name == node), None)
     if node_problem:
+        code = node_problem.code
         cause = node_problem.cause
         step = node_problem.advice
     elif instance.disabled:
+        code = Code.DISABLED
         cause = "Disabled with target-role=Stopped"
         step = f"crm resource start {for_command(instance.clone or resource, 'RESOURCE')}"
     elif not view.quorate:
+        code = Code.NO_QUORUM
         cause = "Not started without quorum"
         step = _RESTORE_QUORUM
     elif cause := _last_reason(view, resource, node):
+        code = Code.INSTANCE_FAILED
         step = f"if Pacemaker does not restart it, {_CLEAN_UP}"
         if instance.agent.startswith("stonith:"):
             step = "without this device, the loss of a node can block all recovery; read the errors of "
             step += f"pacemaker-fenced in pacemaker.log, {_CLEAN_UP}"
     else:
+        code = Code.NOT_STARTED
         cause = "Not started, without a failure of its own"
         step = "it may wait for another resource; on a cluster node, run: crm_resource --why --resource {resource}"
         if node:
             step += " --node {node}"
-    return Row(resource, node, "Stopped", verdict=Verdict.WARNING, cause=cause, advice=step)
+    return Row(resource, node, "Stopped").failing(Verdict.WARNING, code, cause, step)

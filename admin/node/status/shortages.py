@@ -8,36 +8,36 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from quorate.agents.capacity import RULES, Kind
-
-SHORTAGE_SHAPE = {"kind": str, "subject": str, "cause": str}
+from quorate.admin.node.status.rows import CLUSTER, Row, Verdict
+from quorate.agents.capacity import RULES, Kind, code_of_shortage
+from quorate.lib.cluster.status_codes import Code
 
 
 @dataclass(frozen=True)
 class Shortage:
-    """A reading that has passed its threshold, as *cause* says. In a report, it has the *nodes* that say so."""
+    """A reading whose *value* is past its threshold, as *cause* says. In a report, it lists its *nodes*."""
 
     kind: Kind
     subject: str
     cause: str
     nodes: list[str] = field(default_factory=list)
+    value: float = 0
+
+    @property
+    def code(self) -> Code:
+        return code_of_shortage(self.kind, self.value)
 
     @property
     def next_step(self) -> str:
         """What the operator should do."""
         return RULES[self.kind].advice
 
-    def describe(self) -> str:
-        """Return the cause, after the nodes unless it concerns the whole cluster."""
-        if self.kind in (Kind.DISK, Kind.CERTIFICATE, Kind.PURGE):
-            return f"{', '.join(self.nodes)}: {self.cause}"
-        return self.cause
-
-
-def parse_shortages(entries: Iterable[Mapping[str, str]]) -> list[Shortage]:
-    """Convert JSON data that has SHORTAGE_SHAPE. Unknown kinds are left out. Raises KeyError."""
-    known = (entry for entry in entries if entry["kind"] in list(Kind))
-    return [Shortage(Kind(entry["kind"]), entry["subject"], entry["cause"]) for entry in known]
+    def as_rows(self) -> list[Row]:
+        """Return a warning for each of the nodes, or one for the cluster if the shortage is not a node's."""
+        nodes = self.nodes if self.kind in (Kind.DISK, Kind.CERTIFICATE, Kind.PURGE) else [""]
+        return [
+            Row(CLUSTER, node, "").failing(Verdict.WARNING, self.code, self.cause, self.next_step) for node in nodes
+        ]
 
 
 def merge_shortages(by_node: Mapping[str, Iterable[Shortage]]) -> tuple[Shortage, ...]:

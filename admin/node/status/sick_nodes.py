@@ -11,13 +11,13 @@ from dataclasses import replace
 
 from quorate.admin.node.status.causes import agent_of, needs, service_of
 from quorate.admin.node.status.findings import Decision, Finding, Majority, Step
-from quorate.admin.node.status.model import CLUSTER, ClusterState, Row, Verdict, cluster_row
 from quorate.admin.node.status.observation import Observation
+from quorate.admin.node.status.rows import CLUSTER, ClusterState, Row, Verdict, cluster_row
 from quorate.agents import registry
 from quorate.agents.common.clustered import Clustered
 from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, ClusterStatus, Instance
-
-STILL_WITHDRAWN = "It is ready again, but still withdrawn"
+from quorate.lib.cluster.status_codes import Code, code_of_finding
+from quorate.lib.redact import redact
 
 
 def agreed(observations: Sequence[Observation]) -> Majority:
@@ -29,16 +29,32 @@ def agreed(observations: Sequence[Observation]) -> Majority:
     confirmed.sort(key=lambda finding: (-list(Step).index(finding.step), bool(finding.service)))
     findings: dict[tuple[str, str], Finding] = {}
     for finding in confirmed:
-        findings.setdefault((finding.node, finding.service), finding)
+        findings.setdefault((finding.node, finding.service), replace(finding, evidence=redact(finding.evidence)))
     sick = {finding.node for finding in confirmed}
     trusted = documents.keys() - sick or documents.keys()
     decisions: dict[tuple[str, str, Step], Decision] = {}
     for reporter, document in documents.items():
         for decision in document.decisions:
             if decision.is_open and (reporter in trusted or reporter == decision.node):
-                decisions[decision.node, decision.service, decision.step] = decision
+                decisions[decision.node, decision.service, decision.step] = replace(
+                    decision, evidence=redact(decision.evidence)
+                )
     held_up = {service for reporter in trusted for service in documents[reporter].held_up}
-    return Majority(sorted(held_up), list(findings.values()), list(decisions.values()))
+    # Each sentinel also passes on the requests of its peers.
+    late = {
+        replace(request, seconds=0): request
+        for reporter in sorted(trusted)
+        for request in documents[reporter].late
+        if request.observer not in sick
+    }
+    silent = {node for reporter in trusted for node in documents[reporter].silent}
+    return Majority(
+        held_up=sorted(held_up),
+        findings=list(findings.values()),
+        decisions=list(decisions.values()),
+        late=list(late.values()),
+        silent=sorted(silent),
+    )
 
 
 def _is_confirmed(finding: Finding, documents: Mapping[str, Majority]) -> bool:
@@ -76,20 +92,26 @@ def _only_about_itself(observation: Observation) -> Observation:
 
 def with_finding(row: Row, instance: Instance, majority: Majority) -> Row:
     """Return the *row* of a resource such as *instance*, which is not usable if the majority says so."""
-    if row.verdict in (Verdict.WARNING, Verdict.CRITICAL) and row.cause != STILL_WITHDRAWN:
+    if row.verdict in (Verdict.WARNING, Verdict.CRITICAL) and row.code is not Code.WITHDRAWN:
         return row
     for finding in majority.findings:
         if finding.node == row.node and (finding.is_about_node or finding.service == service_of(instance)):
-            return replace(row, verdict=Verdict.WARNING, cause=_cause(finding), advice=_advice(finding))
+            return row.failing(Verdict.WARNING, _code(finding), _cause(finding), _advice(finding))
     return row
 
 
 def finding_row(finding: Finding, majority: Majority) -> Row:
     """Return the row that names the sick node. It is CRITICAL if the sentinels say that clients suffer from it."""
-    row = cluster_row(ClusterState.SICK, Verdict.WARNING, _cause(finding), _advice(finding), node=finding.node)
-    if held_up := [service for service in majority.held_up if _can_hold_up(finding, service)]:
+    row = cluster_row(
+        ClusterState.SICK, Verdict.WARNING, _code(finding), _cause(finding), _advice(finding), node=finding.node
+    )
+    if held_up := [service for service in majority.held_up if can_hold_up(finding, service)]:
         return replace(row, verdict=Verdict.CRITICAL, cause=f"{row.cause}; the clients of {', '.join(held_up)} wait")
     return replace(row, verdict=Verdict.CRITICAL) if finding.step is Step.EVICT else row
+
+
+def _code(finding: Finding) -> Code:
+    return Code.NODE_SICK if finding.is_about_node else code_of_finding(finding.service)
 
 
 def _cause(finding: Finding) -> str:
@@ -100,7 +122,7 @@ def _cause(finding: Finding) -> str:
 
 def _advice(finding: Finding) -> str:
     if finding.obstacle:
-        return "correct the cause on {node}, or take it out yourself; see 'A node is sick' in the troubleshooting guide"
+        return "correct the cause on {node}, or take it out yourself as the runbook says"
     if finding.step is Step.WITHDRAW:
         return "correct the cause on {node}; it then gets its clients back by itself"
     if finding.step is Step.CUT_OFF:
@@ -108,7 +130,7 @@ def _advice(finding: Finding) -> str:
     return f"wait a few seconds for the sentinels to {finding.step} it, and then correct the cause on {{node}}"
 
 
-def _can_hold_up(finding: Finding, service: str) -> bool:
+def can_hold_up(finding: Finding, service: str) -> bool:
     """Return whether the instances of *service* on the other nodes depend on what is sick."""
     if service not in registry.CLASSES:
         return False
@@ -136,17 +158,18 @@ def with_sick_nodes(
         if resource == CLUSTER:
             return row.pacemaker == ClusterState.NO_SERVER and finding.is_about_node
         if row.node == finding.node:
-            return finding.is_about_node or row.cause == _cause(finding)
+            return finding.is_about_node or row.code in (_code(finding), Code.ADDRESS_STAND_IN)
         check = observations[row.node].checks.get(resource) if row.node in observations else None
         is_running = check.running if check else bool(row.concerns) or row.pacemaker in ACTIVE_ROLES
         # An error that only this instance answers with is its own.
         is_shared = resource in unavailable or services[resource] in majority.held_up
-        return is_running and _can_hold_up(finding, agents[resource]) and (is_shared or not row.answers)
+        return is_running and can_hold_up(finding, agents[resource]) and (is_shared or not row.answers)
 
     result = list(rows)
     # Pacemaker's state says more about a node that has left.
     remaining = {node.name for node in view.nodes if node.online and not node.unclean and not node.standby}
-    for finding in majority.findings:
+    # A finding about the whole node also explains those about its services.
+    for finding in sorted(majority.findings, key=lambda finding: not finding.is_about_node):
         root = finding_row(finding, majority)
         is_one_instance = finding.step is Step.WITHDRAW and finding.is_about_service
         if finding.node not in remaining or (is_one_instance and root.verdict is Verdict.WARNING):
@@ -155,10 +178,7 @@ def with_sick_nodes(
         affected = [row for row in result if not row.affected_by and follows_from(finding, row)]
         labels = {row.label for row in affected}
         affected += [row for row in result if row.affected_by in labels]
-        if failing := sorted({row.resource for row in affected}.intersection(unavailable)):
-            cause = f"{_cause(finding)}; no usable instance of {', '.join(failing)}"
-            root = replace(root, verdict=Verdict.CRITICAL, cause=cause)
-        elif any(row.verdict is Verdict.CRITICAL for row in affected):
+        if any(row.verdict is Verdict.CRITICAL or row.resource in unavailable for row in affected):
             root = replace(root, verdict=Verdict.CRITICAL)
         result = [replace(row, affected_by=root.label) if row in affected else row for row in result]
         result.append(root)

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status.model import ClusterState, Row, Verdict, cluster_row, for_command
-from quorate.admin.node.status.observation import Backend, Observation, Records
+from quorate.admin.node.status.observation import NO_WEIGHT, Backend, Observation, Records
 from quorate.admin.node.status.observe import is_foreign_proxy
+from quorate.admin.node.status.rows import ClusterState, Row, Verdict, cluster_row, for_command
 from quorate.agents.common.sql_monitor import REPAIR
 from quorate.agents.registry import service_name
 from quorate.lib.cluster.crm_mon import ClusterStatus
+from quorate.lib.cluster.status_codes import Code
 from quorate.lib.probes.haproxy import CHECK_USER
 
 DATABASES = ("galera", "ndb-sql")
@@ -77,7 +77,7 @@ def with_records(rows: Sequence[Row], observations: Sequence[Observation]) -> li
 
     def judge(row: Row, records: Records) -> Row:
         if records.error:
-            return replace(row, verdict=Verdict.UNKNOWN, cause=records.error, advice="check the DNS server")
+            return row.failing(Verdict.UNKNOWN, Code.DNS_RECORDS, records.error, "check the DNS server")
         if any((target, row.node) in failing for target in records.targets):
             cause = f"Its service is not ready, and {records.name} "
             cause += "still lists the node" if row.node in records.listed else "does not list the node"
@@ -85,8 +85,8 @@ def with_records(rows: Sequence[Row], observations: Sequence[Observation]) -> li
             cause = f"{records.name} lacks an address of this node, although its service is ready"
         else:
             return row
-        step = "wait for the alias's next monitor; if this lasts, see 'When DNS fails' in the DNS guide"
-        return replace(row, verdict=Verdict.WARNING, cause=cause, advice=step)
+        step = "wait for the alias's next monitor; if this lasts, check the DNS server and its key"
+        return row.failing(Verdict.WARNING, Code.DNS_RECORDS, cause, step)
 
     return [judge(row, aliases[row.resource]) if row.resource in aliases and not row.verdict else row for row in rows]
 
@@ -99,7 +99,8 @@ def warnings(view: ClusterStatus, rows: Sequence[Row], observations: Sequence[Ob
         if instance.agent.startswith(QUORATE)
     }
     ready = {(services[row.resource], row.node) for row in rows if row.resource in services and not row.verdict}
-    misrouted = [*_proxy_problems(ready, observations), *_steering_problems(view, ready, observations)]
+    misrouted = [*_proxy_problems(ready, observations), *_steering_problems(view)]
+    misrouted += _silent_sentinels(view, ready, observations)
     usable = (row for row in rows if row.resource in services and row.verdict in (Verdict.OK, Verdict.UNKNOWN))
     available = {services[row.resource] for row in usable}
     return [*_proxies_without_server(available, observations), *_refused_checks(observations), *misrouted]
@@ -113,7 +114,9 @@ def _proxies_without_server(available: set[str], observations: Sequence[Observat
                 states = ", ".join(f"{server.server} {server.problem}" for server in servers if server.name == service)
                 cause = f"Its HAProxy has no usable {service} server: {states}"
                 advice = "read the reason for each server's state on {node}: journalctl -u haproxy"
-                yield cluster_row(ClusterState.NO_SERVER, Verdict.CRITICAL, cause, advice, node=observation.node)
+                yield cluster_row(
+                    ClusterState.NO_SERVER, Verdict.CRITICAL, Code.NO_SERVER, cause, advice, node=observation.node
+                )
 
 
 def _refused_checks(observations: Sequence[Observation]) -> Iterator[Row]:
@@ -125,11 +128,13 @@ def _refused_checks(observations: Sequence[Observation]) -> Iterator[Row]:
                     f"{', '.join(sorted(refusing))}, so it sends clients there without knowing the server's state"
                 )
                 advice = f"{REPAIR} on {for_command(min(refusing), 'that server')}"
-                yield cluster_row(ClusterState.UNCHECKED, Verdict.WARNING, cause, advice, node=observation.node)
+                yield cluster_row(
+                    ClusterState.UNCHECKED, Verdict.WARNING, Code.NOT_VERIFIED, cause, advice, node=observation.node
+                )
 
 
-def _misrouted(cause: str, advice: str, *, node: str = "") -> Row:
-    return cluster_row(ClusterState.MISROUTED, Verdict.WARNING, cause, advice, node=node)
+def _misrouted(cause: str, advice: str, *, node: str = "", code: Code = Code.MISROUTED) -> Row:
+    return cluster_row(ClusterState.MISROUTED, Verdict.WARNING, code, cause, advice, node=node)
 
 
 def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observation]) -> Iterator[Row]:
@@ -153,29 +158,41 @@ def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observat
                     advice = "if this lasts, check the connection from {node} to that server, and its haproxy.cfg"
                     if server.problem.startswith(("MAINT", "DRAIN")):
                         advice = f"send 'set server {target} state ready' to its admin socket"
-                    elif server.problem == "weight 0":
+                    elif server.problem == NO_WEIGHT:
                         advice = "wait a few seconds; if this lasts, for example in maintenance, send "
                         advice += f"'set server {target} weight 100%' to the admin socket on {{node}}"
                     yield _misrouted(cause, advice, node=observation.node)
 
 
-def _steering_problems(
-    view: ClusterStatus, ready: set[tuple[str, str]], observations: Sequence[Observation]
-) -> Iterator[Row]:
+def _steering_problems(view: ClusterStatus) -> Iterator[Row]:
     agents = {instance.agent for instance in view.instances}
     # Without an HAProxy resource, the operator has another load balancer, of which nothing is known.
     if f"{QUORATE}haproxy" in agents:
         if f"{QUORATE}sentinel" not in agents:
-            yield _misrouted(
-                f"No sentinel steers HAProxy, so {_STEERING}", "add the service 'sentinel' to the topology"
-            )
+            advice = "add the service 'sentinel' to the topology"
+            yield _misrouted(f"No sentinel steers HAProxy, so {_STEERING}", advice, code=Code.NOT_STEERED)
     elif foreign := next(filter(is_foreign_proxy, sorted(agents)), ""):
-        yield _misrouted(f"HAProxy runs as {foreign}, so {_STEERING}", f"change its agent to {QUORATE}haproxy")
+        advice = f"change its agent to {QUORATE}haproxy"
+        yield _misrouted(f"HAProxy runs as {foreign}, so {_STEERING}", advice, code=Code.NOT_STEERED)
+
+
+def _silent_sentinels(
+    view: ClusterStatus, ready: set[tuple[str, str]], observations: Sequence[Observation]
+) -> Iterator[Row]:
+    """Yield a row for each sentinel that is not heard. One that hears no majority is itself the one that is cut off."""
     members = [node.name for node in view.nodes if not node.remote and ("sentinel", node.name) in ready]
+    advice = "check that {node} responds; if it does, open the sentinel's readiness_port there (UDP, by default 5404)"
+    listeners: dict[str, list[str]] = {}
     for observation in observations:
+        if observation.node not in members or not observation.readiness:
+            continue
         silent = [name for name in members if name != observation.node and name not in observation.readiness]
-        if observation.node in members and observation.readiness and silent:
-            advice = "open the sentinel's readiness_port (UDP, by default 5404), and check its parameter peers"
-            yield _misrouted(
-                f"Its sentinel does not hear {', '.join(silent)}, so {_STEERING}", advice, node=observation.node
-            )
+        if 2 * len(silent) > len(members):
+            cause = f"Its sentinel does not hear {', '.join(silent)}, so {_STEERING}"
+            yield _misrouted(cause, advice, node=observation.node, code=Code.SENTINEL_SILENT)
+        else:
+            for name in silent:
+                listeners.setdefault(name, []).append(observation.node)
+    for name, nodes in listeners.items():
+        cause = f"Its sentinel is not heard by {', '.join(nodes)}. The node may hang, or be cut off"
+        yield _misrouted(cause, advice, node=name, code=Code.SENTINEL_SILENT)

@@ -12,7 +12,7 @@ from quorate.agents.rabbitmq.checks.route_record import RouteRecord
 from quorate.agents.rabbitmq.checks.status_cache import read_links
 from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, PROBE_PREFIX
-from quorate.lib.ocf.readiness import ACTION, LocalFault, Unverified, require_working_disk
+from quorate.lib.ocf.readiness import ACTION, LocalFault, NoCredentials, Unverified, require_working_disk
 from quorate.lib.probes import amqp
 from quorate.lib.probes.amqp import Login, QueueType
 from quorate.lib.probes.tcp import HealthCheckError
@@ -116,7 +116,7 @@ class ReadinessCheck:
     def _send_message(self, deadline: Deadline) -> None:
         path = self._broker.params.text("credentials_file")
         if not path:
-            raise Unverified("Messages are not verified: set parameter credentials_file")
+            raise NoCredentials("Messages are not verified: set parameter credentials_file")
         try:
             self._round_trip(path, deadline)
         except amqp.Unrouted:

@@ -70,7 +70,7 @@ def test_a_healthy_cluster_shows_where_clients_go() -> None:
     assert found.aliases == {"compute.example": list(NODES)}
     assert found.backends["galera"]["n3"] == "uses n1"
     assert found.backends["keystone"]["n3"] == "uses n1, n2, n3"
-    assert found.as_text().splitlines()[-1].split(maxsplit=1) == ["compute.example", "n1, n2, n3"]
+    assert found.as_text(details=True).splitlines()[-1].split(maxsplit=1) == ["compute.example", "n1, n2, n3"]
 
 
 def test_a_locked_database_is_the_only_cause_of_an_outage_of_the_apis() -> None:
@@ -158,7 +158,7 @@ def test_the_records_are_compared_with_the_ready_instances() -> None:
 @pytest.mark.parametrize(
     ("found", "text"),
     [
-        (report({}, heard=("n1", "n2")), "n1, n2: Its sentinel does not hear n3"),
+        (report({}, heard=("n1", "n2")), "n3: Its sentinel is not heard by n1, n2"),
         (report({}, agents={**AGENTS, "haproxy": "systemd:haproxy"}), "cluster: HAProxy runs as systemd:haproxy"),
         (report({}, agents={"haproxy": AGENTS["haproxy"]}), "cluster: No sentinel"),
     ],

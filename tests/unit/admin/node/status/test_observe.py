@@ -222,7 +222,7 @@ def test_a_late_cib_keeps_what_pacemaker_and_the_sentinel_know(host: FakeHost, m
 
 
 def test_a_node_passes_on_the_findings_that_it_understands(host: FakeHost) -> None:
-    findings = [{"node": "n2", "step": "stop"}, {"node": "n1", "step": "from a later version"}, {}]
+    findings = [{"node": "n2", "step": "stop"}, {"node": "n1", "step": "from a later version"}]
     host.serve(f"{RUN_DIR}/sentinel.sock", json.dumps({"majority": {"findings": findings}}).encode() + b"\n")
     majority = observed(host).majority
     assert majority is not None
@@ -245,3 +245,24 @@ def test_a_node_reports_what_will_run_out(host: FakeHost, monkeypatch: pytest.Mo
     assert subjects == {Kind.BACKUP: "", Kind.CERTIFICATE: "/etc/sst.crt", Kind.DISK: "/var/lib/mysql"}
     assert found.unmeasured == ["certificate of db: /etc/missing.pem has no readable certificate"]
     assert found.checks["db"].problem == ""
+
+
+def test_a_node_does_not_wait_for_its_checks_while_a_peer_hangs(
+    host: FakeHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Galera, "inspect", lambda _: signal.pause())
+    monkeypatch.setattr(observe, "HURRIED_SHARE", 0.0001)
+    document = {"node": "n1", "majority": {"findings": [{"node": "n2"}]}}
+    host.serve(f"{RUN_DIR}/sentinel.sock", json.dumps(document).encode() + b"\n")
+    began = time.monotonic()
+    assert observed(host, 600, Evidence.RECENT).checks["db"].late
+    assert time.monotonic() - began < 60
+
+
+def test_a_node_names_the_resource_of_an_address_that_has_a_stand_in(host: FakeHost) -> None:
+    address = """<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2">
+        <instance_attributes><nvpair name="ip" value="2001:DB8:0::1"/></instance_attributes></primitive>"""
+    host.commands["cibadmin"] = Result(0, CIB.replace("</resources>", f"{address}</resources>"), "")
+    document = {"majority": {"stand_ins": {"2001:db8::1": "n2"}}}
+    host.serve(f"{RUN_DIR}/sentinel.sock", json.dumps(document).encode() + b"\n")
+    assert observed(host).stand_ins == {"vip": "n2"}

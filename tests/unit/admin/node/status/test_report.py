@@ -27,6 +27,7 @@ from quorate.agents.common.recovery import Condition, DataState
 from quorate.cli.main import quorate_command
 from quorate.lib.cluster.remote import LocalRemote, TimedOut
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote
+from quorate.lib.cluster.status_codes import Code
 from quorate.lib.errors import Failed
 from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster, FakeHost
@@ -45,7 +46,7 @@ def problems(found: Report) -> list[tuple[str, str]]:
 def test_old_failure_does_not_count_once_the_instance_works() -> None:
     found = report(crm_mon(failure="Disk full"))
     assert found.verdict is Verdict.OK
-    assert found.as_text().splitlines()[-1].count("Started: Synced, Primary of 3") == 3
+    assert found.as_text(details=True).splitlines()[-1].count("Started: Synced, Primary of 3") == 3
 
 
 def test_started_instances_that_do_not_answer_are_not_green() -> None:
@@ -92,7 +93,7 @@ def test_one_node_gives_a_verdict_and_says_what_it_is_based_on() -> None:
     found = seen_from_n1()
     assert found.summary == "OK: 3 instances, checked on n1; n2, n3 only as seen from there"
     assert found.indirect == {"n2": "n2: denied", "n3": ""}
-    assert "n2: denied" in found.as_text()
+    assert "n2: denied" in found.as_text(details=True)
 
 
 @pytest.mark.parametrize(
@@ -199,7 +200,7 @@ def test_a_named_node_without_a_result_is_unknown(reply: Answer) -> None:
 def test_a_node_cannot_control_the_terminal_or_forge_a_line() -> None:
     evil = "\x1b[2J\x9b\u202e\nOK: fine"
     view = crm_mon(("n1", "n2")).replace('name="n1" with', 'name="{x}" with')
-    text = report(view, n1=Check(running=True, answers=True, problem=evil, replication=evil)).as_text()
+    text = report(view, n1=Check(running=True, answers=True, problem=evil, replication=evil)).as_text(details=True)
     assert all(line.isprintable() and not line.startswith("OK") for line in text.split("\n"))
 
 
@@ -256,8 +257,10 @@ def test_lost_node_is_one_cause_and_has_no_usable_instance() -> None:
     view = crm_mon(offline="n3").replace('online="false"', 'online="false" unclean="true"')
     found = build_report([Observation(node, view, {"db": DEAD}) for node in ("n1", "n2")])
     assert found.unavailable == ("db",)
-    causes = [line for line in found.as_text().splitlines()[1:-2] if line and not line.startswith(" ")]
-    assert causes == [f"db on n1, n2: {DEAD.problem}", "n3: The node is unclean"]
+    assert [(cause.code, cause.nodes) for cause in found.causes] == [
+        (Code.NOT_RUNNING, ["n1", "n2"]),
+        (Code.NODE_UNCLEAN, ["n3"]),
+    ]
 
 
 @pytest.mark.parametrize("quorum", [True, False])
@@ -335,8 +338,10 @@ def test_unreplicated_queues_warn_but_leave_the_resource_available() -> None:
 
 def test_a_hung_crm_mon_is_unknown_and_keeps_the_checks() -> None:
     late = "crm_mon did not answer in time"
-    assert build_report([Observation("n1", checks={"db": SYNCED}, error=late)]).verdict is Verdict.UNKNOWN
-    assert problems(build_report([Observation("n1", checks={"db": DEAD}, error=late)])) == [("n1", DEAD.problem)]
+    assert build_report([Observation("n1", checks={"db": SYNCED}, error=late, late=True)]).verdict is Verdict.UNKNOWN
+    assert problems(build_report([Observation("n1", checks={"db": DEAD}, error=late, late=True)])) == [
+        ("n1", DEAD.problem)
+    ]
 
 
 def test_a_node_that_hangs_does_not_delay_the_others_results() -> None:
@@ -373,7 +378,7 @@ def test_only_a_lost_node_is_not_waited_for(
 def test_a_timeout_shows_what_the_sentinels_know_without_advice_about_logins() -> None:
     result = collect(FakeRemote(default=answer).on(OBSERVE, TimedOut("busy"), node="n3"))
     assert [(row.node, row.verdict) for row in result.problems] == [("n3", Verdict.UNKNOWN)]
-    assert "Started: ready (sentinel)" in result.as_text()
+    assert "Started: ready (sentinel)" in result.as_text(details=True)
     for late in (result, collect(FakeRemote(default=TimedOut("busy")))):
         assert {"--timeout" in step and "prompt" not in step for step in next_steps(late)} == {True}
 
@@ -383,7 +388,7 @@ def test_the_sentinels_results_are_shown_with_their_age_if_pacemaker_is_late() -
     result = build_report([Observation("n1", error="crm_mon is late", readiness=readiness, late=True)])
     assert result.verdict == Verdict.WARNING
     assert problems(result) == [("n2", "A lock")]
-    assert "up to 3 s old" in result.as_text()
+    assert "up to 3 s old" in result.as_text(details=True)
 
 
 def test_the_members_that_a_remote_host_lists_are_not_contacted(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -400,7 +405,7 @@ def test_an_unverified_instance_is_unknown_and_says_what_is_missing() -> None:
         n2=Check(running=True, answers=True, problem="Writes are not verified: run accounts.sql", unverified=True),
     )
     assert found.summary == "UNKNOWN: db on n2: Writes are not verified: run accounts.sql"
-    assert "Started: not verified" in found.as_text()
+    assert "Started: not verified" in found.as_text(details=True)
 
 
 LATE = Check(running=True, answers=None, problem="The check did not finish in time", late=True)
@@ -430,7 +435,7 @@ def test_a_degraded_monitor_is_no_outage_while_the_sentinel_finds_the_instance_r
     assert found.verdict == Verdict.WARNING
     assert found.unavailable == ()
     assert found.summary == "WARNING: n1, n2, n3: db is ready for clients. The tool timed out"
-    assert "UNUSABLE" not in found.as_text()
+    assert "UNUSABLE" not in found.as_text(details=True)
     assert slow_monitors(Readiness("unknown", "No account")).unavailable == ("db",)
 
 
@@ -484,7 +489,7 @@ def test_the_sentinel_stands_in_for_a_missing_check(
     found = build_report(observations)
     assert found.verdict == verdict
     assert cause in found.rows[-1].cause
-    assert (", withdrawn" in found.as_text()) == bool(readiness and readiness.withdrawn)
+    assert (", withdrawn" in found.as_text(details=True)) == bool(readiness and readiness.withdrawn)
 
 
 def test_a_simulated_failure_shows_the_sentinels_reason() -> None:
@@ -538,11 +543,11 @@ def test_a_start_without_a_node_is_advised_only_once() -> None:
     assert step.endswith("run that command once, as root on n2 or n3")
 
 
-def test_a_cause_on_several_nodes_has_a_command_for_each() -> None:
+def test_a_cause_on_several_nodes_shows_one_command_and_has_one_for_each_row() -> None:
     found = report(crm_mon(("n1",)))
-    assert [step.partition("run: ")[2] for step in next_steps(found)] == [
-        f"crm_resource --why --resource db --node {node}" for node in ("n2", "n3")
-    ]
+    commands = [f"crm_resource --why --resource db --node {node}" for node in ("n2", "n3")]
+    assert [row.next_step.partition("run: ")[2] for row in found.problems] == commands
+    assert [step.partition("run: ")[2] for step in next_steps(found)] == commands[:1]
     assert len(next_steps(report(crm_mon(), n2=DEAD, n3=DEAD))) == 1
 
 
