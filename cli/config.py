@@ -39,8 +39,9 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
     """
     if not output:
         raise click.BadParameter("must not be empty", param_hint="--output")
-    parsed = read_topology(topology, overlays)
-    site = SiteDirectory(Path(output)).state()
+    directory = SiteDirectory(Path(output))
+    parsed = read_topology(topology, overlays, default_tls=directory.default_tls())
+    site = directory.state()
     if site.is_deployed and is_for_other_nodes(site, parsed):
         raise Problem(f"{output} has the secrets of another cluster, so nothing was written. Choose another --output")
     rendered, generated = render_to(parsed, Path(output))

@@ -21,9 +21,6 @@ fencing:
     hosts: {"ctl[1-3]": "198.51.100.[111-113]"}
     parameters: {username: fence, password_script: /etc/quorate/ipmi-password}
 
-# Without this, NDB has no authentication between its nodes. It needs NDB 8.3 or later.
-tls: all
-
 services:
   # Every data node holds every row in memory. The defaults suit a small cloud. For 1300 hypervisors, begin with
   # {parameters: {data_memory: 16G, transaction_memory: 1G, redo_files: 256}} (docs/guides/ndb.md).

@@ -31,8 +31,10 @@ from quorate.cib.query.values import INFINITY, number
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import cold_start
 from quorate.cib.topology import ndb
+from quorate.cib.topology.cluster_tls import tls_of_cluster
 from quorate.cib.topology.declaration_conflicts import APACHE_UNITS
 from quorate.cib.topology.declaration_keys import FACTS, NO_CATALOG
+from quorate.cib.topology.model import TlsMode
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import numeric
@@ -111,6 +113,7 @@ class _Importer:
             "cluster": {},
             "nodes": list(self.nodes.values()),
             "fencing": "existing" if cib.fencing_enabled else "none",
+            "tls": tls_of_cluster(cib.root, without_services=TlsMode.SST).value,
             "services": {},
         }
 

@@ -18,7 +18,7 @@ from quorate.cib.formats.yaml_source import read_text
 from quorate.cib.generate.xml import new_cib, render_cib
 from quorate.cib.sources.live import query
 from quorate.cib.topology.build import build
-from quorate.cib.topology.model import Topology
+from quorate.cib.topology.model import TlsMode, Topology
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Problem
@@ -100,15 +100,15 @@ def load_document(source: str, cluster: Gateway | None = None) -> Document:
     return parse_document(read_source(source, cluster), source_name(source))
 
 
-def document_of(source: str, cluster: Gateway | None = None) -> Document:
+def document_of(source: str, cluster: Gateway | None = None, *, default_tls: TlsMode = TlsMode.SERVICES) -> Document:
     """Like :func:`load_document`, but also accept a topology file and return the CIB generated from it."""
-    return document_of_text(read_source(source, cluster), source_name(source))
+    return document_of_text(read_source(source, cluster), source_name(source), default_tls=default_tls)
 
 
-def document_of_text(text: str, name: str) -> Document:
+def document_of_text(text: str, name: str, *, default_tls: TlsMode = TlsMode.SERVICES) -> Document:
     """Like :func:`parse_document`, but also accept a topology and return the CIB generated from it."""
     if is_topology(text):
-        topology = parse_topology(text, name)
+        topology = parse_topology(text, name, default_tls=default_tls)
         generated = parse_document(render_cib(build(topology)), name)
         # Drop the line numbers: they refer to the generated XML, not to the user's file.
         for element in generated.root.iter():

@@ -319,7 +319,10 @@ TOPOLOGY = Record(
         "resources": Key(Table(RESOURCE), "Resources managed by other agents."),
         "frontend": Key(FRONTEND, "Client-facing IP addresses and HAProxy."),
         "compute": Key(COMPUTE, "Settings to keep in place on the hypervisors."),
-        "tls": Key(Scalar(choices=tuple(map(str, TlsMode))), "Which connections use TLS. Default: sst."),
+        "tls": Key(
+            Scalar(choices=tuple(map(str, TlsMode))),
+            "Which connections use TLS. Default: services, but a site that was set up without TLS keeps sst.",
+        ),
         "workers": Key(WORKERS, "Processes on each node, for all services or by service. Default: by the node's size."),
         "config": Key(CONFIG, "Settings for `quorate config render`. They do not affect the CIB."),
         "invariants": Key(INVARIANTS, "Properties that `quorate cib prove` checks."),

@@ -29,9 +29,20 @@ _PROXY_PORT_OFFSET = 10_000
 class TlsMode(StrEnum):
     """The values of the key ``tls``. See docs/guides/tls.md."""
 
+    SERVICES = "services"
     SST = "sst"
     ALL = "all"
     NONE = "none"
+
+    @property
+    def encrypts_services(self) -> bool:
+        """Whether HTTP, SQL, AMQP, Erlang's distribution and NDB use TLS."""
+        return self in (TlsMode.SERVICES, TlsMode.ALL)
+
+    @property
+    def for_galera(self) -> TlsMode:
+        """What the members of Galera encrypt among themselves: ``none``, ``sst`` or ``all``."""
+        return TlsMode.SST if self == TlsMode.SERVICES else self
 
 
 def in_registry_order(names: Iterable[str]) -> tuple[str, ...]:
@@ -333,7 +344,7 @@ class Topology:
     frontend: Frontend = Frontend()
     config: Config = Config()
     compute: Compute = Compute()
-    tls: TlsMode = TlsMode.SST
+    tls: TlsMode = TlsMode.SERVICES
     workers: tuple[tuple[str, int], ...] = ()
     fencing_enabled: bool = True
     implied: frozenset[str] = field(default=frozenset(), compare=False)

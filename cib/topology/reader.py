@@ -30,23 +30,28 @@ from quorate.cib.topology.nodes import read_nodes, read_remotes
 from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.cib.topology.resources import read_resources
 from quorate.cib.topology.services import read_ordering, read_services
-from quorate.cib.topology.tls import read_tls, services_with_tls
+from quorate.cib.topology.tls import missing_tls_warnings, read_tls, services_with_tls
 from quorate.cib.topology.workers import read_workers
 
 DEFAULT_NAME = "quorate"
 
 
-def read_topology(path: str | Path, overlays: Iterable[str | Path] = ()) -> Topology:
-    """Read the YAML file *path* with *overlays* merged in. Raises :class:`quorate.lib.errors.Problem`."""
-    return _read_root(overlay.load(path, overlays))
+def read_topology(
+    path: str | Path, overlays: Iterable[str | Path] = (), *, default_tls: TlsMode = TlsMode.SERVICES
+) -> Topology:
+    """Read the YAML file *path* with *overlays* merged in. Raises :class:`quorate.lib.errors.Problem`.
+
+    *default_tls* applies without the key ``tls``. For an existing cluster, pass the mode that the cluster has.
+    """
+    return _read_root(overlay.load(path, overlays), default_tls)
 
 
-def parse_topology(text: str, file: str = "topology") -> Topology:
+def parse_topology(text: str, file: str = "topology", *, default_tls: TlsMode = TlsMode.SERVICES) -> Topology:
     """Parse a topology from YAML *text*. *file* is used in error messages and to resolve a relative ``base``."""
-    return _read_root(overlay.resolve_base(yaml_source.parse(text, file), (file,)))
+    return _read_root(overlay.resolve_base(yaml_source.parse(text, file), (file,)), default_tls)
 
 
-def _read_root(root: Entry) -> Topology:
+def _read_root(root: Entry, default_tls: TlsMode) -> Topology:
     items = keys.TOPOLOGY.read_partial(root)
     for key, item in items.items():
         if key != "extra":  # XML, which is checked after parsing
@@ -67,9 +72,9 @@ def _read_root(root: Entry) -> Topology:
     fencing = read_fencing(items["fencing"], member_names, remote_names)
     ordering = read_ordering(items["ordering"]) if "ordering" in items else OrderKind.OPTIONAL
     defaults = options.read_options(cluster.get("resource-defaults"), options.RESOURCE_META)
-    tls = read_tls(items.get("tls"))
+    tls = read_tls(items.get("tls"), default_tls)
     services = read_services(items["services"], nodes, ordering, dict(defaults))
-    if tls == TlsMode.ALL:
+    if tls.encrypts_services:
         services = services_with_tls(services)
     config = read_config(items["config"]) if "config" in items else Config()
     ndb.require_commits(items, config)
@@ -114,6 +119,7 @@ def _read_root(root: Entry) -> Topology:
             *ndb.interval_warnings(items["services"], services, config.ndb_commits),
             *ndb.unused_key_warnings(items, config),
             *resource_warnings,
+            *missing_tls_warnings(root, tls),
         ),
     )
     check_addresses(topology, items)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from quorate.cib.formats.yaml_source import Entry
@@ -10,7 +10,7 @@ from quorate.cib.topology.model import Service, TlsMode
 from quorate.lib.ocf.agent import Agent
 
 CA_FILE = "/etc/quorate/tls/ca.pem"
-"""On every node with ``tls: all``: the CA of the certificates that the services present to their clients."""
+"""On every node of a site with TLS: the CA of the certificates that the services present to their clients."""
 MYSQL_DIRECTORY = "/etc/mysql/quorate-tls"
 
 _REMOVED_MODES = ("replication", "transition")
@@ -21,10 +21,10 @@ _SQL_OPTIONS = " ".join(
 )
 
 
-def read_tls(entry: Entry | None) -> TlsMode:
-    """Return the mode in *entry*, or the default. Raises Problem."""
+def read_tls(entry: Entry | None, default: TlsMode) -> TlsMode:
+    """Return the mode in *entry*, or the *default*. Raises Problem."""
     if entry is None:
-        return TlsMode.SST
+        return default
     expected = f"one of {', '.join(TlsMode)}"
     mode = entry.scalar(expected)
     if mode in _REMOVED_MODES:
@@ -37,6 +37,16 @@ def read_tls(entry: Entry | None) -> TlsMode:
     return TlsMode(mode)
 
 
+def missing_tls_warnings(root: Entry, mode: TlsMode) -> Iterator[str]:
+    """Warn if the topology *root* leaves its services without TLS only because the cluster was set up like that."""
+    if "tls" not in root.items and not mode.encrypts_services:
+        yield (
+            f"{root.place.file}: this cluster was set up without TLS for its APIs, SQL, AMQP, Erlang and NDB, so "
+            "passwords and tokens cross the network unencrypted. To encrypt them, add 'tls: services' and run "
+            "`quorate deploy --allow-outage`. To keep the cluster as it is, add 'tls: sst'"
+        )
+
+
 def has_default_http_server(agent: type[Agent], given: Mapping[str, str]) -> bool:
     """Return whether *agent*, with the *given* parameters, runs the HTTP server that Debian's package sets up."""
     defaults = {parameter.name: parameter.default or "" for parameter in agent.parameters}
@@ -46,9 +56,10 @@ def has_default_http_server(agent: type[Agent], given: Mapping[str, str]) -> boo
 
 
 def parameters_with_tls(agent: type[Agent], given: Mapping[str, str]) -> dict[str, str]:
-    """Return the *given* parameters of *agent*, and those that ``tls: all`` adds where they are not given."""
+    """Return the *given* parameters of *agent*, and those that TLS needs where they are not given."""
     if agent.name == "ndb-sql":
-        return {**given, "options": f"{_SQL_OPTIONS} {given.get('options', '')}".strip()}
+        others = given.get("options", "").removeprefix(_SQL_OPTIONS).strip()
+        return {**given, "options": f"{_SQL_OPTIONS} {others}".strip()}
     implied = {"rabbitmq": {"tls_port": "5671"}, "ndb-mgmd": {"tls": "require"}}.get(agent.name, {})
     if has_default_http_server(agent, given) and not agent.lacks_tls:
         implied = {"ca_file": CA_FILE} | ({"port": "443"} if agent.name == "dashboard" else {})

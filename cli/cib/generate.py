@@ -18,13 +18,13 @@ from quorate.cib.plan.plan import outages
 from quorate.cib.plan.update import update
 from quorate.cib.sources.document import load_document
 from quorate.cib.topology.build import build
-from quorate.cib.topology.model import Topology
+from quorate.cib.topology.cluster_tls import tls_of_cluster
+from quorate.cib.topology.model import TlsMode, Topology
 from quorate.cib.topology.reader import read_topology
 from quorate.cib.topology.schema import topology_schema
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.options import ALLOW
 from quorate.cli.output import echo_data, print_warnings
-from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed, Unavailable
 
 FORMATS = ("xml", "crm", "pcs")
@@ -87,16 +87,18 @@ def generate_command(
     if scope is not None and output_format not in (None, "xml"):
         raise click.UsageError("--scope requires --format xml")
     cluster = access.gateway_for(against)
-    parsed = read_topology(topology, overlays)
+    current = None if against is None else load_document(against, cluster).root
+    default_tls = TlsMode.SERVICES if current is None else tls_of_cluster(current)
+    parsed = read_topology(topology, overlays, default_tls=default_tls)
     print_warnings(parsed.warnings)
     if services is not None:
         parsed = parsed.only(name.strip() for name in services.split(","))
-    if against is None:
+    if current is None:
         model = build(parsed)
         text = _render(model, output_format, scope)
         print_warnings(check_change(None, new_cib(configuration(model)), allowed))
     else:
-        text = _render_update(parsed, against, cluster, allowed, as_xml=output_format == "xml")
+        text = _render_update(parsed, current, allowed, as_xml=output_format == "xml")
     if output is None or output == "-":
         echo_data(text)
     else:
@@ -104,10 +106,7 @@ def generate_command(
         write_atomically(output, text, private=against is not None)
 
 
-def _render_update(
-    topology: Topology, against: str, cluster: Gateway | None, allowed: tuple[str, ...], *, as_xml: bool
-) -> str:
-    current = load_document(against, cluster).root
+def _render_update(topology: Topology, current: etree._Element, allowed: tuple[str, ...], *, as_xml: bool) -> str:
     updated = update(current, new_cib(configuration(build(topology))), topology.implied)
     if as_xml:
         refuse_replacements(current, updated.cib)

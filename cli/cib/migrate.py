@@ -12,6 +12,7 @@ from quorate.cib.migrate.importer import UNKNOWN_ADDRESS, import_cib
 from quorate.cib.migrate.switch import migrate
 from quorate.cib.plan.apply import SettleTimeout
 from quorate.cib.sources.document import LIVE, document_of, load_document
+from quorate.cib.topology.model import TlsMode
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.options import ALLOW, TIMEOUT
 from quorate.cli.output import echo, echo_data
@@ -103,5 +104,6 @@ def migrate_command(source: str, dry_run: bool, allowed: tuple[str, ...], timeou
     Exit codes: 0 success; 1 failed; 2 invalid input, or the cluster is not healthy; 3 tool or cluster unavailable;
     5 the old agents were restored.
     """
-    wanted = document_of(source).root
+    # The services of other agents keep running, so they cannot get TLS.
+    wanted = document_of(source, default_tls=TlsMode.SST).root
     migrate(access.gateway, wanted, SettleTimeout(timeout), echo, dry_run=dry_run, allowed=allowed)

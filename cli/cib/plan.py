@@ -19,6 +19,8 @@ from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.reloading import builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.update import Update, update
 from quorate.cib.sources.document import LIVE, document_of, parse_document
+from quorate.cib.topology.cluster_tls import tls_of_cluster
+from quorate.cib.topology.model import TlsMode
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.options import ALLOW, TIMEOUT
 from quorate.cli.cib.plan_text import change_lines, plan_lines
@@ -119,7 +121,7 @@ def plan_command(
     """
     cluster = access.gateway_for(against, new)
     current = document_of(against, cluster)
-    stated = document_of(new, cluster)
+    stated = document_of(new, cluster, default_tls=tls_of_cluster(current.root))
     reloadable = read_reloadable_parameters(access.gateway) if against == LIVE else builtin_reloadable_parameters
     updated = Update(stated.root, ()) if prune else update(current.root, stated.root, stated.implied)
     checked = check_change(current.root, merge_configuration(current.root, updated.cib), allowed)
@@ -193,7 +195,9 @@ def rollback_command(backup: str, timeout: float, access: Access, as_json: bool)
 
 def _differences(old: str, new: str, access: Access) -> tuple[Change, ...]:
     cluster = access.gateway_for(old, new)
-    return differences(*(normalize(document_of(source, cluster).root) for source in (old, new)))
+    before = document_of(old, cluster)
+    after = document_of(new, cluster, default_tls=TlsMode.SERVICES if before.topology else tls_of_cluster(before.root))
+    return differences(normalize(before.root), normalize(after.root))
 
 
 def _print_lines(lines: Iterable[str]) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import docker
 
 from quorate.admin.workstation.cluster_health import health_problems
-from quorate.cib.topology.model import TlsMode, Topology
+from quorate.cib.topology.model import Topology
 from quorate.lab.cluster.clients import RpcHost
 from quorate.lab.cluster.power import RUNNING
 from quorate.lab.cluster.secrets import CA_FILE, load_or_generate
@@ -49,7 +49,7 @@ class Lab(ClusterUnderTest):
             machines=self._docker,
             load_secrets=partial(load_or_generate, folder),
             folder=folder,
-            ca_file=str(folder / CA_FILE) if topology.tls == TlsMode.ALL else "",
+            ca_file=str(folder / CA_FILE) if topology.tls.encrypts_services else "",
         )
 
     @property

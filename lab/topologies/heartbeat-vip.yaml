@@ -21,6 +21,9 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
+# The commands of these agents start and check the services without TLS.
+tls: sst
+
 services: {}
 
 config:

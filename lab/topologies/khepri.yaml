@@ -16,6 +16,8 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
+tls: sst
+
 services:
   rabbitmq:
     parameters: {mirror: none, default_queue_type: quorum, credentials_file: /etc/quorate/rabbitmq.login}

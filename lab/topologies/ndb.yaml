@@ -21,6 +21,8 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
+tls: sst
+
 services:
   ndb-mgmd: {}
   ndb-data: {}

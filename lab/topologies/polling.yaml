@@ -22,6 +22,8 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
+tls: sst
+
 services:
   galera: {}
   rabbitmq:

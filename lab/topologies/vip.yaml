@@ -21,6 +21,9 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
+# The peers of the comparisons, and independent clients, speak plain HTTP and AMQP.
+tls: sst
+
 services:
   galera: {}
   rabbitmq:

@@ -274,7 +274,7 @@ class ServiceFacts:
         releases: The Debian releases that have the service, or nothing if all have it.
         needs: Services without which it works only in part. A deployment requires those that its release has.
         proxy_port: HAProxy's default port, or 0 to derive it from the service's own.
-        lacks_tls: Whether its default HTTP server stays unencrypted with ``tls: all``.
+        lacks_tls: Whether its default HTTP server stays unencrypted whatever the key ``tls`` says.
         process_names: The names in /proc/PID/comm, if they do not follow from the default of parameter ``binary``.
         process_argument: Text in the command line that tells its processes from others with that name and account.
         project: The OpenStack project. It names the account, the directory in /etc, the database and the Keystone user.

@@ -70,7 +70,7 @@ def horizon_panels(machines: Machines, user: str = "admin") -> list[str]:
     """Open every panel as *user*, who has the administrator's password."""
     lab = machines.lab
     password = (machines.site / "secrets/admin-password").read_text().strip()
-    return check_horizon(lab.client, lab.layout.network, f"http://{NETWORK}10/horizon/", user=user, password=password)
+    return check_horizon(lab.client, lab.layout.network, f"https://{NETWORK}10/horizon/", user=user, password=password)
 
 
 def assert_horizon_works(machines: Machines) -> None:
@@ -133,8 +133,8 @@ class TestFirstDeployment:
             assert process.returncode in (0, -9)
         output = machines.run("deploy", "--yes")
         assert "\nOK: " in output
-        assert f"http://{NETWORK}10:8774/v2.1" in output
-        assert f"Horizon is at http://{NETWORK}10:80/horizon/" in output
+        assert f"https://{NETWORK}10:8774/v2.1" in output
+        assert f"Horizon is at https://{NETWORK}10:443/horizon/" in output
         assert_clean(machines)
 
     def test_every_panel_of_horizon_loads(self, machines: Machines) -> None:
@@ -263,7 +263,7 @@ class TestRepairs(DeployedCloud):
             # but an instance that has just started gets as little as one for every 16 that each of the others gets.
             for _ in range(1 + 2 * 16):
                 with client.connect() as cloud:
-                    assert cloud.compute.get_endpoint().startswith(f"http://{address}:8774/")
+                    assert cloud.compute.get_endpoint().startswith(f"https://{address}:8774/")
                     assert list(cloud.compute.servers()) == []
 
         old = f"{NETWORK}10"
@@ -280,13 +280,13 @@ class TestRepairs(DeployedCloud):
                     process.kill()
                     break
         assert process.returncode == -9
-        assert f"http://{new}:5050/v3" in (machines.site / "clouds.yaml").read_text()
+        assert f"https://{new}:5050/v3" in (machines.site / "clouds.yaml").read_text()
         new_client = ApiClient(machines.site / "clouds.yaml")
         list_servers(old_client, new)
         list_servers(new_client, new)
 
         with under_load(new_client):
-            assert f"\n  http://{new}:5050/v3" in machines.run("deploy", "--yes", "--allow-outage")
+            assert f"\n  https://{new}:5050/v3" in machines.run("deploy", "--yes", "--allow-outage")
         list_servers(new_client, new)
         addresses = [word for node in THREE for word in machines.lab.exec(node, ["hostname", "-I"]).out.split()]
         assert addresses.count(old) == 0
@@ -295,7 +295,7 @@ class TestRepairs(DeployedCloud):
 
     def test_the_front_end_moves_back(self, machines: Machines) -> None:
         machines.describe(guide_topology())
-        assert f"\n  http://{NETWORK}10:5000/v3" in machines.run("deploy", "--yes", "--allow-outage")
+        assert f"\n  https://{NETWORK}10:5000/v3" in machines.run("deploy", "--yes", "--allow-outage")
         assert_clean(machines)
 
     def test_an_api_that_fails_on_every_node_is_repaired(self, machines: Machines) -> None:
@@ -393,11 +393,11 @@ class TestChanges(DeployedCloud):
         assert [pids(machines, unit) for unit in ("mariadb", "rabbitmq-server", "keystone", "haproxy")] == others
         assert_clean(machines)
 
-    def test_tls_is_switched_on_and_off_in_one_outage_each(self, machines: Machines) -> None:
-        plain = (machines.directory / "topology.yaml").read_text()
-        for topology, scheme, required in ((f"{plain}tls: all\n", "https", "ANY"), (plain, "http", "")):
-            machines.describe(topology)
-            assert "`tls: all` is switched on or off" in machines.run("deploy", "--yes", rc=2)
+    def test_tls_is_switched_off_and_on_in_one_outage_each(self, machines: Machines) -> None:
+        guide = (machines.directory / "topology.yaml").read_text()
+        for mode, scheme, required in (("sst", "http", ""), ("services", "https", "ANY")):
+            machines.describe(f"{guide}tls: {mode}\n")
+            assert "TLS is switched on or off" in machines.run("deploy", "--yes", rc=2)
             assert f"\n  {scheme}://{NETWORK}10:8774/v2.1" in machines.run("deploy", "--yes", "--allow-outage")
             assert sql(machines, "n1", "SELECT ssl_type FROM mysql.user WHERE user LIKE 'nova%'") == required
             assert list(ApiClient(machines.site / "clouds.yaml").connect().compute.servers()) == []
@@ -456,7 +456,7 @@ class TestMembership:
     @staticmethod
     def topology(names: Sequence[str]) -> str:
         services = "services: {galera: {}, sentinel: {}, rabbitmq: {parameters: {credentials_file: /etc/quorate/mq}}}"
-        return f"{SHARED_HOST}{node_list(names)}{FENCING}frontend: {{kind: local}}\n{services}\n{settings()}"
+        return f"{SHARED_HOST}{node_list(names)}{FENCING}tls: sst\nfrontend: {{kind: local}}\n{services}\n{settings()}"
 
     @staticmethod
     def clients(machines: Machines, names: Sequence[str]) -> tuple[SqlClient, QueueClient]:

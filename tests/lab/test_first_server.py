@@ -48,9 +48,9 @@ class Collection(NamedTuple):
 
 # One for each node's address, and each in another database.
 COLLECTIONS = (
-    Collection("project", f"http://{ADDRESSES[0]}:5000/v3/projects", {}),
-    Collection("flavor", f"http://{ADDRESSES[1]}:8774/v2.1/flavors", {"ram": 1, "vcpus": 1, "disk": 1}),
-    Collection("address_scope", f"http://{ADDRESSES[2]}:9696/v2.0/address-scopes", {"ip_version": 4}),
+    Collection("project", f"https://{ADDRESSES[0]}:5000/v3/projects", {}),
+    Collection("flavor", f"https://{ADDRESSES[1]}:8774/v2.1/flavors", {"ram": 1, "vcpus": 1, "disk": 1}),
+    Collection("address_scope", f"https://{ADDRESSES[2]}:9696/v2.0/address-scopes", {"ip_version": 4}),
 )
 
 
@@ -96,10 +96,11 @@ def session(centre: DataCentre) -> requests.Session:
     """Log in as admin. Unlike OpenStack's clients, the session never repeats a request."""
     opened = requests.Session()
     opened.trust_env = False
+    opened.verify = str(centre.directory / "site/secrets/service-tls/ca.pem")
     admin = {"name": "admin", "domain": {"id": "default"}}
     identity = {"methods": ["password"], "password": {"user": {**admin, "password": password(centre)}}}
     body = {"auth": {"identity": identity, "scope": {"project": admin}}}
-    response = opened.post(f"http://{ADDRESSES[0]}:5000/v3/auth/tokens", json=body, timeout=60)
+    response = opened.post(f"https://{ADDRESSES[0]}:5000/v3/auth/tokens", json=body, timeout=60)
     response.raise_for_status()
     opened.headers.update({"X-Auth-Token": response.headers["X-Subject-Token"], "Connection": "close"})
     return opened
@@ -124,7 +125,7 @@ def test_step_2_configure_the_dns_server(centre: DataCentre) -> None:
 
 def test_step_3_deploy(centre: DataCentre) -> None:
     output = centre.shell(guide_commands(GUIDE, "Deploy the controllers").replace(".yaml", ".yaml --yes"))
-    assert "http://compute.cloud.example.org:8774/v2.1" in output
+    assert "https://compute.cloud.example.org:8774/v2.1" in output
     queues = centre.lab.exec("n1", ["rabbitmqctl", "-q", "list_queues", "name", "slave_pids"], timeout=180).out
     assert re.search(r"^conductor\s+\[<.*>, *<.*>\]", queues, re.MULTILINE), queues
 
@@ -156,7 +157,7 @@ def test_step_5_boot_a_server(centre: DataCentre) -> None:
 
 def test_step_6_every_panel_of_horizon_loads(centre: DataCentre) -> None:
     lab = centre.lab
-    url = "http://dashboard.cloud.example.org/horizon/"
+    url = "https://dashboard.cloud.example.org/horizon/"
     panels = check_horizon(
         lab.client, lab.layout.network, url, user="admin", password=password(centre), dns=NAME_SERVER
     )

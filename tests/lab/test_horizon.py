@@ -26,6 +26,7 @@ SERVER = "http://127.0.0.1"
 TOPOLOGY = """
 nodes: [{name: n1, address: 127.0.0.1}]
 fencing: none
+tls: sst
 workers: {default: 1}
 services: {keystone: {}, nova-api: {}, dashboard: {}}
 config:

@@ -42,6 +42,7 @@ TOPOLOGY = """
 cluster: {{options: {{dc-deadtime: 5s, load-threshold: 9000%}}}}
 nodes: {nodes}
 fencing: none
+tls: sst
 config: {{ndb-commits: durable}}
 services:
   ndb-mgmd: {{parameters: {{data_memory: 64M, redo_files: "4", heartbeat_interval: 5s}}}}

@@ -16,6 +16,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 GUIDE = (paths.PROJECT / "docs/guides/quorum-queues.md").read_text().partition("## Let Quorate migrate")[2]
 TOPOLOGY = f"""{SHARED_HOST}{node_list(THREE)}{FENCING}frontend: {{kind: local}}
+tls: sst
 services:
   galera: {{}}
   rabbitmq: {{parameters: {{credentials_file: /etc/quorate/rabbitmq.login}}}}

@@ -85,7 +85,7 @@ def back_up_and_restore(machines: Machines) -> None:
 
 def assert_every_panel_of_horizon_loads(machines: Machines, address: str) -> None:
     lab = machines.lab
-    panels = partial(check_horizon, lab.client, lab.layout.network, f"http://{address}/horizon/")
+    panels = partial(check_horizon, lab.client, lab.layout.network, f"https://{address}/horizon/")
     assert "admin/flavors" in panels(user="admin", password=lab.secrets.admin_password)
     assert "project/key_pairs" in panels(user=DEMO_USER, password=lab.secrets.demo_password)
 

@@ -22,12 +22,14 @@ nodes:
   - {name: n1, address: 127.0.0.1, ring1-address: 127.0.1.1}
   - {name: n2, address: 127.0.0.2, ring1-address: 127.0.1.2}
 fencing: [{name: power, agent: fence_xvm}]
+tls: sst
 services: {galera: {}, rabbitmq: {}, keystone: {}, nova-api: {}, dashboard: {}}
 frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}}
 """
 IPV6 = """\
 nodes: [{name: n1.example.test, address: "fd00::1", ring1-address: "fd01::1"}]
 fencing: none
+tls: sst
 config:
   rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}
   galera: {wsrep_provider_options: gcache.size=16M}
@@ -165,7 +167,7 @@ def test_services_start_the_stated_workers(systemd_sandbox: Sandbox, supervisor:
     node = systemd_sandbox
     copy_script(
         node,
-        "nodes: [{name: n1, address: 127.0.0.1}]\nfencing: none\n"
+        "nodes: [{name: n1, address: 127.0.0.1}]\nfencing: none\ntls: sst\n"
         "services: {keystone: {}, nova-api: {}, dashboard: {}}\nworkers: {keystone: 3, nova-api: 1, dashboard: 2}",
     )
     node.sh(INSTALL.format("--replace-keys"))

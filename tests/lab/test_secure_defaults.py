@@ -20,6 +20,7 @@ pytestmark = pytest.mark.timeout(900)
 TOPOLOGY = parse_topology("""
 nodes: [{name: n1, address: 192.0.2.1}]
 fencing: none
+tls: sst
 services: {galera: {}, rabbitmq: {}, keystone: {}, nova-api: {}, nova-metadata: {}, dashboard: {}}
 resources: {memcached: {agent: "systemd:memcached", clone: {}}}
 frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}}

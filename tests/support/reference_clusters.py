@@ -34,16 +34,12 @@ _SERVICES = {"sentinel", *(service.name for service in BASE_SERVICES)}
 
 @dataclass(frozen=True, kw_only=True)
 class Reference:
-    """The file *example* in examples/, on Debian *release*. *queues* is ``mirrored`` or ``quorum``.
-
-    With *omits_tls*, the example's key ``tls`` is left out.
-    """
+    """The file *example* in examples/, on Debian *release*. *queues* is ``mirrored`` or ``quorum``."""
 
     name: str
     example: str
     release: int
     queues: str
-    omits_tls: bool = False
 
     def topology(self) -> dict[str, Any]:
         """Return the example with the containers' addresses and fencing, and with the lab's services and sizes."""
@@ -52,8 +48,6 @@ class Reference:
             text = text.replace(documented, actual)
         topology: dict[str, Any] = yaml.safe_load(profiles.merged(text, [SHARED_HOST])) | yaml.safe_load(FENCING)
         topology.pop("levels", None)
-        if self.omits_tls:
-            del topology["tls"]
         topology["services"] = {name: entry for name, entry in topology["services"].items() if name in _SERVICES}
 
         frontend = topology["frontend"]
@@ -62,10 +56,8 @@ class Reference:
         if dns := frontend.get("dns"):
             dns["aliases"] = {alias: name for alias, name in dns["aliases"].items() if name in _SERVICES}
         if "certificate" in frontend:
-            # The lab's clients speak HTTPS only with `tls: all`.
+            # The lab's clients trust only the site's CA.
             del frontend["certificate"], frontend["names"]
-        if "ports" in frontend and "tls" not in topology:
-            frontend["ports"]["dashboard"] = 80
 
         sizes = yaml.safe_load((paths.LAB / "cluster/settings.yaml").read_text())
         del sizes["other-services"], sizes["openstack"]
@@ -77,9 +69,7 @@ class Reference:
 
 REFERENCES = (
     Reference(name="default", example="galera-dns-aliases.yaml", release=12, queues="mirrored"),
-    Reference(name="original", example="ndb-dns-aliases.yaml", release=12, queues="mirrored", omits_tls=True),
-    # With `tls: all`, this cluster and its clients need more than two slow cores.
-    Reference(name="original-tls", example="ndb-dns-aliases.yaml", release=12, queues="mirrored"),
+    Reference(name="original", example="ndb-dns-aliases.yaml", release=12, queues="mirrored"),
     Reference(name="recommended", example="vip-haproxy.yaml", release=13, queues="quorum"),
 )
 

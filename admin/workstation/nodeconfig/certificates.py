@@ -70,7 +70,8 @@ class Authority:
         """Return the certificate of *holder*, issuing it if there is none.
 
         It must be valid now, and for all *names*, which are host names or IP addresses. The common name of a new one
-        is *common_name*, or else *holder*. A new one is also valid for the *optional* names.
+        is *common_name*, or else *holder*. A new one is also valid for the *optional* names. If the CA's key is there,
+        a certificate that lacks a name is issued again. It keeps its key and its other names, which clients may use.
         """
         file = f"{holder}.crt"
         key_file = f"{holder}.key"
@@ -84,7 +85,14 @@ class Authority:
         if chain[0].public_key() != key.public_key():
             fault = f"does not belong to {key_file}"
         else:
-            fault = self._chain_fault(chain) or self._purpose_fault(chain[0], names)
+            fault = self._chain_fault(chain) or self._usage_fault(chain[0])
+        absent = [name for name in dict.fromkeys(names) if not _covers(chain[0], name)]
+        if not fault and absent and self._has(_CA_KEY):
+            all_names = [*_names_of(chain[0]), *names, *optional]
+            self._secrets.replace(f"{self._directory}/{file}", self._issue(file, common_name or holder, all_names, key))
+            chain = self._certificates(file)
+        elif not fault and absent:
+            fault = f"lacks the subject alternative names {', '.join(absent)}"
         if fault:
             remedy = "delete it to have a new one issued" if self._has(_CA_KEY) else "replace it"
             raise self._problem(file, f"{fault}; {remedy}")
@@ -130,12 +138,11 @@ class Authority:
             current = max(issuers, key=lambda candidate: candidate.not_valid_after_utc)
         return f"does not lead to a root certificate in {_CA}"
 
-    def _purpose_fault(self, certificate: x509.Certificate, names: Sequence[str]) -> str:
+    def _usage_fault(self, certificate: x509.Certificate) -> str:
         for extension in certificate.extensions:
             if isinstance(extension.value, x509.ExtendedKeyUsage) and set(self._usages) - set(extension.value):
                 return f"needs the extended key usage {' and '.join(('serverAuth', 'clientAuth')[: len(self._usages)])}"
-        absent = [name for name in dict.fromkeys(names) if not _covers(certificate, name)]
-        return f"lacks the subject alternative names {', '.join(absent)}" if absent else ""
+        return ""
 
     def _has(self, file: str) -> bool:
         return file in self._secrets.names_in(self._directory)
@@ -230,6 +237,14 @@ def _general_name(name: str) -> x509.GeneralName:
         return x509.IPAddress(ipaddress.ip_address(name))
     except ValueError:
         return x509.DNSName(name.lower())
+
+
+def _names_of(certificate: x509.Certificate) -> list[str]:
+    """Return the host names and IP addresses for which *certificate* is valid."""
+    for extension in certificate.extensions:
+        if isinstance(extension.value, x509.SubjectAlternativeName):
+            return [str(name.value) for name in extension.value if isinstance(name, x509.DNSName | x509.IPAddress)]
+    return []
 
 
 def _covers(certificate: x509.Certificate, name: str) -> bool:

@@ -13,6 +13,7 @@ from quorate.lib.errors import Problem
 
 CONFIGURATION = "/etc/corosync/corosync.conf"
 AUTHKEY = "/etc/corosync/authkey"
+KEY_SECRET = "corosync-authkey"
 QUICK_TOKEN = {"token": 1000}
 """For a cluster whose clients wait until Corosync has dropped a dead node. Corosync's default is 3000 ms."""
 PATIENT_TOKEN = {"token": 5000, "token_retransmits_before_loss_const": 20}
@@ -47,7 +48,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     link = {} if host.ring1_address else _only_link(totem)
     content = render_template("corosync.conf", topology=topology, totem=totem, link=link, ids=ids)
     yield ConfigFile(CONFIGURATION, content, checker="corosync")
-    yield ConfigFile(AUTHKEY, secrets.binary_key("corosync-authkey"), mode=0o400, key_store=AUTHKEY)
+    yield ConfigFile(AUTHKEY, secrets.binary_key(KEY_SECRET), mode=0o400, key_store=AUTHKEY)
 
 
 def _only_link(totem: Mapping[str, object]) -> dict[str, int]:

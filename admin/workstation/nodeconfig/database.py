@@ -62,7 +62,7 @@ def _readiness_password(secrets: Secrets) -> str:
 
 
 def _galera_files(site: Site, galera: Deployed, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    mode = site.topology.tls
+    mode = site.topology.tls.for_galera
     user = galera.parameters["user"]
     certificate = b""
     if mode != TlsMode.NONE:
@@ -99,7 +99,7 @@ def _galera_options(site: Site, galera: Deployed, host: Host, secrets: Secrets) 
         # After an eviction, no commit succeeds until the survivors repeat their join messages. The default is 1 s.
         "evs.join_retrans_period": "PT0.25S",
     }
-    if site.tls_everywhere:
+    if site.topology.tls == TlsMode.ALL:
         names = {"ca": "galera-ca.pem", "cert": "galera.crt", "key": "galera.key"}
         provider_options |= {f"socket.ssl_{option}": f"{MYSQL_DIRECTORY}/{name}" for option, name in names.items()}
     # A second wsrep_provider_options line would replace the first.

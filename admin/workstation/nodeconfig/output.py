@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from quorate.admin.workstation.nodeconfig.corosync import KEY_SECRET
 from quorate.admin.workstation.nodeconfig.installer import install_script
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, Rendered, render
 from quorate.admin.workstation.nodeconfig.secrets import GENERATION, NODE_IDS, Secrets
@@ -23,6 +24,8 @@ PLAY = "hypervisors.yaml"
 _IGNORE = ".gitignore"
 _IGNORE_ALL = b"# Written by `quorate config render`. This directory contains secrets.\n*\n"
 """Also identifies a ``nodes`` directory as ours, and therefore safe to replace."""
+_WRITTEN_LAST = ("/0", ".crt", KEY_SECRET)
+"""A site with Corosync's key but without a CA counts as one that was set up without TLS."""
 
 
 def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]:
@@ -51,6 +54,8 @@ def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]
                 for name, value in ({_IGNORE: _IGNORE_ALL} | secrets.generated).items():
                     if name not in existing:
                         _add_secret(store / name, value, undo)
+                    elif name in secrets.generated:
+                        _replace_certificate(store / name, value, staging / "certificates" / name, undo)
                 _restrict(store, existing)
                 _swap(nodes, staging / "new", staging / "old")
                 undo.pop_all()
@@ -82,7 +87,7 @@ def replace_secrets(directory: Path, values: Mapping[str, bytes]) -> None:
     for name in (*changed, *removed):
         if name.endswith(".crt"):
             (store / name).unlink(missing_ok=True)
-    ordered = sorted(changed, key=lambda name: (name != GENERATION, name.endswith(("/0", ".crt")), name))
+    ordered = sorted(changed, key=lambda name: (name != GENERATION, name.endswith(_WRITTEN_LAST), name))
     for name in dict.fromkeys(name if (store / name).parent.is_dir() else name.partition("/")[0] for name in ordered):
         (staging / name).rename(store / name)
         with _opened((store / name).parent) as descriptor:
@@ -162,6 +167,12 @@ def _add_secret(path: Path, value: bytes, undo: ExitStack) -> None:
         os.fsync(stream.fileno())
     with _opened(path.parent) as descriptor:
         os.fsync(descriptor)
+
+
+def _replace_certificate(path: Path, value: bytes, temporary: Path, undo: ExitStack) -> None:
+    undo.callback(path.write_bytes, path.read_bytes())
+    _write(temporary, value)
+    temporary.rename(path)
 
 
 def _swap(target: Path, new: Path, old: Path) -> None:

@@ -125,8 +125,12 @@ class Secrets:
     def file(self, name: str, generate: Callable[[], bytes]) -> bytes:
         """Return the unchecked content of *name*. *generate* is called only if it does not exist."""
         if name not in self._values:
-            self._values[name] = self.generated[name] = generate()
+            self.replace(name, generate())
         return self._values[name]
+
+    def replace(self, name: str, value: bytes) -> None:
+        """Give *name* a new *value*. This is only for certificates, which can always be issued again."""
+        self._values[name] = self.generated[name] = value
 
     def _get(self, name: str, fresh: bytes) -> bytes:
         return self.file(name, lambda: fresh)

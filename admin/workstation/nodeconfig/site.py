@@ -9,7 +9,7 @@ from typing import NamedTuple
 from quorate.agents import registry
 from quorate.agents.openstack.api import ApiService
 from quorate.cib.topology.frontend import HAPROXY
-from quorate.cib.topology.model import Node, Placement, Remote, Resource, TlsMode, Topology
+from quorate.cib.topology.model import Node, Placement, Remote, Resource, Topology
 from quorate.cib.topology.placement import allowed_nodes
 from quorate.cib.topology.tls import CA_FILE, has_default_http_server, parameters_with_tls
 from quorate.lib.errors import Problem
@@ -88,7 +88,7 @@ class Deployed:
 
     @property
     def serves_our_certificate(self) -> bool:
-        """Whether ``tls: all`` configures the service's HTTP server."""
+        """Whether the key ``tls`` configures the service's HTTP server."""
         return self.parameters.get("ca_file") == CA_FILE and has_default_http_server(self.agent, self.parameters)
 
     @property
@@ -139,7 +139,7 @@ class Site:
         self.frontend = topology.frontend
         self.hosts: tuple[Host, ...] = (*topology.nodes, *topology.remotes)
         self.ipv6 = ":" in topology.nodes[0].address
-        self.tls_everywhere = topology.tls == TlsMode.ALL
+        self.tls_everywhere = topology.tls.encrypts_services
         rendered = PROXY_CERTIFICATE if self.tls_everywhere and self.frontend.addresses else ""
         self.certificate = self.frontend.certificate or rendered
         self.services = self._deploy()

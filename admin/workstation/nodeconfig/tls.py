@@ -1,4 +1,4 @@
-"""The certificates for ``tls: all``, and the refusal of hand-written settings that would contradict the key ``tls``."""
+"""The services' certificates, and the refusal of hand-written settings that would contradict the key ``tls``."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import split_port
 
 _SERVICES = "service-tls"
+CA_SECRET = f"{_SERVICES}/ca.pem"
 # By section of `config`: the settings that only the key `tls` may make, as patterns for "NAME=VALUE".
 _RESERVED = {
     "galera": r"^(loose.)?((skip.|disable.)?ssl(.ca|.capath|.cert|.key|.mode)?|require.secure.transport)="
@@ -35,7 +36,9 @@ _NDB_NODES = {
 def check(site: Site) -> None:
     """Raise Problem, naming every setting that contradicts the key ``tls``, and warn about what stays unprotected."""
     if places := list(dict.fromkeys(_hand_written(site))):
-        instead = "'tls: all' makes these settings" if site.tls_everywhere else "set 'tls: all' instead"
+        instead = "set 'tls: services' instead"
+        if site.tls_everywhere:
+            instead = f"'tls: {site.topology.tls}' makes these settings"
         raise Problem(
             f"{', '.join(places)}: hand-written TLS settings would contradict the other rendered files. Remove them: "
             f"{instead}. To use your own certificates, put them in the secrets directory"
@@ -47,13 +50,15 @@ def check(site: Site) -> None:
     if "galera" in site.services:
         site.warnings.update(_galera_warnings(site.topology.tls, site.services["galera"]))
     if "ndb-mgmd" in site.services and site.services["ndb-mgmd"].parameters["tls"] != "require":
-        site.warnings.add("tls: every user of a node can read and write NDB's tables without a login; set 'tls: all'")
+        site.warnings.add("tls: every user of a node can use NDB's tables without a login; set 'tls: services'")
     for service in site.services.values():
         if site.tls_everywhere and service.is_http and not service.uses_tls:
             site.warnings.add(
-                f"services.{service.name}: its server speaks plain HTTP despite 'tls: all'; "
+                f"services.{service.name}: its server speaks plain HTTP despite 'tls: {site.topology.tls}'; "
                 "run it under Apache or uWSGI with your own TLS settings, and set its parameter ca_file"
             )
+    if site.certificate and site.proxied.get("dashboard") == 80:
+        site.warnings.add("frontend.ports.dashboard: this port speaks HTTPS, which browsers expect on 443")
 
 
 def has_packet_filter(galera: Deployed) -> bool:

@@ -28,10 +28,11 @@ def nodes(*numbers: int) -> str:
 
 
 def topology_text(**sections: str) -> str:
-    """Return a control plane on three nodes, with the given top-level keys replaced. An empty one is omitted."""
+    """Return a control plane without TLS on three nodes, with the given keys replaced. An empty one is omitted."""
     defaults = {
         "nodes": nodes(1, 2, 3),
         "fencing": "none",
+        "tls": "sst",
         "services": SERVICES,
         "frontend": "{kind: virtual-ip, addresses: {public: 192.0.2.10/24}}",
     }
@@ -67,7 +68,7 @@ class Built:
             runs_pacemaker=True,
             corosync=CorosyncConf.parse(self.text(corosync.CONFIGURATION, node)),
             tls_everywhere=self.site.tls_everywhere,
-            galera_tls=self.site.topology.tls,
+            galera_tls=self.site.topology.tls.for_galera,
             agents=AGENTS,
             installed=frozenset(projects.packages(self.site, node)),
             data="/var/lib/mysql/grastate.dat",

@@ -20,6 +20,7 @@ from tests.support.lab.sandbox import NODE, Sandbox
 TOPOLOGY = """
 nodes: [{name: n1, address: 127.0.0.1}]
 fencing: none
+tls: sst
 services: {ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}
 config:
   ndb-commits: replicated

@@ -77,7 +77,7 @@ class Sandbox:
 @cache
 def _galera_files() -> tuple[File, ...]:
     """Render once, so that all sandboxes of a test run have the same CA."""
-    topology = parse_topology(f"{{nodes: [{{name: {NODE}, address: 127.0.0.1}}], fencing: none, services: {{}}}}")
+    topology = parse_topology(f"nodes: [{{name: {NODE}, address: 127.0.0.1}}]\nfencing: none\ntls: sst\nservices: {{}}")
     files = host_files(render(with_lab_settings(topology), Secrets({})), NODE)
     (options,) = (each.content for each in files if each.path == GALERA_OPTIONS)
     options = re.sub(rb'(?m)^(wsrep_node_|wsrep_cluster_address|sockopt).*\n|gmcast.listen_addr=[^;"]*;?', b"", options)

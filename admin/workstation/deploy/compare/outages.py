@@ -24,7 +24,7 @@ from quorate.cib.plan.plan import outages as scheduled_outages
 from quorate.cib.topology.model import SENTINEL
 
 ENDPOINTS = "HAProxy cannot serve both the old and the new endpoints in Keystone's catalog"
-TLS = "`tls: all` is switched on or off"
+TLS = "TLS is switched on or off"
 GALERA_TLS = "members of Galera with different values of `tls` cannot join each other"
 COROSYNC = "Corosync must restart"
 
@@ -73,7 +73,8 @@ def incompatible_services(site: Site, nodes: Collection[NodeDiff], facts: Mappin
         # Brokers with and without TLS cannot form a cluster, and every other service is a server or a client of TLS.
         return dict.fromkeys(sorted(restarts), TLS)
     causes = {}
-    if any("galera" in node.restarts and facts[node.name].galera_tls not in ("", site.topology.tls) for node in nodes):
+    galera_tls = site.topology.tls.for_galera
+    if any("galera" in node.restarts and facts[node.name].galera_tls not in ("", galera_tls) for node in nodes):
         causes["galera"] = GALERA_TLS
     other_cookies = [
         path

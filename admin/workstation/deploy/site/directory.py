@@ -17,9 +17,11 @@ from lxml import etree
 from quorate.admin.workstation.deploy.nodes.survey import CorosyncConf
 from quorate.admin.workstation.deploy.revision import SiteRecord
 from quorate.admin.workstation.deploy.site.keys import FERNET_KEYS
-from quorate.admin.workstation.nodeconfig import corosync, output
+from quorate.admin.workstation.nodeconfig import corosync, output, tls
 from quorate.cib.formats.files import write_atomically
 from quorate.cib.scheduler.runner import parse
+from quorate.cib.topology.cluster_tls import tls_of_cluster
+from quorate.cib.topology.model import TlsMode
 from quorate.lib.errors import Problem
 
 CLOUDS = "clouds.yaml"
@@ -70,7 +72,7 @@ class SiteDirectory:
 
     def state(self) -> SiteState:
         """Read what identifies the site."""
-        key = self.secrets().get("corosync-authkey")
+        key = self.secrets().get(corosync.KEY_SECRET)
         with self._access():
             record = self._record()
             return SiteState(
@@ -107,6 +109,19 @@ class SiteDirectory:
             for directory in (self.path, self.secrets_path):
                 _require_trusted(directory)
             return output.read_secrets(self.secrets_path)
+
+    def default_tls(self) -> TlsMode:
+        """Return the mode for a topology without the key ``tls``. A site that has no TLS is never switched to it."""
+        secrets = self.secrets()
+        if corosync.KEY_SECRET not in secrets:
+            return TlsMode.SERVICES
+        if tls.CA_SECRET not in secrets:
+            return TlsMode.SST
+        # The secrets keep their CA after TLS has been switched off. A deployment reports an unreadable CIB itself.
+        with suppress(Problem):
+            if (deployed := self.deployed_cib()) is not None:
+                return tls_of_cluster(deployed)
+        return TlsMode.SERVICES
 
     def save_secrets(self, values: Mapping[str, bytes]) -> None:
         """Make *values* the content of ``secrets``. What they replace is kept, except for Fernet keys, which expire."""

@@ -28,7 +28,7 @@ EVERYWHERE = "services: {rabbitmq: {}, nova-conductor: {}}\nfrontend: {kind: loc
 ONE_WITHOUT_PROXY = EVERYWHERE.replace("local", "local, on: [n1, n2]")
 ONE_WITHOUT_BROKER = EVERYWHERE.replace("rabbitmq: {}", "rabbitmq: {on: [n1]}")
 OTHER_AGENT = EVERYWHERE.replace("rabbitmq: {}, ", "") + "\nconfig: {other-services: [rabbitmq]}"
-DIRECT = ["192.0.2.1:5672", "192.0.2.2:5672", "192.0.2.3:5672"]
+DIRECT = ["192.0.2.1:5671", "192.0.2.2:5671", "192.0.2.3:5671"]
 needs_haproxy = pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
 
 
@@ -54,11 +54,11 @@ def test_routes(topology: str, controller: list[str], hypervisor: list[str], ask
 
 
 @needs_haproxy
-@pytest.mark.parametrize("topology", [EVERYWHERE, ONE_WITHOUT_PROXY, ONE_WITHOUT_BROKER, EVERYWHERE + "\ntls: all"])
+@pytest.mark.parametrize("topology", [EVERYWHERE, ONE_WITHOUT_PROXY, ONE_WITHOUT_BROKER, EVERYWHERE + "\ntls: sst"])
 def test_haproxy_accepts_each_layout_with_ipv6(topology: str, tmp_path: Path) -> None:
     rendered = files(topology, "2001:db8::")
     for text in (rendered["n2", HAPROXY], rendered[HYPERVISORS, CONFIGURATION]):
-        assert f"[2001:db8::1]:{5671 if 'tls' in topology else 5672} " in text
+        assert f"[2001:db8::1]:{5672 if 'tls' in topology else 5671} " in text
         (tmp_path / "cfg").write_text(text)
         subprocess.run(["haproxy", "-c", "-dW", "-f", tmp_path / "cfg"], check=True)
 

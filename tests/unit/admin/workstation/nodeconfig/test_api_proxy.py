@@ -27,6 +27,7 @@ from tests.support.waiting import until
 TOPOLOGY = """
 nodes: [{name: n1, address: 192.0.2.1}, {name: n2, address: 192.0.2.2}, {name: n3, address: 192.0.2.3}]
 fencing: none
+tls: sst
 services: {keystone: {}}
 frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10/24}, ports: {keystone: 5000}}
 """

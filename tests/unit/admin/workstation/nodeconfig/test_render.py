@@ -10,6 +10,7 @@ import pytest
 from quorate.admin.node.updates import APT_FILE, NEEDRESTART_FILE
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT, GALERA_OPTIONS
 from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.errors import Problem
 from tests.support.rendered_files import HAPROXY, NODES, NOVA, SPLIT, files, rendered
 
@@ -17,11 +18,11 @@ from tests.support.rendered_files import HAPROXY, NODES, NOVA, SPLIT, files, ren
 def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
     database = files("b")
     api = files("c")
-    shared = {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY, APT_FILE, NEEDRESTART_FILE}
+    shared = {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY, APT_FILE, NEEDRESTART_FILE, CA_FILE}
     assert database.keys() & api.keys() == shared
     assert "gcomm://192.0.2.1:4567,192.0.2.2:4567\n" in database[GALERA_OPTIONS]
     assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
-    assert re.findall(r"server \w ([\d.]+):5672", api[HAPROXY]) == ["192.0.2.1", "192.0.2.2"]
+    assert re.findall(r"server \w ([\d.]+):5671", api[HAPROXY]) == ["192.0.2.1", "192.0.2.2"]
     for each in (database, api):
         assert (
             re.findall(r"server (\w) \S+:3306 check.*?(backup)?\n", each[HAPROXY]) == [("a", ""), ("b", "backup")] * 2
@@ -45,8 +46,8 @@ def test_listeners_together_cannot_exceed_the_connection_limit() -> None:
 def test_only_a_service_that_serves_floating_addresses_listens_on_them() -> None:
     frontend = "{kind: virtual-ip, addresses: {public: 203.0.113.10}, haproxy: false, serves: [keystone]}"
     node = files("c", frontend=frontend, services="{keystone: {}, nova-api: {}}")
-    assert "-socket 0.0.0.0:5000/" in node["/etc/default/keystone"]
-    assert "-socket 192.0.2.3:8774/" in node["/etc/default/nova-api"]
+    assert "-socket 0.0.0.0:5000," in node["/etc/default/keystone"]
+    assert "-socket 192.0.2.3:8774," in node["/etc/default/nova-api"]
 
 
 def test_connection_without_failover_causes_a_warning() -> None:
@@ -168,7 +169,11 @@ def test_corosyncs_only_link_stays_up_until_just_before_the_token_times_out(
 
 def test_https_service_is_never_offered_without_tls() -> None:
     with pytest.raises(Problem, match="certificate"):
-        rendered(services="{keystone: {parameters: {tls: true}}}", frontend="{kind: virtual-ip, addresses: {a: '::a'}}")
+        rendered(
+            tls="sst",
+            services="{keystone: {parameters: {tls: true}}}",
+            frontend="{kind: virtual-ip, addresses: {a: '::a'}}",
+        )
 
 
 def test_remote_nodes_get_only_the_files_for_pacemaker() -> None:

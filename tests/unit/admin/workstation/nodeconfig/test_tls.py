@@ -116,9 +116,11 @@ def test_unusable_file_is_named(changes: dict[str, str | None], message: str) ->
 def test_certificate_must_suit_its_purpose() -> None:
     with pytest.raises(Problem, match="clientAuth"):
         galera_files(issued(mutual=False))
-    authority = Authority(Secrets(issued(names=("*.example.test", "fd00::1"))), "galera-tls", mutual=False)
+    supplied = issued(names=("*.example.test", "fd00::1"))
+    del supplied["galera-tls/ca-key.pem"]
+    authority = Authority(Secrets(supplied), "galera-tls", mutual=False)
     authority.identity("a", ["A.example.test", "fd00:0::1"])
-    with pytest.raises(Problem, match=r"names a.b.example.test, 192.0.2.1; delete it"):
+    with pytest.raises(Problem, match=r"names a.b.example.test, 192.0.2.1; replace it"):
         authority.identity("a", ["a.example.test", "a.b.example.test", "192.0.2.1"])
 
 
@@ -135,10 +137,10 @@ def test_expired_certificate_is_refused_until_it_is_deleted(monkeypatch: pytest.
     assert galera_files(secrets)["galera.key"] == secrets["galera-tls/a.key"]
 
 
-@pytest.mark.parametrize("mode", ["sst", "all", "none"])
+@pytest.mark.parametrize("mode", TlsMode)
 def test_hand_written_settings_get_one_error_that_names_them_all(mode: str) -> None:
-    document = yaml.safe_load(re.sub(r"\bon:", "'on':", HAND_WRITTEN)) | {"tls": mode}
-    with pytest.raises(Problem, match="'tls: all'") as refused:
+    document = yaml.safe_load(re.sub(r"\bon:", "'on':", HAND_WRITTEN)) | {"tls": str(mode)}
+    with pytest.raises(Problem, match=r"'tls: (services|all)'") as refused:
         render(parse_topology(yaml.safe_dump(document)), Secrets({}))
     for place in str(refused.value).partition(": ")[0].split(", "):
         *parents, name = place.split(".", 2 if place.startswith("config.rabbitmq") else -1)
@@ -165,14 +167,12 @@ def test_setting_that_would_undo_or_break_tls_is_refused(config: str) -> None:
 
 
 @pytest.mark.parametrize("frontend", ["{kind: local}", "{kind: virtual-ip, addresses: {a: 192.0.2.9}, on: [db]}", ""])
-def test_all_installs_every_file_that_it_names_and_leaves_no_plain_url(frontend: str) -> None:
+def test_the_default_installs_every_file_that_it_names_and_leaves_no_plain_url(frontend: str) -> None:
     apis = ["keystone", "placement", "dashboard", "nova-metadata", "nova-novncproxy"]
     apis += [f"{project}-api" for project in ("nova", "neutron", "cinder", "heat")]
     services = {name: {"on": ["api"]} for name in apis} | {name: {"on": ["db"]} for name in ("galera", "rabbitmq")}
     services |= {"nova-conductor": {}, "neutron-rpc-server": {}}
-    result = rendered(
-        tls="all", services=yaml.safe_dump(services, default_flow_style=True, width=9999), frontend=frontend
-    )
+    result = rendered(services=yaml.safe_dump(services, default_flow_style=True, width=9999), frontend=frontend)
     for own in result.files.values():
         text = "\n".join(each.content.decode(errors="replace") for each in own)
         assert set(re.findall(r"/etc/[\w/]*(?:quorate-)?tls/[\w.-]+", text)) <= {each.path for each in own}
@@ -182,9 +182,9 @@ def test_all_installs_every_file_that_it_names_and_leaves_no_plain_url(frontend:
     assert not any(b"PRIVATE KEY" in each.content for each in result.files[HYPERVISORS])
 
 
-def test_all_changes_both_ends_of_each_connection() -> None:
-    database = files("a", tls="all")
-    api = files("c", tls="all")
+def test_the_default_changes_both_ends_of_each_connection() -> None:
+    database = files("a")
+    api = files("c")
     assert "ALTER USER 'nova'@'%' REQUIRE SSL" in database[ACCOUNTS]
     assert re.findall(r"listeners.tcp.* = (.*)", database["/etc/rabbitmq/conf.d/60-quorate.conf"]) == ["127.0.0.1:5672"]
     assert "server a 192.0.2.1:5671 " in api[HAPROXY]
@@ -196,7 +196,7 @@ def test_all_changes_both_ends_of_each_connection() -> None:
 def test_what_stays_unprotected_causes_a_warning() -> None:
     assert any("glance-api: its server" in each for each in rendered(tls="all", services="{glance-api: {}}").warnings)
     ndb = "{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}"
-    results = [rendered(tls=mode, services=ndb, config="{ndb-commits: replicated}") for mode in ("sst", "all")]
+    results = [rendered(tls=mode, services=ndb, config="{ndb-commits: replicated}") for mode in ("sst", "")]
     assert ["NDB" in str(result.warnings) for result in results] == [True, False]
 
 
