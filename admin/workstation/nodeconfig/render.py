@@ -20,6 +20,7 @@ from quorate.admin.workstation.nodeconfig import (
     memcached,
     nova_purge,
     openstack,
+    power_key,
     rabbitmq,
     tls,
     updates,
@@ -72,6 +73,7 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
             *nova_purge.files(site, host),
             *logs.files(site, host),
             *updates.files(site, host),
+            *power_key.files(site, host),
         ]
         for host in site.hosts
     }
