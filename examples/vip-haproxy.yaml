@@ -22,7 +22,8 @@ fencing:
     template: external
     agent: fence_apc
     hosts: {"n[1-3]": "[1-3]"}
-    parameters: {ip: 198.51.100.120, ssh: 1, username: fence, password_script: /etc/quorate/pdu-password}
+    # By default, this agent asks for SSH protocol 1, which OpenSSH no longer has.
+    parameters: {ip: 198.51.100.120, ssh: 1, ssh_options: "-2", username: fence, password_script: /etc/quorate/pdu-password}
 
 # A BMC loses power together with its node. The PDU can then still confirm that the node is off.
 levels:
