@@ -34,7 +34,8 @@ def entries(topology: Topology) -> list[Entry]:
 
 def dashboard_url(topology: Topology) -> str:
     """Return the URL of Horizon for a browser on the host."""
-    return f"{_numeric(Site(with_lab_settings(topology)), 'dashboard').removesuffix(':80')}/horizon/"
+    url = _numeric(Site(with_lab_settings(topology)), "dashboard")
+    return f"{url.removesuffix(':443' if url.startswith('https') else ':80')}/horizon/"
 
 
 def _numeric(site: Site, service: str) -> str:

@@ -20,7 +20,7 @@ frontend:
   ports:
     keystone: 5000
     nova-api: 8774
-    dashboard: 80
+    dashboard: 443
     placement: 8778
     glance-api: 9292
     neutron-api: 9696

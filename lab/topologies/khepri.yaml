@@ -16,8 +16,6 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
-tls: sst
-
 services:
   rabbitmq:
     parameters: {mirror: none, default_queue_type: quorum, credentials_file: /etc/quorate/rabbitmq.login}

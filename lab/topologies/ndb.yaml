@@ -21,8 +21,6 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
-tls: sst
-
 services:
   ndb-mgmd: {}
   ndb-data: {}

@@ -22,8 +22,6 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
-tls: sst
-
 services:
   galera: {}
   rabbitmq:

@@ -1,4 +1,4 @@
-# Like vip.yaml, with TLS for every connection that leaves a node. The clients verify the certificates.
+# One virtual IP, and TLS for Galera's replication too.
 cluster:
   name: quorate
   options:

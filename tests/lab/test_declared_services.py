@@ -105,8 +105,8 @@ def test_the_catalog_and_the_aliases_lead_to_both_projects(extended: Lab) -> Non
     keystone = extended.endpoints("keystone")[0]
     catalog = Http(identity.PORT).request(keystone, "GET", "/v3/auth/catalog", TIMEOUT, headers=headers).json()
     urls = {entry["type"]: [endpoint["url"] for endpoint in entry["endpoints"]] for entry in catalog["catalog"]}
-    assert "http://key-manager.cloud.test:9311" in urls["key-manager"]
-    assert "http://alarming.cloud.test:8042" in urls["alarming"]
+    assert "https://key-manager.cloud.test:9311" in urls["key-manager"]
+    assert "https://alarming.cloud.test:8042" in urls["alarming"]
     until(lambda: len(published(extended, "aodh-api")) == len(extended.nodes))
     for endpoint in published(extended, "aodh-api"):
         Http(8042).request(endpoint, "GET", "/v2/alarms", TIMEOUT, headers=headers).expect(200)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.admin.workstation.cluster import Cluster, File
+from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy.changes.deploy import plan_deployment
 from quorate.admin.workstation.deploy.compare.cluster import compare
 from quorate.admin.workstation.deploy.executor import execute
@@ -536,15 +536,6 @@ def test_total_outage_with_an_absent_node_needs_confirmation(cluster: Lab) -> No
     query(lab, absent, "DROP DATABASE kept")
 
 
-SIGN_NODE_KEYS = """\
-set -eu
-mkdir -p /etc/mysql/ndb-tls
-"$0"/ndb_sign_keys --config-file=/var/lib/mysql-cluster/mgmd/config.ini --create-key --passphrase=lab \\
-  --CA-search-path=/root/ndb-ca --to-dir=/etc/mysql/ndb-tls
-chown -R mysql: /etc/mysql/ndb-tls
-"""
-
-
 def transporter_counts(lab: Lab, node: str) -> tuple[int, int]:
     """Return the number of (connected, encrypted) transporters of the data nodes."""
     statement = (
@@ -555,7 +546,7 @@ def transporter_counts(lab: Lab, node: str) -> tuple[int, int]:
 
 
 def await_transporters(lab: Lab, total: int, encrypted: int) -> None:
-    """Wait until the rolling restart has produced these transporter counts and the lab is healthy."""
+    """Wait until there are these transporter counts and the lab is healthy."""
     deadline = time.monotonic() + 900
     while health.health_problems(lab) or transporter_counts(lab, lab.nodes[0]) != (total, encrypted):
         assert time.monotonic() < deadline, (
@@ -564,35 +555,11 @@ def await_transporters(lab: Lab, total: int, encrypted: int) -> None:
         time.sleep(2)
 
 
-def set_tls_mode(lab: Lab, tls: str) -> None:
-    arguments = ["--resource", "ndb-mgmd", "--set-parameter", "tls", "--parameter-value", tls]
-    lab.exec(lab.nodes[0], ["crm_resource", *arguments])
-
-
 @pytest.mark.timeout(3000)
-def test_running_cluster_switches_to_tls(cluster: Lab) -> None:
-    """Follow docs/guides/ndb.md. TLS stays required afterwards, so this test must be the last in the module."""
+def test_only_nodes_with_a_certificate_are_admitted(cluster: Lab) -> None:
     lab = cluster
-    (first, *others) = cluster.nodes
-    lab.exec(first, ["mkdir", "-p", "/root/ndb-ca"])
-    lab.exec(first, [f"{PROGRAMS}/ndb_sign_keys", "--create-CA", "--passphrase=lab", "--to-dir=/root/ndb-ca"])
-    authority = {
-        name: lab.exec(first, ["cat", f"/root/ndb-ca/{name}"]).out.encode()
-        for name in ("NDB-Cluster-cert", "NDB-Cluster-private-key")
-    }
-    for node in others:
-        lab.put(node, [File(f"/root/ndb-ca/{name}", text, mode=0o400) for name, text in authority.items()])
-    for node in lab.nodes:
-        lab.exec(node, ["sh", "-c", SIGN_NODE_KEYS, PROGRAMS])
-
+    first = lab.nodes[0]
     total = transporter_counts(lab, first)[0]
-    # Connections to management nodes are encrypted as soon as both ends have a certificate.
-    set_tls_mode(lab, "prefer")
-    await_transporters(lab, total, len(lab.nodes) ** 2)
-    for node in lab.nodes:
-        lab.exec(node, ["crm_resource", "--restart", "--resource", "ndb-sql-clone", "--node", node], timeout=300)
-        health.wait_serving(lab, 300)
-    set_tls_mode(lab, "require")
     await_transporters(lab, total, total)
 
     show_command = [f"{PROGRAMS}/ndb_mgm", f"--ndb-connectstring={lab.address(first)}:1186", "--execute=SHOW"]

@@ -38,7 +38,7 @@ def exclusive(lab: Lab) -> Iterator[None]:
 
 
 def endpoints(lab: Lab) -> list[Endpoint]:
-    return [Endpoint(node, lab.address(node)) for node in lab.nodes]
+    return [Endpoint.of(lab, node) for node in lab.nodes]
 
 
 def profile(load: Workload) -> LoadProfile:
@@ -105,7 +105,7 @@ def test_operations_on_hung_services_end_at_their_timeout(maintenance: Lab, tmp_
     node = lab.nodes[1]
     with HistoryLog(tmp_path / "history.jsonl", {}) as log:
         short = LoadProfile(rate=4, workers=2, timeout=1.0)
-        recorders = [Recorder(log, load, [Endpoint(node, lab.address(node))], short) for load in loads]
+        recorders = [Recorder(log, load, [Endpoint.of(lab, node)], short) for load in loads]
         for recorder in recorders:
             recorder.start()
         time.sleep(1.5)

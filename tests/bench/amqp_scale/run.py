@@ -39,6 +39,8 @@ def measured(lab: Lab, settings: Settings, progress: Progress) -> Iterator[Repor
 
     Raises Problem if the test cannot begin. Any later error, and Ctrl-C, makes the result unknown.
     """
+    if lab.ca_file:
+        raise Problem("the simulated clients lack TLS: run `quorate lab up --topology lab/topologies/vip.yaml`")
     for _, node in settings.faults:
         lab.address(node)
     if lab.ca_file:

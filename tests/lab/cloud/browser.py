@@ -14,12 +14,13 @@ from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 from selenium.webdriver.support.wait import WebDriverWait
 
-URL = "http://dashboard.cloud.test/horizon"
+URL = "https://dashboard.cloud.test/horizon"
 
 auth = yaml.safe_load(Path("/etc/openstack/clouds.yaml").read_text())["clouds"]["demo"]["auth"]
 options = webdriver.ChromeOptions()
 for argument in ("--headless", "--disable-gpu", "--disable-background-networking", "--disable-component-update"):
     options.add_argument(argument)
+options.accept_insecure_certs = True
 if os.geteuid() == 0:
     options.add_argument("--no-sandbox")
 options.set_capability("goog:loggingPrefs", {"performance": "ALL"})

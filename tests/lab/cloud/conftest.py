@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from quorate.admin.workstation.cluster import File
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lab import layout, paths
 from quorate.lab.cluster import cloud, health
 from quorate.lab.docker import archive, bringup, engine
@@ -54,7 +56,8 @@ def workstation(shared_cloud: Lab) -> Iterator[Sandbox]:
     )
     try:
         settings = File("/etc/openstack/clouds.yaml", cloud.clouds_yaml(shared_cloud, aliases=True))
-        archive.put_files(container, [settings], archive.read_accounts(container))
+        authority = File(CA_FILE, Path(shared_cloud.ca_file).read_bytes())
+        archive.put_files(container, [settings, authority], archive.read_accounts(container))
         yield Sandbox(container)
     finally:
         container.remove(force=True, v=True)

@@ -122,7 +122,7 @@ def test_heat_creates_a_volume_without_the_node_of_cinder_volume(lab: Lab, works
 @pytest.mark.parametrize("admin", [True, False], ids=["admin", "member"])
 def test_every_panel_of_horizon_loads(lab: Lab, workstation: Sandbox, admin: bool) -> None:
     auth = cloud.cloud_settings(lab, admin=admin, aliases=True)["auth"]
-    url = "http://dashboard.cloud.test/horizon/"
+    url = "https://dashboard.cloud.test/horizon/"
     dns = lab.layout.servers[layout.DNS]
     image = workstation.container.attrs["Image"]
     panels = check_horizon(

@@ -31,7 +31,7 @@ def measure_keystone(lab: Lab, database: str) -> float:
     gaps = []
     for _ in range(ROUNDS):
         node = node_at(lab, Role.WRITER)
-        endpoint = Endpoint(node, lab.address(node))
+        endpoint = Endpoint.of(lab, node)
         sentinels.await_watching(lab, instances=[database])
         _longest_gap(endpoint, token, 2.0)  # a worker's first requests are slow
         with ThreadPoolExecutor(1) as pool:

@@ -11,6 +11,8 @@ from pika.adapters.blocking_connection import BlockingChannel
 
 from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.lab.docker.lab import Lab
+from quorate.lab.services import client_port, tls_context
+from quorate.lab.workloads.amqp import PORT
 from tests.support.lab.release import REPLICATED_TYPE
 
 
@@ -18,6 +20,8 @@ def channel(lab: Lab, node: str, heartbeat: int = 10) -> BlockingChannel:
     """Open a channel with short timeouts. It must not stay idle for more than *heartbeat* seconds, unless that is 0."""
     parameters = pika.ConnectionParameters(
         lab.address(node),
+        port=client_port(PORT, lab.ca_file),
+        ssl_options=pika.SSLOptions(tls_context(lab.ca_file), lab.address(node)) if lab.ca_file else None,
         credentials=pika.PlainCredentials(AMQP_USER, lab.secrets.amqp_password),
         socket_timeout=5,
         stack_timeout=10,

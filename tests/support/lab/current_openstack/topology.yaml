@@ -13,6 +13,9 @@ fencing:
     agent: fence_quorate_lab
     parameters: {ip: gateway, secret_file: /etc/quorate/fencing.secret}
 
+# This test configures the HTTP servers itself.
+tls: sst
+
 services:
   galera: {}
   rabbitmq:

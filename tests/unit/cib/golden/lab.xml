@@ -69,6 +69,7 @@
           <instance_attributes id="rabbitmq-instance_attributes">
             <nvpair id="rabbitmq-instance_attributes-peers" name="peers" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
             <nvpair id="rabbitmq-instance_attributes-credentials_file" name="credentials_file" value="/etc/quorate/rabbitmq.login"/>
+            <nvpair id="rabbitmq-instance_attributes-tls_port" name="tls_port" value="5671"/>
           </instance_attributes>
           <operations>
             <op id="rabbitmq-start-0s" name="start" interval="0s" timeout="240s"/>
@@ -93,6 +94,9 @@
           <nvpair id="keystone-clone-meta_attributes-interleave" name="interleave" value="true"/>
         </meta_attributes>
         <primitive id="keystone" class="ocf" provider="quorate" type="keystone">
+          <instance_attributes id="keystone-instance_attributes">
+            <nvpair id="keystone-instance_attributes-ca_file" name="ca_file" value="/etc/quorate/tls/ca.pem"/>
+          </instance_attributes>
           <operations>
             <op id="keystone-start-0s" name="start" interval="0s" timeout="90s"/>
             <op id="keystone-stop-0s" name="stop" interval="0s" timeout="30s"/>
@@ -111,6 +115,9 @@
           <nvpair id="nova-api-clone-meta_attributes-interleave" name="interleave" value="true"/>
         </meta_attributes>
         <primitive id="nova-api" class="ocf" provider="quorate" type="nova-api">
+          <instance_attributes id="nova-api-instance_attributes">
+            <nvpair id="nova-api-instance_attributes-ca_file" name="ca_file" value="/etc/quorate/tls/ca.pem"/>
+          </instance_attributes>
           <operations>
             <op id="nova-api-start-0s" name="start" interval="0s" timeout="120s"/>
             <op id="nova-api-stop-0s" name="stop" interval="0s" timeout="30s"/>
@@ -129,6 +136,10 @@
           <nvpair id="dashboard-clone-meta_attributes-interleave" name="interleave" value="true"/>
         </meta_attributes>
         <primitive id="dashboard" class="ocf" provider="quorate" type="dashboard">
+          <instance_attributes id="dashboard-instance_attributes">
+            <nvpair id="dashboard-instance_attributes-ca_file" name="ca_file" value="/etc/quorate/tls/ca.pem"/>
+            <nvpair id="dashboard-instance_attributes-port" name="port" value="443"/>
+          </instance_attributes>
           <operations>
             <op id="dashboard-start-0s" name="start" interval="0s" timeout="90s"/>
             <op id="dashboard-stop-0s" name="stop" interval="0s" timeout="30s"/>
@@ -227,7 +238,7 @@
             <nvpair id="dns-dashboard-instance_attributes-addresses" name="addresses" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
             <nvpair id="dns-dashboard-instance_attributes-name" name="name" value="dashboard.cloud.test"/>
             <nvpair id="dns-dashboard-instance_attributes-server" name="server" value="172.30.77.53"/>
-            <nvpair id="dns-dashboard-instance_attributes-service_port" name="service_port" value="80"/>
+            <nvpair id="dns-dashboard-instance_attributes-service_port" name="service_port" value="443"/>
             <nvpair id="dns-dashboard-instance_attributes-zone" name="zone" value="cloud.test"/>
           </instance_attributes>
           <operations>
