@@ -101,12 +101,11 @@ PARAMETERS = (
     Parameter(
         "notification_limit",
         "integer",
-        "100000",
+        "0",
         shortdesc="Most messages in a notification queue",
         longdesc="The max-length of the queues notifications.* and versioned_notifications.*, beyond which RabbitMQ "
-        "drops their oldest messages. Without a consumer, they would grow until an alarm blocks all publishers. It is "
-        "set as an operator policy, so the queues keep their ordinary policy. It is not set while a queue has more "
-        "messages than this. 0 removes the limit.",
+        "drops their oldest messages. With 0, nothing is dropped, and a backlog grows on disk until an alarm "
+        "blocks all publishers. The limit is an operator policy. It is not set while a queue has more messages.",
         minimum=0,
         maximum=1_000_000_000,
         safest="0",

@@ -53,14 +53,14 @@ def sh(lab: Lab, script: str) -> str:
     return lab.exec(NODE, ["sh", "-ec", script], timeout=300).out.strip()
 
 
-def test_a_notification_queue_is_limited_and_still_replicated(running: Lab) -> None:
+def test_a_notification_queue_is_replicated_on_disk_without_a_limit(running: Lab) -> None:
     running.exec(NODE, ["python3", "-c", DECLARE])
     try:
         found = running.exec(NODE, ["rabbitmqctl", "eval", EFFECTIVE_POLICY]).out
     finally:
         sh(running, f"rabbitmqctl delete_queue {QUEUE}")
-    assert '{<<"max-length">>,100000}' in found
-    assert "rabbit_quorum_queue" in found or "ha-mode" in found
+    assert "max-length" not in found
+    assert "rabbit_quorum_queue" in found or ("ha-mode" in found and "lazy" in found)
 
 
 def test_streams_get_small_segments(running: Lab) -> None:

@@ -8,13 +8,18 @@ from types import SimpleNamespace
 from typing import cast
 
 from quorate.agents.rabbitmq.parameters import PARAMETERS
+from quorate.agents.rabbitmq.queues.policies import mirror_definition
 from quorate.agents.rabbitmq.queues.queue_repair import unblock_queues
 from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.ctl import Control
+from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
+from quorate.lab.faults.process import Processes, SignalName
+from quorate.lab.services import service
 from quorate.lib.ocf.params import Params
-from tests.support.lab.queues import channel, fill, message_count
+from tests.support.lab.queues import channel, fill, message_count, mirrors
 from tests.support.lab.release import needs_mirrors
+from tests.support.waiting import until
 
 QUEUE = "waits-for-a-mirror"
 LOOKUP_QUEUE = f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{QUEUE}">>))'
@@ -80,3 +85,28 @@ def test_broker_code_is_preloaded(lab: Lab) -> None:
     first = LabControl(lab).text("eval", "hd(code:get_path()).")
     assert "/ebin" in first
     assert LabControl(lab).text("eval", 'os:getenv("ERL_AFLAGS").').strip() == "false"
+
+
+@needs_mirrors
+def test_a_mirror_that_lacks_messages_is_not_promoted(lab: Lab) -> None:
+    """The leader's broker dies while both mirrors are empty. The queue must wait for that broker."""
+    leader, survivor, _ = lab.nodes
+    control = LabControl(lab)
+    fill(lab, leader, QUEUE, 20)
+
+    def set_policy(definition: object) -> None:
+        options = ("--priority", "9", "--apply-to", "queues")
+        control.text("set_policy", *options, QUEUE, f"^{QUEUE}$", json.dumps(definition))
+
+    try:
+        set_policy({"ha-mode": "exactly", "ha-params": 1})
+        set_policy(mirror_definition("all", 2, "manual"))
+        until(lambda: mirrors(lab, leader, QUEUE) == (2, 0), 60)
+        Processes("rabbitmq", service("rabbitmq").commands).send_signal(lab, leader, SignalName.KILL)
+        until(lambda: bool(lab.health_problems()), 60)
+        health.wait_serving(lab, 300)
+        assert message_count(lab, survivor, QUEUE) == 20
+    finally:
+        control.text("clear_policy", QUEUE)
+        control.text("delete_queue", QUEUE)
+        lab.cleanup()

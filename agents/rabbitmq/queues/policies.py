@@ -1,6 +1,6 @@
 """Keep the policies and the default queue type of the virtual hosts in line with the parameters.
 
-RabbitMQ applies only the matching policy of highest priority to a queue. Ours has a priority far below the default
+RabbitMQ applies only the matching policy of highest priority to a queue. Ours have a priority far below the default
 of 0, so that the operator's policies win. The limit of the notification queues is an *operator policy*, which RabbitMQ
 merges with that one policy: https://www.rabbitmq.com/docs/policies#operator-policies.
 """
@@ -11,7 +11,7 @@ import json
 import re
 from collections.abc import Sequence
 from enum import StrEnum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.agents.rabbitmq.parameters import UNSET
 from quorate.agents.rabbitmq.server.broker import Broker
@@ -26,9 +26,19 @@ if TYPE_CHECKING:
 Definition = dict[str, object]
 
 NAME = "quorate-mirror"
+BACKLOG_NAME = "quorate-mirror-notifications"
 PRIORITY = -1_000_000
 LIMIT_NAME = "quorate-notifications"
 NOTIFICATION_QUEUES = r"^(versioned_)?notifications\."
+
+
+class Policy(NamedTuple):
+    """One of our policies. Without a *definition*, it must not exist."""
+
+    name: str
+    pattern: str
+    definition: Definition | None
+    priority: int = PRIORITY
 
 
 class PolicyChange(StrEnum):
@@ -47,25 +57,24 @@ def mirror_definition(mirror: str, count: int, sync: str) -> Definition | None:
     """Return the definition of our policy, or None if mirroring is disabled."""
     if mirror == "none":
         return None
-    definition: Definition = {"ha-mode": mirror, "ha-sync-mode": sync}
+    # By default, RabbitMQ promotes a mirror that lacks messages, and the leader deletes its own when it returns.
+    definition: Definition = {"ha-mode": mirror, "ha-sync-mode": sync, "ha-promote-on-failure": "when-synced"}
     if mirror == "exactly":
         definition["ha-params"] = count
     return definition
 
 
-def required_change(
-    policies: Sequence[Row], pattern: str, definition: Definition | None, name: str = NAME
-) -> PolicyChange:
-    """Return what to do with our policy *name*, given the rows of ``list_policies`` or ``list_operator_policies``."""
-    current = next((row for row in policies if row.get("name") == name), None)
-    if definition is None:
+def required_change(policies: Sequence[Row], wanted: Policy) -> PolicyChange:
+    """Return what to do with the policy *wanted*, given the rows of ``list_policies`` or ``list_operator_policies``."""
+    current = next((row for row in policies if row.get("name") == wanted.name), None)
+    if wanted.definition is None:
         return PolicyChange.CLEAR if current else PolicyChange.KEEP
     up_to_date = (
         current is not None
-        and _definition_of(current) == definition
-        and current.get("pattern") == pattern
+        and _definition_of(current) == wanted.definition
+        and current.get("pattern") == wanted.pattern
         and current.get("apply-to", "queues") == "queues"
-        and _priority_of(current) == PRIORITY
+        and _priority_of(current) == wanted.priority
     )
     return PolicyChange.KEEP if up_to_date else PolicyChange.SET
 
@@ -102,50 +111,51 @@ def apply(broker: Broker, may_change: MayChange, version: tuple[int, int] = (0, 
 
 
 def reapply(params: Params, control: Control, vhost: str) -> None:
-    """Make RabbitMQ re-evaluate the mirrors of our policy's queues. Raises ControlError.
+    """Make RabbitMQ re-evaluate the mirrors of our policies' queues. Raises ControlError.
 
     It does so only when a policy changes, so this adds a key with its default value and removes it again.
     """
-    if definition := _configured_definition(params):
-        for extra in ({"ha-sync-batch-size": 4096}, {}):
-            _set_policy(control, vhost, params.text("mirror_pattern"), {**definition, **extra})
+    for policy in _configured_policies(params):
+        if policy.definition is not None:
+            _set_policy(control, vhost, policy._replace(definition={**policy.definition, "ha-sync-batch-size": 4096}))
+            _set_policy(control, vhost, policy)
 
 
 def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version: tuple[int, int]) -> None:
     control = broker.control()
-    pattern = broker.params.text("mirror_pattern")
     mode = broker.params.text("mirror")
-    definition = _configured_definition(broker.params)
-    if definition is not None and version >= MIRRORING_REMOVED_IN:
+    if mode != "none" and version >= MIRRORING_REMOVED_IN:
         # The start or reload has already logged a warning.
         return
-    policies = control.rows("list_policies", "--vhost", vhost)
+    present = control.rows("list_policies", "--vhost", vhost)
     where = "" if vhost == "/" else f" in virtual host {vhost}"
-    if definition is not None and (others := overriding_without_mirrors(policies)):
+    if mode != "none" and (others := overriding_without_mirrors(present)):
         broker.log.warning(
             f"Classic queues that match policy {', '.join(others)}{where} are not mirrored: it takes precedence over "
             f"{NAME}. Add ha-mode to its definition to mirror them"
         )
-    if required_change(policies, pattern, definition) is PolicyChange.KEEP or not may_change(f"update policy {NAME}"):
-        return
-    if definition is None:
-        control.text("clear_policy", "--vhost", vhost, NAME)
-        broker.log.info(f"Removed policy {NAME}{where}")
-        return
-    try:
-        _set_policy(control, vhost, pattern, definition)
-    except ControlError as error:
-        if error.status == EX_DATAERR:
-            raise
-        version = version_of(control.mapping("cluster_status"), broker.name())
-        if version < MIRRORING_REMOVED_IN:
-            raise
-        broker.log.warning(
-            f"RabbitMQ {version[0]}.{version[1]} has no mirrored queues, so mirror={mode} has no effect. "
-            "Set mirror=none and use quorum queues for messages that must survive a node failure"
-        )
-        return
-    broker.log.info(f"Set policy {NAME}{where}: ha-mode {mode} for queues matching {pattern}")
+    for policy in _configured_policies(broker.params):
+        change = required_change(present, policy)
+        if change is PolicyChange.KEEP or not may_change(f"update policy {policy.name}"):
+            continue
+        if change is PolicyChange.CLEAR:
+            control.text("clear_policy", "--vhost", vhost, policy.name)
+            broker.log.info(f"Removed policy {policy.name}{where}")
+            continue
+        try:
+            _set_policy(control, vhost, policy)
+        except ControlError as error:
+            if error.status == EX_DATAERR:
+                raise
+            version = version_of(control.mapping("cluster_status"), broker.name())
+            if version < MIRRORING_REMOVED_IN:
+                raise
+            broker.log.warning(
+                f"RabbitMQ {version[0]}.{version[1]} has no mirrored queues, so mirror={mode} has no effect. "
+                "Set mirror=none and use quorum queues for messages that must survive a node failure"
+            )
+            return
+        broker.log.info(f"Set policy {policy.name}{where}: ha-mode {mode} for queues matching {policy.pattern}")
 
 
 def _apply_notification_limit(broker: Broker, may_change: MayChange, vhost: str) -> None:
@@ -153,7 +163,7 @@ def _apply_notification_limit(broker: Broker, may_change: MayChange, vhost: str)
     limit = broker.params.number("notification_limit")
     definition: Definition | None = {"max-length": limit} if limit else None
     policies = control.rows("list_operator_policies", "--vhost", vhost)
-    change = required_change(policies, NOTIFICATION_QUEUES, definition, LIMIT_NAME)
+    change = required_change(policies, Policy(LIMIT_NAME, NOTIFICATION_QUEUES, definition))
     subject = f"operator policy {LIMIT_NAME} in virtual host {vhost}"
     if change is PolicyChange.KEEP or not may_change(f"update {subject}"):
         return
@@ -161,7 +171,7 @@ def _apply_notification_limit(broker: Broker, may_change: MayChange, vhost: str)
         control.text("clear_operator_policy", "--vhost", vhost, LIMIT_NAME)
         broker.log.info(f"Removed {subject}")
         return
-    # RabbitMQ would shorten a longer queue at once, and an upgrade of this agent must not delete a backlog.
+    # RabbitMQ would shorten a longer queue at once, and a mistyped limit must not delete a backlog.
     for row in control.rows("list_queues", "--vhost", vhost, "name", "messages"):
         messages = row.get("messages")
         is_within_limit = isinstance(messages, int) and messages <= limit
@@ -208,13 +218,21 @@ def _apply_default_queue_type(broker: Broker, may_change: MayChange) -> list[str
     return problems
 
 
-def _configured_definition(params: Params) -> Definition | None:
-    return mirror_definition(params.text("mirror"), params.number("mirror_count"), params.text("mirror_sync"))
+def _configured_policies(params: Params) -> tuple[Policy, Policy]:
+    """Return the policy that mirrors the queues, and the one that also keeps their notifications on disk.
+
+    Before RabbitMQ 3.12, a classic queue keeps its backlog in memory unless it is lazy.
+    """
+    pattern = params.text("mirror_pattern")
+    mirrors = mirror_definition(params.text("mirror"), params.number("mirror_count"), params.text("mirror_sync"))
+    lazy = None if mirrors is None else {**mirrors, "queue-mode": "lazy"}
+    mirrored_notifications = f"(?={NOTIFICATION_QUEUES}).*?(?:{pattern})"
+    return Policy(NAME, pattern, mirrors), Policy(BACKLOG_NAME, mirrored_notifications, lazy, PRIORITY + 1)
 
 
-def _set_policy(control: Control, vhost: str, pattern: str, definition: Definition) -> None:
-    text = json.dumps(definition, sort_keys=True)
-    control.text("set_policy", "--vhost", vhost, "--apply-to", "queues", f"--priority={PRIORITY}", NAME, pattern, text)
+def _set_policy(control: Control, vhost: str, policy: Policy) -> None:
+    options = ("--vhost", vhost, "--apply-to", "queues", f"--priority={policy.priority}")
+    control.text("set_policy", *options, policy.name, policy.pattern, json.dumps(policy.definition, sort_keys=True))
 
 
 def _definition_of(row: Row) -> object:

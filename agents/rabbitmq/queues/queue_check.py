@@ -184,7 +184,7 @@ class QueueCheck:
     def _scan_vhost(self, scan: Scan, vhost: str) -> list[str]:
         for row in self._list_queues(vhost):
             name = str(row.get("name"))
-            uses_our_policy = row.get("policy") == policies.NAME
+            uses_our_policy = row.get("policy") in (policies.NAME, policies.BACKLOG_NAME)
             if cluster_status.is_probe_queue(name):
                 continue
             label = name if vhost == "/" else f"{name} ({vhost})"

@@ -7,14 +7,13 @@ import json
 import pytest
 
 from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.rabbitmq.queues.policies import PRIORITY
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.calling import context
 from tests.support.fake_host import AMQP_START, FakeCluster
-from tests.support.rabbit_node import PEERS, RabbitNode, approve_start_without, publish_states
+from tests.support.rabbit_node import PEERS, RabbitNode, approve_start_without, publish_states, started
 
 NAMES = ("n1", "n2", "n3")
 
@@ -34,9 +33,7 @@ def test_first_fresh_node_forms_the_cluster(cluster: FakeCluster) -> None:
 
 def test_matching_policy_is_not_set_again(cluster: FakeCluster) -> None:
     node = RabbitNode(cluster)
-    pattern = next(p.default for p in RabbitMQ.parameters if p.name == "mirror_pattern") or ""
-    definition = json.dumps({"ha-sync-mode": "automatic", "ha-mode": "all"})
-    node.policies = [{"name": "quorate-mirror", "priority": PRIORITY, "pattern": pattern, "definition": definition}]
+    node.policies = started(FakeCluster(("n1", "n2", "n3"))).policies
     publish_states(cluster, n2="fresh", n3="fresh")
     node.act("start")
     assert not any("set_policy" in argv for argv in node.host.ran)

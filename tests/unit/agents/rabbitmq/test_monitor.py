@@ -522,7 +522,7 @@ def test_policy_is_reapplied_to_add_missing_mirrors(cluster: FakeCluster) -> Non
     assert node.act("monitor", depth=20) == (SUCCESS, "")
     publish_states(cluster, n3=RUN)
     assert node.act("monitor", depth=20) == (DEGRADED, "queues with missing mirrors: q")
-    assert ["ha-sync-batch-size" in args[-1] for args in node.calls_to("set_policy")] == [True, False]
+    assert ["ha-sync-batch-size" in args[-1] for args in node.calls_to("set_policy")] == [True, False] * 2
     assert node.policies == before
     node.queues = [mirrored("q", slave_pids=["a"], synchronised_slave_pids=["a"], policy="by-hand")]
     node.host.ran.clear()
@@ -556,7 +556,7 @@ def test_mirrors_are_repaired_after_a_pause(cluster: FakeCluster) -> None:
     node.host.ran.clear()
     assert node.act("monitor") == (SUCCESS, "")
     assert len(node.calls_to("eval")) == 2
-    assert len(node.calls_to("set_policy")) == 2
+    assert len(node.calls_to("set_policy")) == 4
     node.host.ran.clear()
     assert node.act("monitor") == (SUCCESS, "")
     assert node.host.ran == []
@@ -736,7 +736,7 @@ def test_modified_policy_is_restored(cluster: FakeCluster) -> None:
     assert node.act("monitor", depth=10) == (SUCCESS, "")
     assert "nodes" in str(node.policies[0]["definition"])
     assert node.act("monitor", depth=20) == (SUCCESS, "")
-    assert json.loads(str(node.policies[0]["definition"])) == {"ha-mode": "all", "ha-sync-mode": "automatic"}
+    assert [json.loads(str(row["definition"]))["ha-mode"] for row in node.policies] == ["all", "all"]
 
 
 def test_mirroring_is_not_checked_on_rabbitmq_4(cluster: FakeCluster) -> None:

@@ -10,6 +10,7 @@ import pytest
 from quorate.agents.rabbitmq.queues.policies import (
     NAME,
     PRIORITY,
+    Policy,
     mirror_definition,
     overriding_without_mirrors,
     required_change,
@@ -25,15 +26,15 @@ def cluster() -> FakeCluster:
     return FakeCluster(("n1", "n2", "n3"))
 
 
-ALL = {"ha-mode": "all", "ha-sync-mode": "automatic"}
+ALL = {"ha-mode": "all", "ha-sync-mode": "automatic", "ha-promote-on-failure": "when-synced"}
 
 
 @pytest.mark.parametrize(
     ("mirror", "sync", "expected"),
     [
         ("all", "automatic", ALL),
-        ("all", "manual", {"ha-mode": "all", "ha-sync-mode": "manual"}),
-        ("exactly", "automatic", {"ha-mode": "exactly", "ha-params": 2, "ha-sync-mode": "automatic"}),
+        ("all", "manual", ALL | {"ha-sync-mode": "manual"}),
+        ("exactly", "automatic", {**ALL, "ha-mode": "exactly", "ha-params": 2}),
         ("none", "automatic", None),
     ],
 )
@@ -58,8 +59,8 @@ OURS: dict[str, object] = {"name": NAME, "pattern": ".*", "definition": ALL, "ap
 )
 def test_required_change(change: dict[str, object], expected: str) -> None:
     rows = [{**OURS, **change}, {"name": "x", "pattern": ".*"}]
-    assert required_change(rows, ".*", ALL) == expected
-    assert required_change(rows, ".*", None) == ("keep" if "name" in change else "clear")
+    assert required_change(rows, Policy(NAME, ".*", dict(ALL))) == expected
+    assert required_change(rows, Policy(NAME, ".*", None)) == ("keep" if "name" in change else "clear")
 
 
 def test_overriding_policies_are_detected() -> None:
@@ -91,11 +92,12 @@ def test_version_is_parsed(status: dict[str, object], expected: tuple[int, int])
 
 def test_reload_applies_only_changed_parameters(cluster: FakeCluster) -> None:
     node = started(cluster)
-    assert [(row["pattern"], json.loads(str(row["definition"]))) for row in node.policies] == [(PATTERN, ALL)]
+    assert [(row["pattern"], json.loads(str(row["definition"]))) for row in node.policies[:1]] == [(PATTERN, ALL)]
     assert node.act("reload-agent") == (SUCCESS, "")
-    assert len(node.calls_to("set_policy")) == 1
+    assert len(node.calls_to("set_policy")) == 2
     assert node.act("reload-agent", mirror="exactly", mirror_count="3", mirror_sync="manual") == (SUCCESS, "")
     assert json.loads(str(node.policies[0]["definition"])) == {
+        **ALL,
         "ha-mode": "exactly",
         "ha-params": 3,
         "ha-sync-mode": "manual",
@@ -116,7 +118,7 @@ def test_policy_is_set_in_listed_virtual_hosts_and_missing_ones_are_logged(clust
     node.vhosts = {"/": "undefined", "/nova": "undefined", "other": "undefined"}
     publish_states(cluster, n2="fresh", n3="fresh")
     assert node.act("start", vhosts="/ /nova cell1") == (SUCCESS, "")
-    assert [row["vhost"] for row in node.policies] == ["/", "/nova"]
+    assert [row["vhost"] for row in node.policies] == ["/", "/", "/nova", "/nova"]
     assert any("Virtual host 'cell1' does not exist" in line for line in node.log.lines)
 
 
@@ -176,18 +178,28 @@ def test_partition_handling_is_validated_and_passed_to_the_broker(cluster: FakeC
     assert "partition_handling must be one of pause_minority, autoheal, ignore" in reason
 
 
+def test_notifications_are_kept_on_disk_without_a_limit(cluster: FakeCluster) -> None:
+    node = started(cluster, mirror_pattern="info$")
+    mirrors, backlog = node.policies
+    assert json.loads(str(backlog["definition"])) == ALL | {"queue-mode": "lazy"}
+    assert (mirrors["priority"], backlog["priority"]) == (PRIORITY, PRIORITY + 1)
+    names = ("notifications.info", "notifications.error", "versioned_notifications.info", "my.notifications.info")
+    assert [bool(re.search(str(backlog["pattern"]), name)) for name in names] == [True, False, True, False]
+    assert node.operator_policies == {}
+
+
 def test_a_running_broker_gets_the_notification_limit_unless_that_deletes_a_backlog(cluster: FakeCluster) -> None:
-    node = started(cluster, notification_limit="0")
+    node = started(cluster)
     node.queues = [{"name": "notifications.info", "messages": 100_001}]
-    assert node.act("reload-agent") == (SUCCESS, "")
+    assert node.act("reload-agent", notification_limit="100000") == (SUCCESS, "")
     assert node.operator_policies == {}
     assert any(line.startswith("WARNING") and "notifications.info" in line for line in node.log.lines)
 
     node.queues = []
-    assert node.act("monitor", depth=20) == (SUCCESS, "")
+    assert node.act("monitor", depth=20, notification_limit="100000") == (SUCCESS, "")
     assert [row["definition"] for row in node.operator_policies["/"]] == ['{"max-length": 100000}']
-    assert node.act("reload-agent") == (SUCCESS, "")
+    assert node.act("reload-agent", notification_limit="100000") == (SUCCESS, "")
     assert len(node.calls_to("set_operator_policy")) == 1
 
-    assert node.act("reload-agent", notification_limit="0") == (SUCCESS, "")
+    assert node.act("reload-agent") == (SUCCESS, "")
     assert node.operator_policies == {}
