@@ -112,6 +112,7 @@ def test_step_1_write_the_topology(centre: DataCentre) -> None:
     )
     text = (centre.directory / "topology.yaml").read_text().replace("192.0.2.", NETWORK)
     text = re.sub(r"^fencing:\n(  .*\n)+", FENCING, text, flags=re.MULTILINE)
+    text = text.replace("# ndb-commits: replicated", "ndb-commits: replicated")
     archive = Path(os.environ.get("QUORATE_NDB_ARCHIVE") or mysql_cluster.archive(centre.lab.client, Progress()))
     centre.describe(re.sub(r"ndb-archive: .*", f"ndb-archive: {archive.absolute()}", text) + SHARED_HOST)
     centre.shell("quorate cib lint topology.yaml")

@@ -11,6 +11,7 @@ from quorate.admin.workstation.nodeconfig.output import PLAY, render_to
 from quorate.admin.workstation.nodeconfig.render import require_deployable
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.cib.topology.reader import parse_topology
+from quorate.lib.errors import Problem
 from tests.support.cib.commands import run_cib
 
 
@@ -19,7 +20,10 @@ from tests.support.cib.commands import run_cib
 def test_it_is_deployable_and_discovers_hypervisors(database: str, frontend: str, tmp_path: Path) -> None:
     code, text = run_cib("init", "--cloud", "--database", database, "--frontend", frontend)
     assert code == 0, text
-    topology = parse_topology(text)
+    if database == "ndb":
+        with pytest.raises(Problem, match="ndb-commits: choose"):
+            parse_topology(text)
+    topology = parse_topology(text.replace("# ndb-commits: durable", "ndb-commits: durable"))
     site = Site(topology)
     require_deployable(site)
     assert ("ndb-sql" in site.services) == (database == "ndb")
