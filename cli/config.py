@@ -44,7 +44,7 @@ def render_command(topology: str, output: str, overlays: tuple[str, ...]) -> Non
     site = directory.state()
     if site.is_deployed and is_for_other_nodes(site, parsed):
         raise Problem(f"{output} has the secrets of another cluster, so nothing was written. Choose another --output")
-    rendered, generated = render_to(parsed, Path(output))
+    rendered, generated = render_to(parsed, Path(output), offline=True)
     for warning in (*parsed.warnings, *(f"{topology}: {message}" for message in rendered.warnings)):
         click.echo(f"warning: {warning}", err=True)
     if generated:

@@ -249,8 +249,8 @@ CONFIG = Record(
         "openstack": Key(Table(Table(Table(VALUE))), "oslo.config options, by project and section."),
         "queues": Key(
             Scalar(choices=QUEUE_TYPES),
-            "The type of OpenStack's queues. By default, RabbitMQ's version decides between `mirrored` and `quorum`. "
-            "`transient` queues are mirrored too, but not durable.",
+            "The type of OpenStack's queues. By default, RabbitMQ's version decides between `mirrored` and `quorum`, "
+            "and a new site that is only rendered gets `quorum`. `transient` queues are mirrored too, but not durable.",
         ),
         "other-services": Key(_NAMES, "Services to configure on every node although other agents manage them."),
     }

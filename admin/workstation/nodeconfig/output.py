@@ -13,7 +13,8 @@ from pathlib import Path
 from quorate.admin.workstation.nodeconfig.corosync import KEY_SECRET
 from quorate.admin.workstation.nodeconfig.installer import install_script
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, Rendered, render
-from quorate.admin.workstation.nodeconfig.secrets import GENERATION, NODE_IDS, Secrets
+from quorate.admin.workstation.nodeconfig.secrets import ANY_BROKER, GENERATION, NODE_IDS, Secrets
+from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.cib.topology.model import Topology
 from quorate.lib.errors import Problem
 from quorate.lib.scripts import read_script
@@ -28,10 +29,11 @@ _WRITTEN_LAST = ("/0", ".crt", KEY_SECRET)
 """A site with Corosync's key but without a CA counts as one that was set up without TLS."""
 
 
-def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]:
+def render_to(topology: Topology, directory: Path, *, offline: bool = False) -> tuple[Rendered, list[str]]:
     """Render *topology* into *directory*, and return the result and the names of the newly generated secrets.
 
-    Everything is readable only by the current user. Concurrent calls wait for each other.
+    Everything is readable only by the current user. Concurrent calls wait for each other. *offline* says that the
+    machines have not been examined, so a new site gets the queues that every version of RabbitMQ replicates.
 
     Raises:
         Problem: Rendering or writing failed. *directory* is then as it was before.
@@ -45,6 +47,8 @@ def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]
             _require_ours(nodes)
             existing = read_secrets(store)
             secrets = Secrets(existing, str(store))
+            if offline and KEY_SECRET not in existing and "rabbitmq" in Site(topology).services:
+                secrets.file(ANY_BROKER, bytes)
             rendered = render(topology, secrets)
             with tempfile.TemporaryDirectory(prefix=".render-", dir=directory) as temporary:
                 staging = Path(temporary)
@@ -62,7 +66,7 @@ def render_to(topology: Topology, directory: Path) -> tuple[Rendered, list[str]]
     except OSError as error:
         path = error.filename2 or error.filename or directory
         raise Problem(f"cannot use {path} ({error.strerror or error})") from None
-    return rendered, sorted(name for name in secrets.generated if not name.startswith(NODE_IDS))
+    return rendered, sorted(name for name in secrets.generated if not name.startswith((NODE_IDS, ANY_BROKER)))
 
 
 def replace_secrets(directory: Path, values: Mapping[str, bytes]) -> None:

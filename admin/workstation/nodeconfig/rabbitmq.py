@@ -60,7 +60,9 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         "default_user_tags.administrator": "false",
     } | site.config.options("rabbitmq")
     content = render_template("settings.conf", settings=settings)
-    yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, owner="root", group=user, mode=0o640)
+    needs_mirrors = len(broker.hosts) > 1 and not uses_quorum_queues(site, secrets)
+    check = render_template("mirrors.sh").decode() if needs_mirrors else ""
+    yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, group=user, mode=0o640, precondition=check)
     variables = _environment(site, broker, host)
     if uses_quorum_queues(site, secrets) and "max_segment_size_chunks" not in variables["SERVER_ADDITIONAL_ERL_ARGS"]:
         variables["SERVER_ADDITIONAL_ERL_ARGS"] += f" {_SMALL_SEGMENTS}"
@@ -105,7 +107,14 @@ def uses_quorum_queues(site: Site, secrets: Secrets) -> bool:
         raise Problem(f"config.queues: RabbitMQ {secrets.broker_version} has no mirrored queues; remove this key")
     if site.config.queues:
         return site.config.queues == "quorum"
+    if secrets.suits_any_broker and not _asks_for_mirrors(site):
+        return True
     return not has_mirroring or broker.parameters["default_queue_type"] == "quorum"
+
+
+def _asks_for_mirrors(site: Site) -> bool:
+    stated = (dict(service.parameters) for service in site.topology.services if service.name == "rabbitmq")
+    return any(parameters.get("mirror", "none") != "none" for parameters in stated)
 
 
 def _listeners(site: Site, broker: Deployed, host: Host) -> dict[str, str]:

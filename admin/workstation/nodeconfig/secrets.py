@@ -19,6 +19,8 @@ MACHINE_SIZES = "machine-sizes"
 """The directory in which a deployment records each node's processors and memory, for the default of ``workers``."""
 BROKER_VERSION = "rabbitmq-version"
 """The file in which a deployment records RabbitMQ's major version, from 4 on, so that every render agrees with it."""
+ANY_BROKER = "rabbitmq-version-unknown"
+"""This file exists in a site that was first rendered without its machines. Its queues must suit every version."""
 
 _COROSYNC_KEY_SIZES = range(128, 4097)
 """Bytes, as accepted by ``corosync-keygen --size``."""
@@ -50,6 +52,11 @@ class Secrets:
     def broker_version(self) -> int:
         """RabbitMQ's major version, which is taken to be 3 unless a deployment has recorded another."""
         return self._number(BROKER_VERSION) if BROKER_VERSION in self._values else 3
+
+    @property
+    def suits_any_broker(self) -> bool:
+        """Whether the files must work without knowing RabbitMQ's version."""
+        return ANY_BROKER in self._values
 
     def account(self, name: str) -> str:
         """Return the current user name of the account *name*: at first ``nova``, and then ``nova_2`` and so on.

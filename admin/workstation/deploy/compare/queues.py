@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from quorate.admin.workstation.deploy.nodes.survey import Facts, simple_options
 from quorate.admin.workstation.deploy.services.virtual_host import DurableQueue
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
-from quorate.admin.workstation.nodeconfig.secrets import BROKER_VERSION
+from quorate.admin.workstation.nodeconfig.secrets import ANY_BROKER, BROKER_VERSION
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, abbreviate
 from quorate.lib.errors import Problem
@@ -34,6 +34,9 @@ def with_broker_version(site: Site, secrets: Mapping[str, bytes], facts: Mapping
     hosts = site.services["rabbitmq"].hosts if "rabbitmq" in site.services else {}
     version = max((major(machine) for name, machine in facts.items() if name in hosts), default=0)
     others = {name: value for name, value in secrets.items() if name != BROKER_VERSION}
+    # If the first rendered files were installed by hand, their queues exist and keep their type.
+    if not any(options for machine in facts.values() for options in machine.options.values()):
+        others.pop(ANY_BROKER, None)
     return others | ({BROKER_VERSION: b"%d\n" % version} if version >= MIRRORING_REMOVED_IN[0] else {})
 
 
