@@ -3,11 +3,18 @@
 keystonemiddleware logs in at ``auth_url``, but validates tokens at the internal endpoint in Keystone's catalog. It has
 no option to change that. The endpoint is one floating address, so the APIs on all nodes would wait while it moves.
 See https://docs.openstack.org/keystoneauth/latest/authentication-plugins.html#creating-authentication-plugins.
+
+keystonemiddleware also authenticates what it reads from memcached, but only after the client library has unpickled
+any value whose flags ask for that. It stores no such value, and has no option to refuse one. So the plugin does that.
 """
 
 from __future__ import annotations
 
-from typing import Any
+import pickle
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from typing import Any, NoReturn
 
 from keystoneauth1 import identity
 from keystoneauth1.loading._plugins.identity import generic
@@ -31,3 +38,29 @@ class PasswordLoader(generic.Password):
     @property
     def plugin_class(self) -> type[Password]:
         return Password
+
+    def load_from_options(self, **options: Any) -> Any:
+        _protect_token_cache()
+        return super().load_from_options(**options)
+
+
+def _refuse_pickle(*_: object, **__: object) -> NoReturn:
+    raise pickle.UnpicklingError("the token cache has no pickled values")
+
+
+def _without_pickles(reserve: Callable[[Any], AbstractContextManager[Any]]) -> Callable[[Any], Any]:
+    @contextmanager
+    def reserve_safely(pool: Any) -> Iterator[Any]:
+        with reserve(pool) as client:
+            # The client takes the error for a miss.
+            client.unpickler = _refuse_pickle
+            yield client
+
+    return reserve_safely
+
+
+def _protect_token_cache() -> None:
+    """The middleware imports its cache before it creates its login. The service's other caches are not affected."""
+    if cache := sys.modules.get("keystonemiddleware.auth_token._cache"):
+        for pool in (cache._CachePool, cache._MemcacheClientPool):
+            pool.reserve = _without_pickles(pool.reserve)

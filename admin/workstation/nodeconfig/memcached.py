@@ -46,7 +46,7 @@ def keystone_options(site: Site, secrets: Secrets) -> dict[str, str]:
         # While the clients disagree about which servers are up, one of them can miss an invalidation.
         "expiration_time": "30",
         # oslo.cache supports SASL and TLS only with clients that stall or fail while a server is down.
-        "proxies": f"{_KEYSTONE_MODULE}.SecretNames",
+        "proxies": f"{_KEYSTONE_MODULE}.Encrypted",
         "quorate_secret_key": secrets.password("keystone-cache-key", forbidden="\\\"'$"),
     }
 

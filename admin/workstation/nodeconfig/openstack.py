@@ -459,8 +459,9 @@ def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[s
 
 def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[str, str]:
     login = _login(site, project, partial(site.endpoint, client=host), secrets)
-    if len(site.frontend.addresses) > 1 and host.name in site.proxy_hosts:
-        # Clients of the other addresses must not depend on the one in the catalog.
+    # Clients of the other addresses must not depend on the one in the catalog.
+    avoids_catalog = len(site.frontend.addresses) > 1 and host.name in site.proxy_hosts
+    if avoids_catalog or site.cache_hosts:
         login["auth_type"] = _AUTH_PLUGIN
     # A 401 response sends the client to this URL.
     is_published = site.frontend.addresses or (site.frontend.dns and site.frontend.dns.name_of("keystone"))
