@@ -25,9 +25,12 @@ from pika.channel import Channel
 
 from quorate.lib.probes.pika_adapter import DeadlineConnection
 from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tls import TlsConnection
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
+    from ssl import SSLContext
+
     from quorate.lib.system.host import Host
 
 # Seconds after which the broker deletes an unused queue, and with it the rest of its route.
@@ -85,17 +88,19 @@ class Blocked(HealthCheckError):
 
 
 class Client:
-    """A connection with one channel. After an error it must be closed.
+    """A connection with one channel. After an error it must be closed. With *tls*, it verifies the address.
 
     Raises:
         HealthCheckError: The broker does not answer before the *deadline*, or refuses the login (Closed).
     """
 
-    def __init__(self, host: Host, endpoint: tuple[str, int], login: Login, deadline: Deadline) -> None:
+    def __init__(
+        self, host: Host, endpoint: tuple[str, int], login: Login, deadline: Deadline, tls: SSLContext | None = None
+    ) -> None:
         self._failure: HealthCheckError | None = None
         self._stream = Connection(host, endpoint, deadline)
         try:
-            self._log_in(login)
+            self._log_in(self._stream if tls is None else TlsConnection(self._stream, tls, endpoint[0]), login)
             self._channel = self._connection.channel()
             self._channel.add_callback(self._on_closed_by_broker, [spec.Channel.Close])
             self._wait_until(lambda: self._channel.is_open)
@@ -127,14 +132,14 @@ class Client:
         method(callback=replies.append)
         self._wait_until(lambda: bool(replies))
 
-    def _log_in(self, login: Login) -> None:
+    def _log_in(self, stream: Connection | TlsConnection, login: Login) -> None:
         parameters = pika.ConnectionParameters(
             virtual_host=login.vhost,
             credentials=pika.PlainCredentials(login.username, login.password),
             heartbeat=0,
             client_properties={"connection_name": "quorate readiness"},
         )
-        self._connection = DeadlineConnection(self._stream, parameters)
+        self._connection = DeadlineConnection(stream, parameters)
         # pika's exceptions for a refused login lack the reply code, which tells a wrong account from a broken broker.
         self._connection.callbacks.add(0, spec.Connection.Close, self._on_closed_by_broker)
         self._wait_until(lambda: self._connection.is_open)

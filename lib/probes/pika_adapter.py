@@ -13,6 +13,7 @@ import pika.connection
 from pika import spec
 
 from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tls import TlsConnection
 
 
 class DeadlineConnection(pika.connection.Connection):
@@ -24,7 +25,7 @@ class DeadlineConnection(pika.connection.Connection):
         has_ended: Whether either side has closed the connection, or the broker has violated the protocol.
     """
 
-    def __init__(self, stream: Connection, parameters: pika.ConnectionParameters) -> None:
+    def __init__(self, stream: Connection | TlsConnection, parameters: pika.ConnectionParameters) -> None:
         self.has_ended = False
         self._stream = stream
         self._output = b""
