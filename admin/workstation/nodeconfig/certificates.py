@@ -19,8 +19,10 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 
-CA_LIFETIME = timedelta(days=20 * 365)
-NODE_LIFETIME = timedelta(days=5 * 365)
+CA_LIFETIME = timedelta(days=50 * 365)
+NODE_LIFETIME = CA_LIFETIME
+"""Nothing renews a certificate in a cluster that is left alone. A shorter life would not help: see "Replace a CA"."""
+_OUR_CA = "Quorate"
 _CLOCK_SKEW = timedelta(days=1)
 _COMMON_NAME_LENGTH = 64
 _CA = "ca.pem"
@@ -60,7 +62,7 @@ class Authority:
         self._usages = [ExtendedKeyUsageOID.SERVER_AUTH, *([ExtendedKeyUsageOID.CLIENT_AUTH] if mutual else [])]
         if not secrets.names_in(directory):
             key = self._key(_CA_KEY)
-            secrets.file(f"{directory}/{_CA}", lambda: _self_signed(f"Quorate {directory} CA", key))
+            secrets.file(f"{directory}/{_CA}", lambda: _self_signed(f"{_OUR_CA} {directory} CA", key))
         self._trusted = self._certificates(_CA)
         self.trusted = _encode(self._trusted)
 
@@ -71,7 +73,8 @@ class Authority:
 
         It must be valid now, and for all *names*, which are host names or IP addresses. The common name of a new one
         is *common_name*, or else *holder*. A new one is also valid for the *optional* names. If the CA's key is there,
-        a certificate that lacks a name is issued again. It keeps its key and its other names, which clients may use.
+        a certificate that lacks a name or would need a renewal is issued again. It keeps its key and its other names,
+        which clients may use.
         """
         file = f"{holder}.crt"
         key_file = f"{holder}.key"
@@ -87,7 +90,7 @@ class Authority:
         else:
             fault = self._chain_fault(chain) or self._usage_fault(chain[0])
         absent = [name for name in dict.fromkeys(names) if not _covers(chain[0], name)]
-        if not fault and absent and self._has(_CA_KEY):
+        if not fault and self._has(_CA_KEY) and (absent or self._expires_early(chain[0])):
             all_names = [*_names_of(chain[0]), *names, *optional]
             self._secrets.replace(f"{self._directory}/{file}", self._issue(file, common_name or holder, all_names, key))
             chain = self._certificates(file)
@@ -97,6 +100,13 @@ class Authority:
             remedy = "delete it to have a new one issued" if self._has(_CA_KEY) else "replace it"
             raise self._problem(file, f"{fault}; {remedy}")
         return Identity(_encode(chain), _encode_key(key))
+
+    def _expires_early(self, certificate: x509.Certificate) -> bool:
+        """Return whether a generated CA could give *certificate* a longer life. An operator's CA has its own rules."""
+        if not certificate.issuer.rfc4514_string().startswith(f"CN={_OUR_CA} ") or len(self._trusted) > 1:
+            return False
+        longest = min(certificate.not_valid_before_utc + NODE_LIFETIME, self._trusted[0].not_valid_after_utc)
+        return certificate.not_valid_after_utc < longest
 
     def _issue(self, file: str, common_name: str, names: Sequence[str], key: _Key) -> bytes:
         if not self._has(_CA_KEY):
