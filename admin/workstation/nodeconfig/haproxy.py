@@ -24,7 +24,9 @@ _ADMIN_SOCKET = "/run/haproxy/admin.sock"
 """``quorate deploy`` and the guides' commands use this one, so it exists even if the agent has another."""
 
 _BIND = re.compile(
-    r" +bind ([\[\]\da-f.:]+:\d+) (maxconn \d+(?: transparent)?(?: ssl crt /[\w./+@-]+)?)(?: name https?)?", re.ASCII
+    r" +bind ([\[\]\da-f.:]+:\d+) (maxconn \d+(?: transparent)?(?: ssl crt /[\w./+@-]+)?)"
+    r"(?: alpn http/1\.1)?(?: name https?)?",
+    re.ASCII,
 )
 _UPLOADS = ("glance-api", "dashboard")
 """The services that receive images, which can take any time."""
