@@ -44,14 +44,13 @@ _RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
 _RECYCLE_TIME = "30"
 _AUTH_PLUGIN = "quorate_password"
 """See :mod:`quorate.admin.installer.auth_plugin`."""
-_CLIENTS: dict[str, dict[str, tuple[str, dict[str, str]]]] = {
-    "nova": {
-        "placement": ("placement", _RETRIES),
-        "neutron": ("neutron-api", {"http_retries": "4", "timeout": "30"}),
-        "glance": ("glance-api", {"num_retries": "4", "timeout": "60"}),
-    },
+_SERVICE_USER = {"send_service_user_token": "true", "timeout": "30"}
+"""Without this token, Cinder refuses to detach a volume (CVE-2023-2088), and a user's token expires in long tasks."""
+_DEFAULT_OPTIONS: dict[str, Sections] = {
+    "ceilometer": {"service_credentials": {"interface": "internalURL"}},
+    # Debian 12 has no service that moves a network away from a dead agent.
+    "neutron": {"DEFAULT": {"dhcp_agents_per_network": "2"}, "nova": {"endpoint_type": "internal"}},
 }
-"""By project and section: the service that it calls with its own login, and further options."""
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -133,10 +132,10 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
     if site.tls_everywhere and site.services.keys() & {"nova-conductor", "neutron-rpc-server"}:
         yield tls.ca_file(secrets)
     if "nova-conductor" in site.services:
-        sections = hypervisor_messaging(site, secrets) | _client_sections(site, "nova", site.external_endpoint, secrets)
-        if console := site.services.get("nova-novncproxy"):
-            # Nova hands this URL to the user's browser.
-            sections["vnc"] = {"novncproxy_base_url": f"{site.external_endpoint(console).url}/vnc_lite.html"}
+        sections = hypervisor_messaging(site, secrets) | _console_sections(site)
+        if "keystone" in site.services:
+            login = _login(site, "nova", site.external_endpoint, secrets)
+            sections |= _nova_clients(site, login, site.external_endpoint)
         directory = "/etc/nova/nova.conf.d"
         yield ConfigFile(
             f"{directory}/{FRAGMENT}",
@@ -155,6 +154,24 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
                 sections["DEFAULT"] |= {"auth_ca_cert": oslo_literal(metadata.ca_file)} if metadata.ca_file else {}
         content = render_template("oslo.conf", sections=sections)
         yield ConfigFile(f"/etc/neutron/agent.conf.d/{FRAGMENT}", content, owner="root", group="neutron", mode=0o640)
+
+
+def _console_sections(site: Site) -> Sections:
+    """Return the options with which the console proxy reaches a hypervisor's instances. The default is 127.0.0.1."""
+    proxy = site.services.get("nova-novncproxy")
+    if proxy is None:
+        return {}
+    # The internal address is not for users.
+    location = site.catalog_endpoints(proxy)["public"] if site.frontend.addresses else site.external_endpoint(proxy)
+    vnc = {
+        "enabled": "true",
+        "server_listen": "$my_ip",
+        "server_proxyclient_address": "$my_ip",
+        # Nova hands this URL to the user's browser.
+        "novncproxy_base_url": f"{location.url}/vnc_lite.html",
+    }
+    # Debian's file also opens a SPICE console for each instance, without a password and on every address.
+    return {"vnc": vnc, "spice": {"enabled": "false"}}
 
 
 def _tls_directory(project: str) -> str:
@@ -214,7 +231,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
         sections.update(_keystone_sections(site, secrets))
     elif "keystone" in site.services:
         sections["keystone_authtoken"] = _authtoken(site, host, project, secrets)
-        sections.update(_client_sections(site, project, locate, secrets))
+        _merge(sections, _client_sections(site, project, locate, secrets))
         for agent in declarations.of_project(site, project):
             _merge(sections, {section: _login(site, project, locate, secrets) for section in agent.login_sections})
         if project == "heat":
@@ -224,6 +241,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
         if project == "glance":
             # Glance reads [keystone_authtoken] only in this pipeline.
             sections["paste_deploy"]["flavor"] = "keystone"
+    _merge(sections, _DEFAULT_OPTIONS.get(project, {}))
     for service in services:
         _merge(sections, _service_sections(site, host, service, secrets))
         _merge(sections, _declared_sections(site, host, service, secrets))
@@ -378,16 +396,39 @@ def hypervisor_messaging(site: Site, secrets: Secrets) -> Sections:
 
 
 def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets) -> Sections:
-    """Return the sections with which *project* calls other services."""
-    sections = {}
-    for section, (name, options) in _CLIENTS.get(project, {}).items():
-        if name in site.services and "keystone" in site.services:
-            # Nova calls Glance with the user's token.
-            sections[section] = ({} if name == "glance-api" else _login(site, project, locate, secrets)) | options
-            if project == "nova":
-                url, ca_file = _url(site, site.services[name], locate)
-                sections[section] |= {"endpoint_override": url} | ({"cafile": oslo_literal(ca_file)} if ca_file else {})
+    """Return the sections with which *project* calls other services. The site must have Keystone."""
+    login = _login(site, project, locate, secrets)
+    ca_file = login.get("cafile", "")
+    if project == "nova":
+        return _nova_clients(site, login, locate)
+    if project == "cinder":
+        glance = {"glance_catalog_info": "image::internalURL", **_unless_empty("glance_ca_certificates_file", ca_file)}
+        return {"DEFAULT": glance, "service_user": login | _SERVICE_USER, "nova": login | {"interface": "internal"}}
+    if project == "heat":
+        return {"clients": {"endpoint_type": "internalURL", **_unless_empty("ca_file", ca_file)}}
+    return {}
+
+
+def _nova_clients(site: Site, login: dict[str, str], locate: Locate) -> Sections:
+    """Return the sections with which Nova calls the other services, as the user in *login*."""
+    sections = {"service_user": login | _SERVICE_USER, "keystone": _unless_empty("cafile", login.get("cafile", ""))}
+    clients = (
+        ("placement", "placement", login | _RETRIES),
+        ("neutron", "neutron-api", login | {"http_retries": "4", "timeout": "30"}),
+        ("cinder", "cinder-api", login),
+        # Nova calls Glance with the user's token.
+        ("glance", "glance-api", {"num_retries": "4", "timeout": "60"}),
+    )
+    for section, name, options in clients:
+        if name in site.services:
+            url, ca_file = _url(site, site.services[name], locate)
+            endpoint = {"endpoint_template": f"{url}/v3"} if section == "cinder" else {"endpoint_override": url}
+            sections[section] = options | endpoint | _unless_empty("cafile", oslo_literal(ca_file))
     return sections
+
+
+def _unless_empty(option: str, value: str) -> dict[str, str]:
+    return {option: value} if value else {}
 
 
 def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secrets) -> dict[str, dict[str, str]]:
@@ -471,6 +512,8 @@ def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[s
         # Without a timeout, a hung Keystone blocks the worker and the request is never retried on another one.
         "http_connect_timeout": "6",
         "http_request_max_retries": "3",
+        # Otherwise any user's token counts as a service token, with which an expired token is accepted.
+        "service_token_roles_required": "true",
         **(memcached.authtoken_options(site, secrets) if site.cache_hosts else {}),
     }
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from configparser import ConfigParser
+
 import pytest
 
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.errors import Problem
 
 NODES = """
@@ -119,3 +122,41 @@ frontend: {kind: local, dns: {server: 192.0.2.53, zone: cloud.test, aliases: {id
 """
     warnings = render(parse_topology(NODES + text), Secrets({})).warnings
     assert [line.partition(":")[0] for line in warnings if "public endpoint" in line] == ["services.placement"]
+
+
+def sections_of(text: str) -> ConfigParser:
+    parser = ConfigParser(interpolation=None, default_section="")
+    parser.read_string(text)
+    return parser
+
+
+def test_nova_and_cinder_log_in_to_each_other_and_send_service_tokens() -> None:
+    text = NOVA.replace("placement: {}", "cinder-api: {}").replace("certificate: /etc/cloud.pem, ", "")
+    rendered = render(parse_topology(NODES + text), Secrets({})).files
+    contents = {(host, file.path): file.content for host, files in rendered.items() for file in files}
+    cinder = sections_of(contents["a", "/etc/cinder/cinder.conf.d/60-quorate.conf"].decode())
+    assert cinder["nova"]["username"] == cinder["service_user"]["username"] == "cinder"
+    assert cinder["DEFAULT"]["glance_ca_certificates_file"] == CA_FILE
+    assert cinder["keystone_authtoken"].getboolean("service_token_roles_required")
+    for host, url in (("a", "http://127.0.0.1:18776/v3"), (HYPERVISORS, "https://192.0.2.10:18776/v3")):
+        nova = sections_of(contents[host, NOVA_CONF].decode())
+        assert nova["service_user"].getboolean("send_service_user_token")
+        assert nova["service_user"]["password"] == nova["cinder"]["password"]
+        assert (nova["cinder"]["endpoint_template"], nova["cinder"]["cafile"]) == (url, CA_FILE)
+
+
+def test_consoles_listen_where_the_proxy_connects() -> None:
+    nova = sections_of(FILES[HYPERVISORS][NOVA_CONF])
+    assert nova["vnc"]["server_listen"] == nova["vnc"]["server_proxyclient_address"] == "$my_ip"
+    assert not nova["spice"].getboolean("enabled")
+
+
+def test_a_network_does_not_depend_on_one_dhcp_agent() -> None:
+    neutron = sections_of(FILES["a"]["/etc/neutron/neutron.conf.d/60-quorate.conf"])
+    assert neutron["DEFAULT"].getint("dhcp_agents_per_network") == 2
+
+
+def test_a_proxy_prefers_its_own_instance_of_a_service_without_tls() -> None:
+    proxy = FILES["b"]["/etc/haproxy/haproxy.cfg"]
+    assert "use-server b if { srv_uweight(glance-api/b) gt 0 }" in proxy
+    assert "srv_uweight(keystone/" not in proxy
