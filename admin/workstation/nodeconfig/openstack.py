@@ -26,6 +26,8 @@ Locate = Callable[[Deployed], Location]
 
 FRAGMENT = "60-quorate.conf"
 KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
+HYPERVISOR_ACCOUNT = "hypervisor"
+"""Takes the place of a project's name in the hypervisors' login to Keystone."""
 TRUSTEES = ("heat",)
 """The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
 # heat-engine starts only with these (heat.common.config.startup_sanity_check).
@@ -134,7 +136,7 @@ def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
     if "nova-conductor" in site.services:
         sections = hypervisor_messaging(site, secrets) | _console_sections(site)
         if "keystone" in site.services:
-            login = _login(site, "nova", site.external_endpoint, secrets)
+            login = _login(site, HYPERVISOR_ACCOUNT, site.external_endpoint, secrets)
             sections |= _nova_clients(site, login, site.external_endpoint)
         directory = "/etc/nova/nova.conf.d"
         yield ConfigFile(
@@ -379,7 +381,8 @@ def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Se
         options |= {"ssl": "true", "ssl_ca_file": CA_FILE}
         if tls.can_verify_brokers(site, servers, secrets):
             options["ssl_enforce_hostname_verification"] = "true"
-    url = rabbitmq.transport_url(broker, servers, secrets)
+    login = rabbitmq.login(secrets) if client else rabbitmq.hypervisor_login(site, secrets)
+    url = rabbitmq.transport_url(broker, servers, login)
     return {"DEFAULT": {"transport_url": url}, "oslo_messaging_rabbit": options}
 
 

@@ -18,6 +18,18 @@ from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import numeric
 
 AMQP_USER = "openstack"
+HYPERVISOR_USER = "hypervisor"
+_CONTROLLER_TOPICS = r"(conductor|scheduler|q-(\w+-)?plugin|q-server-|cinder|heat|engine)"
+# A hypervisor's permissions, as patterns. They name what is refused, because any driver can add topics of its own.
+HYPERVISOR_DECLARES = rf"^(?!{_CONTROLLER_TOPICS}(?!_fanout$))"
+"""It cannot create, bind or delete the controllers' queues. To send a fanout, it declares that exchange."""
+HYPERVISOR_CONSUMES = rf"^(?!{_CONTROLLER_TOPICS}|(versioned_)?notifications\.)"
+HYPERVISOR_SUBSCRIBES = rf"^(?!{_CONTROLLER_TOPICS}|[#*])"
+"""The routing keys with which it can bind a queue to the exchanges in SHARED_EXCHANGES."""
+SHARED_EXCHANGES = ("nova", "neutron", "openstack")
+# The rabbitmq.conf of RabbitMQ 3.10 cannot escape a comment, a quote or a $(substitution). oslo.messaging 14 passes a
+# slash to kombu without encoding it again.
+_NOT_IN_PASSWORDS = "#'(/"
 _LOGIN = "/etc/quorate/rabbitmq.login"
 _INETRC = "/etc/rabbitmq/erl_inetrc"
 _TLS = "/etc/rabbitmq/quorate-tls"
@@ -41,6 +53,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     user = parameters["user"]
     vhost = services_vhost(broker)
     account, password = login(secrets)
+    # The broker gets this account even if the topology has no service that hypervisors use yet.
+    hypervisor_login(site, secrets)
     settings = {
         **_listeners(site, broker, host),
         "distribution.listener.interface": host.address,
@@ -88,9 +102,9 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     )
 
 
-def transport_url(broker: Deployed, servers: Sequence[str], secrets: Secrets) -> str:
-    """Return the oslo.messaging URL, with the password, that reaches *broker* at *servers* (``ADDRESS:PORT``)."""
-    account, password = login(secrets)
+def transport_url(broker: Deployed, servers: Sequence[str], credentials: tuple[str, str]) -> str:
+    """Return the oslo.messaging URL that reaches *broker* at *servers* (``ADDRESS:PORT``) as a (user, password)."""
+    account, password = credentials
     prefix = f"{account}:{quote(password, safe='')}"
     hosts = ",".join(f"{prefix}@{server}" for server in servers)
     vhost = services_vhost(broker)
@@ -148,9 +162,14 @@ def _distribution_files(host: Host, secrets: Secrets, user: str) -> Iterator[Con
 
 def login(secrets: Secrets) -> tuple[str, str]:
     """Return the user and the password of the services and the monitor."""
-    # The rabbitmq.conf of RabbitMQ 3.10 cannot escape a comment, a quote or a $(substitution). oslo.messaging 14 passes
-    # a slash to kombu without encoding it again.
-    return secrets.account(AMQP_USER), secrets.password("amqp-password", forbidden="#'(/")
+    return secrets.account(AMQP_USER), secrets.password("amqp-password", forbidden=_NOT_IN_PASSWORDS)
+
+
+def hypervisor_login(site: Site, secrets: Secrets) -> tuple[str, str]:
+    """Return the user and the password of the hypervisors. Under another agent, the broker may lose added users."""
+    if not site.manages_brokers:
+        return login(secrets)
+    return secrets.account(HYPERVISOR_USER), secrets.password("hypervisor-amqp-password", forbidden=_NOT_IN_PASSWORDS)
 
 
 def services_vhost(broker: Deployed) -> str:

@@ -57,14 +57,30 @@ def change_accounts(cluster: Cluster, node: str, statements: str | bytes, timeou
 def add_broker_user(cluster: Cluster, node: str, user: str, password: str, vhost: str = "/") -> bool:
     """Create *user* with all permissions in *vhost*, delete ``guest``, and return whether the user was missing."""
     ctl = Ctl(Gateway(cluster.remote, node))
-    users = {text(row, "user") for row in ctl.rows("list_users")}
-    if user not in users:
-        # Pass no further argument: RabbitMQ 4 would take it as the password.
-        cluster.exec(node, ["rabbitmqctl", "add_user", user], stdin=f"{password}\n")
+    users = _add_missing_user(cluster, node, user, password)
     ctl.text("set_permissions", "--vhost", vhost, user, ".*", ".*", ".*")
     if "guest" in users:
         ctl.text("delete_user", "guest")
     return user not in users
+
+
+def add_hypervisor_user(cluster: Cluster, node: str, user: str, password: str, vhost: str = "/") -> None:
+    """Create *user* with the permissions of a hypervisor in *vhost*."""
+    ctl = Ctl(Gateway(cluster.remote, node))
+    _add_missing_user(cluster, node, user, password)
+    for exchange in rabbitmq.SHARED_EXCHANGES:
+        ctl.text("set_topic_permissions", "--vhost", vhost, user, exchange, ".*", rabbitmq.HYPERVISOR_SUBSCRIBES)
+    declares = rabbitmq.HYPERVISOR_DECLARES
+    ctl.text("set_permissions", "--vhost", vhost, user, declares, declares, rabbitmq.HYPERVISOR_CONSUMES)
+
+
+def _add_missing_user(cluster: Cluster, node: str, user: str, password: str) -> set[str]:
+    """Create *user* unless it exists, and return the users that the broker had before."""
+    users = {text(row, "user") for row in Ctl(Gateway(cluster.remote, node)).rows("list_users")}
+    if user not in users:
+        # Pass no further argument: RabbitMQ 4 would take it as the password.
+        cluster.exec(node, ["rabbitmqctl", "add_user", user], stdin=f"{password}\n")
+    return users
 
 
 class Accounts:
@@ -89,6 +105,8 @@ class Accounts:
         for node in self._hosts("rabbitmq")[:1]:
             vhost = rabbitmq.services_vhost(self._site.services["rabbitmq"])
             add_broker_user(self._cluster, node, *rabbitmq.login(self._secrets), vhost)
+            if self._site.manages_brokers:
+                add_hypervisor_user(self._cluster, node, *rabbitmq.hypervisor_login(self._site, self._secrets), vhost)
 
     def _create_in_database(self, rendered: Rendered) -> None:
         for node in self._independent_servers():
@@ -115,7 +133,7 @@ class Accounts:
                 clients |= {host.rpartition(":")[0] or host for host in sql(self._cluster, node, query).split()}
         for node in self._hosts("rabbitmq")[:1]:
             rows = Ctl(Gateway(self._cluster.remote, node)).rows("list_connections", "user", "name")
-            old = self._secrets.old_accounts(rabbitmq.AMQP_USER)
+            old = self._old_broker_users()
             # A connection is named "CLIENT:PORT -> SERVER:PORT".
             clients |= {text(row, "name").split(" ")[0].rpartition(":")[0] for row in rows if text(row, "user") in old}
         return sorted(clients)
@@ -130,7 +148,7 @@ class Accounts:
         for node in self._hosts("rabbitmq")[:1]:
             ctl = Ctl(Gateway(self._cluster.remote, node))
             existing = {text(row, "user") for row in ctl.rows("list_users")}
-            for user in existing.intersection(self._secrets.old_accounts(rabbitmq.AMQP_USER)):
+            for user in existing.intersection(self._old_broker_users()):
                 ctl.text("delete_user", user)
 
     def remove_proxies(self, addresses: Sequence[str]) -> None:
@@ -144,6 +162,10 @@ class Accounts:
 
     def _old_database_users(self) -> list[str]:
         return [name for project in database.databases(self._site) for name in self._secrets.old_accounts(project)]
+
+    def _old_broker_users(self) -> list[str]:
+        accounts = (rabbitmq.AMQP_USER, rabbitmq.HYPERVISOR_USER)
+        return [name for account in accounts for name in self._secrets.old_accounts(account)]
 
     def _hosts(self, service: str) -> list[str]:
         is_managed = service in self._site.services and objects.primitive_of(self._pacemaker.cib(), service)

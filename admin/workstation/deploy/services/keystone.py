@@ -50,12 +50,19 @@ class Keystone:
         self._secrets = secrets
 
     def service_users(self) -> list[User]:
-        """Return the users with which the services log in."""
+        """Return the users with which the services and the hypervisors log in.
+
+        Hypervisors need the role admin too. Placement accepts no other before 2023.2, and in 2025.1 Neutron still
+        shows other projects' networks only to that role.
+        """
         logins = (openstack.service_login(self._secrets, project) for project in self._projects())
         return [User(name, password, "service", ("admin", "service")) for name, password in logins]
 
     def _projects(self) -> list[str]:
-        return sorted({service.project for service in self._site.services.values()} - {"", "keystone"})
+        names = {service.project for service in self._site.services.values()} - {"", "keystone"}
+        if "nova-conductor" in self._site.services:
+            names.add(openstack.HYPERVISOR_ACCOUNT)
+        return sorted(names)
 
     def add_users(self, users: Sequence[User]) -> None:
         """Create those of *users*, their projects and their roles that are missing."""

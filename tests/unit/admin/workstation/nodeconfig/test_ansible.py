@@ -93,7 +93,7 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
         return int(recap[1]), int(recap[2])
 
     nova = tmp_path / "etc/nova/nova.conf.d/60-quorate.conf"
-    password = site / "secrets/amqp-password"
+    password = site / "secrets/hypervisor-amqp-password"
     assert play("--check") == (2, 0)
     assert not nova.exists()
     assert not calls.exists()

@@ -160,3 +160,11 @@ def test_a_proxy_prefers_its_own_instance_of_a_service_without_tls() -> None:
     proxy = FILES["b"]["/etc/haproxy/haproxy.cfg"]
     assert "use-server b if { srv_uweight(glance-api/b) gt 0 }" in proxy
     assert "srv_uweight(keystone/" not in proxy
+
+
+def test_hypervisors_have_no_password_of_a_controller() -> None:
+    secrets = Secrets({})
+    files = render(parse_topology(NODES + NOVA), secrets).files[HYPERVISORS]
+    held = {name for name, value in secrets.values.items() if any(value in file.content for file in files)}
+    passwords = {name for name in held if name.endswith("-password")}
+    assert passwords == {"hypervisor-amqp-password", "hypervisor-service-password"}
