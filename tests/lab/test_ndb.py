@@ -153,18 +153,18 @@ def test_after_a_switch_to_durable_commits_a_power_loss_costs_nothing(cluster: L
     text = layout.topology_text(TOPOLOGY, SUBNET).replace("ndb-commits: replicated", "ndb-commits: durable")
     switched = Lab(NAME, parse_topology(text), cluster.client)
     try:
-        deploy_while_writing(switched, bringup._deployed_topology(switched))
+        deploy_while_writing(switched, bringup.deployed_topology(switched))
         assert_valid(runner.run(scenarios.find("power-loss-on-all"), switched, tmp_path / "run", seed=1))
     finally:
         health.wait_serving(cluster, 400)
-        deploy_while_writing(cluster, bringup._deployed_topology(cluster))
+        deploy_while_writing(cluster, bringup.deployed_topology(cluster))
 
 
 @pytest.mark.timeout(2400)
 def test_deploy_changes_parameters_on_one_node_at_a_time(cluster: Lab) -> None:
     """The new values stay, because they affect no other test, and going back would take as long again."""
     added = {"ndb-sql": (("log", "/var/log/mysql/moved.log"),), "ndb-mgmd": (("arbitration_timeout", "3100ms"),)}
-    topology = bringup._deployed_topology(cluster)
+    topology = bringup.deployed_topology(cluster)
     services = (replace(old, parameters=old.parameters + added.get(old.name, ())) for old in topology.services)
     deploy_while_writing(cluster, replace(topology, services=tuple(services)))
     assert {query(cluster, node, "SELECT @@log_error") for node in cluster.nodes} == {"/var/log/mysql/moved.log\n"}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -12,8 +13,11 @@ from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import archive
+from quorate.lab.docker.lab import Lab
+from tests.support.lab import tables
 from tests.support.lab.haproxy import wait_for_check
 from tests.support.lab.sandbox import Sandbox
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -248,3 +252,16 @@ def test_other_clients_of_memcached_cannot_reach_keystones_entries(systemd_sandb
     node.sh("sed -i /^proxies/d /etc/keystone/keystone.conf.d/60-quorate.conf")
     node.run("bash", "-c", python(USE_CACHE), user="keystone")
     node.sh("test -e /tmp/poisoned")
+
+
+def test_a_client_sees_its_commit_on_a_server_that_lags(lab: Lab) -> None:
+    writer, standby, _ = lab.nodes
+    password = tables.prepare_database(lab)
+    assert tables.rows(lab, standby, password) == 0
+    pause = "FLUSH TABLES WITH READ LOCK; DO SLEEP(5)"
+    is_paused = ["mariadb", "-NBe", "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'DO SLEEP%'"]
+    with ThreadPoolExecutor(1) as pool, tables.database(lab, standby, password) as moved, moved.cursor() as cursor:
+        pool.submit(lab.exec, standby, ["mariadb", "-e", pause])
+        until(lambda: bool(lab.exec(standby, is_paused).out), 10)
+        tables.write(lab, writer, password, 1)
+        assert cursor.execute("SELECT id FROM rows_written") == 1

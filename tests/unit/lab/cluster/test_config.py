@@ -13,6 +13,7 @@ import pytest
 from quorate.admin.workstation.cluster import File
 from quorate.admin.workstation.nodeconfig.render import render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets as NodeSecrets
+from quorate.cib.topology import reader
 from quorate.cib.topology.model import Topology
 from quorate.lab import paths
 from quorate.lab.cluster import config, secrets
@@ -48,6 +49,12 @@ ALLOWED_FILES = {
     "galera-tls/n2.key": set(),
     "galera-tls/n3.key": set(),
     "galera-tls/ca-key.pem": set(),
+    "erlang-tls/n1.key": {"/etc/rabbitmq/quorate-tls/erlang.key"},
+    "service-tls/n1.key": {
+        f"/etc/{server}/quorate-tls/node.key" for server in ("apache2", "keystone", "mysql", "nova", "rabbitmq")
+    },
+    **{f"{kind}-tls/{name}": set() for kind in ("erlang", "service") for name in ("n2.key", "n3.key", "ca-key.pem")},
+    "hypervisor-amqp-password": set(),
     "admin-password": set(),
     "demo-password": set(),
     "horizon-secret-key": {"/etc/openstack-dashboard/local_settings.d/_6000_quorate.py"},
@@ -105,7 +112,9 @@ def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
     # Only the ocf:quorate topologies have DNS aliases.
     topology = dataclasses.replace(read_topology(path), frontend=TOPOLOGY.frontend, resources=TOPOLOGY.resources)
     assert {"haproxy", "memcached"} <= {each.name for each in read_topology(path).resources}
-    different = {file.path for file in set(node_files(topology)) ^ set(FILES.values())}
+    # The ocf:heartbeat agents run without TLS.
+    default = reader.read_topology(paths.DEFAULT_TOPOLOGY, default_tls=topology.tls)
+    different = {file.path for file in set(node_files(topology)) ^ set(node_files(default))}
     # These name the managed units, such as the sentinel's. No service reads them.
     different -= {"/etc/apt/apt.conf.d/60quorate", "/etc/needrestart/conf.d/60-quorate.conf"}
     # Only they reach the brokers through HAProxy, which checks the APIs more often without a sentinel.

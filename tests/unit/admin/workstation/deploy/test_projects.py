@@ -60,7 +60,7 @@ def test_every_endpoint_leads_through_haproxy_to_all_instances(
             if PROXY_CERTIFICATE in options:
                 certificate = x509.load_pem_x509_certificates(built.files["n1"][PROXY_CERTIFICATE].content)[0]
                 names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-                assert host in [str(each.value) for each in names]
+                assert host.strip("[]") in [str(each.value) for each in names]
 
 
 @pytest.mark.parametrize(("frontend", "is_local"), [(ONE, False), (TWO, True), (ROUND_ROBIN, True)])

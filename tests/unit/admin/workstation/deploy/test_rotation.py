@@ -141,6 +141,7 @@ def test_new_passwords_belong_to_new_accounts() -> None:
             *(f"{project}-db-password" for project in ("keystone", "nova", "heat")),
             "nova-service-password",
             "amqp-password",
+            "hypervisor-amqp-password",
         }
         password = new.secrets["nova-db-password"].decode()
         assert f"'nova{suffix}'@'%' IDENTIFIED BY '{password}'" in new.text(ACCOUNTS)

@@ -128,6 +128,20 @@ def test_only_reads_and_logins_are_repeated_after_an_error(tmp_path_factory: pyt
     assert attempts == {**dict.fromkeys(repeated, 4), **dict.fromkeys(once, 1)}
 
 
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+@pytest.mark.root
+def test_a_client_cannot_switch_to_http_2(tmp_path_factory: pytest.TempPathFactory) -> None:
+    directory = tmp_path_factory.mktemp("api")
+    with ExitStack() as stack:
+        start_api("n3", stack)
+        start_proxy(directory, stack)
+        wait_for_state(directory, "n3", "UP")
+        with socket.create_connection((f"{NETWORK}10", PORT), timeout=10) as client:
+            empty_settings = b"\0\0\0\4\0\0\0\0\0"
+            client.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + empty_settings)
+            assert client.recv(8) in (b"HTTP/1.1", b"")
+
+
 def test_the_sentinel_finds_the_listeners_of_the_floating_addresses(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:

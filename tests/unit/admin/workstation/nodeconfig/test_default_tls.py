@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner, Result
+from cryptography import x509
 
 from quorate.admin.workstation.deploy.site.directory import DEPLOYED_CIB, SiteDirectory
+from quorate.admin.workstation.nodeconfig import certificates
 from quorate.admin.workstation.nodeconfig.certificates import Identity
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, GALERA_OPTIONS
 from quorate.cib.generate.xml import render_cib
@@ -83,3 +86,16 @@ def test_a_new_address_is_added_to_the_certificates(tmp_path: Path) -> None:
     certificate = (tmp_path / "site/secrets/service-tls/n1.crt").read_bytes()
     assert Identity(certificate, key).is_valid_for(["192.0.2.10", "192.0.2.20", "n1"])
     assert node_files(tmp_path)["/etc/haproxy/quorate-tls/node.pem"] == certificate + key
+
+
+def test_a_certificate_that_would_need_a_renewal_is_replaced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def expiry(name: str) -> datetime:
+        path = tmp_path / "site/secrets/galera-tls" / name
+        return x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
+
+    with monkeypatch.context() as patch:
+        patch.setattr(certificates, "NODE_LIFETIME", timedelta(days=5 * 365))
+        render(tmp_path)
+    assert expiry("n1.crt") < expiry("ca.pem")
+    render(tmp_path)
+    assert expiry("n1.crt") == expiry("ca.pem")
