@@ -51,7 +51,7 @@ def test_every_endpoint_leads_through_haproxy_to_all_instances(
     assert [catalog["keystone"][each].rpartition(":")[0] for each in ("public", "internal")] == [public, internal]
     for name, urls in catalog.items():
         section = proxy.partition(f"\nlisten {name}\n")[2].partition("\nlisten ")[0]
-        assert re.findall(r"server (n\d) ", section) == ["n1", "n2", "n3"]
+        assert re.findall(r" server (n\d) ", section) == ["n1", "n2", "n3"]
         binds = dict(re.findall(r"bind (\S+)(.*)", section))
         for url in map(urlsplit, urls.values()):
             host = url.netloc.rpartition(":")[0]
