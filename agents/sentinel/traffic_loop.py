@@ -386,12 +386,27 @@ class TrafficLoop:
         return "ok" if is_pardoned else "returning"
 
     def document(self) -> dict[str, Any]:
-        """Return the services that are ``held_up``, the ``findings`` and the ``decisions``, as JSON data."""
+        """Return the majority's part of the status as JSON data, for :mod:`quorate.admin.node.status.findings`."""
         view = self._instances.view
+        situation = view.situation
+        votes = [pair for report in situation.reports.values() for pair in report.stand_ins.items()]
         return {
-            "held_up": rule.held_up(view.situation),
+            "held_up": rule.held_up(situation),
             "findings": [vars(finding) for finding in view.judgement.findings()],
             "decisions": self._decisions.entries,
+            "late": [
+                target._asdict()
+                | {"request": target.request.name.lower(), "observer": observer, "seconds": lateness.seconds}
+                for observer, report in situation.reports.items()
+                for target, lateness in report.lateness.items()
+                if lateness.is_current
+            ],
+            "silent": sorted(situation.silent),
+            "stand_ins": {
+                address: stand_in.node
+                for address, stand_in in votes
+                if 2 * votes.count((address, stand_in)) > len(situation.nodes)
+            },
         }
 
     def recording(self) -> dict[str, Any]:
