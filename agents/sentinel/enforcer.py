@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from quorate.agents.sentinel.act.bans import Blocker, Blocks
+from quorate.agents.sentinel.act.bans import Blocker, Blocks, Sessions
 from quorate.agents.sentinel.act.client_resets import ClientResets
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.majority import Judgement
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 RESET_RULES_INTERVAL = 3.0
+KEYSTONE = "keystone"
 
 
 class Enforcer:
@@ -73,6 +74,9 @@ class Enforcer:
         broker_ports = [
             port for engine in engines.values() if engine.serves_hypervisors for port in engine.client_ports
         ]
+        # A conductor on a withdrawn node would keep taking its share of the calls, and a half-sent request of its proxy
+        # would occupy a worker of an API.
+        refused = [*broker_ports, *self._api_ports()]
         return Blocks(
             members=frozenset(
                 (self._exchange.addresses[node], port)
@@ -81,8 +85,7 @@ class Enforcer:
                 for port in engines[service].replication_ports
             ),
             caches=frozenset((address, cache_port) for address in self._withdrawn_peers(view, CACHE) if cache_port),
-            # A conductor on that node would otherwise go on taking its share of the calls.
-            clients=frozenset((address, port) for address in self._withdrawn_peers(view) for port in broker_ports),
+            clients=frozenset((address, port) for address in self._withdrawn_peers(view) for port in refused),
         )
 
     def _api_ports(self) -> list[int]:
@@ -90,9 +93,22 @@ class Enforcer:
 
     def _close_sessions(self, view: View) -> None:
         """End a withdrawn node's transactions and consumers, and let the proxy repeat the requests that wait for it."""
+        api_ports = self._api_ports()
         own_ports = [port for engine in self._instances.engines().values() for port in engine.client_ports]
-        address = min(self._withdrawn_peers(view), default="")
-        self._blocker.close_sessions(address, own_ports=own_ports, its_ports=self._api_ports())
+        sessions = {
+            Sessions(address, own_ports=(*own_ports, *api_ports), its_ports=tuple(api_ports))
+            for address in self._withdrawn_peers(view)
+        }
+        # The workers of all other APIs wait for Keystone. Their own requests can be long uploads, which may finish.
+        keystone = view.situation.reports[view.situation.node].services.get(KEYSTONE)
+        for node, address in self._addresses(view).items():
+            if keystone and keystone.port and view.finding_for(node, KEYSTONE):
+                sessions.add(Sessions(address, its_ports=(keystone.port,)))
+        self._blocker.close_sessions(sessions)
+
+    def _addresses(self, view: View) -> dict[str, str]:
+        """Return the IP addresses of all nodes, including this one."""
+        return {**self._exchange.addresses, view.situation.node: self._exchange.socket.getsockname()[0]}
 
     def _reset_clients(self, view: View) -> None:
         brokers = {
@@ -101,7 +117,7 @@ class Enforcer:
         all_ports = [*self._api_ports(), *(port for ports in brokers.values() for port in ports)]
         floating = [address.ip for address in self._instances.configuration.settings.addresses]
         # An isolated node sends the datagram to itself.
-        peers = {**self._exchange.addresses, view.situation.node: self._exchange.socket.getsockname()[0]}
+        peers = self._addresses(view)
         prepare = partial(self._resets.prepare, {**brokers, WHOLE_NODE: all_ports}, peers.values(), floating)
         self._tasks.start("prepare for resets of the clients", prepare, interval=RESET_RULES_INTERVAL)
         for finding in view.findings:

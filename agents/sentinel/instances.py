@@ -175,9 +175,11 @@ class Instances:
         return {member.agent.name: member.engine for member in running if member.engine}
 
     def own_delays(self, now: float) -> dict[Target, float]:
-        """Return how late the readiness checks of the members are."""
+        """Return how late the readiness checks of the members and of the proxy are."""
         delays = {
-            instance.agent.name: instance.delay(now) for name, instance in self.checked.items() if name in self.members
+            instance.agent.name: instance.delay(now)
+            for name, instance in self.checked.items()
+            if name in self.members or isinstance(instance.agent, Haproxy)
         }
         own = self._cluster.known_node
         return {

@@ -94,7 +94,7 @@ class Site:
         return "; ".join(finding.obstacle for finding in self.sentinels[node].judgement.due)
 
     def delays(self, observer: str) -> dict[Target, float]:
-        targets = [Target(observer, service, Request.OWN_CHECK) for service in CLUSTERS]
+        targets = [Target(observer, service, Request.OWN_CHECK) for service in (*CLUSTERS, "haproxy")]
         for peer in set(self.nodes) - self.absent - {observer}:
             targets += [Target(peer, service) for service in (*CLUSTERS, "memcached", "keystone")]
             targets += [Target(peer, "galera", Request.CAUSAL_READ), Target(peer, "rabbitmq", Request.LED_QUEUE)]

@@ -51,6 +51,15 @@ class Blocks:
     clients: Endpoints = frozenset()
 
 
+@dataclass(frozen=True)
+class Sessions:
+    """The TCP connections between this node and *address* that have one of these ports at that end."""
+
+    address: str
+    own_ports: tuple[int, ...] = ()
+    its_ports: tuple[int, ...] = ()
+
+
 def ruleset(blocks: Blocks) -> str:
     """Return the nft commands that replace the table, or remove it if nothing is blocked."""
     removal = f"add table {TABLE}\ndelete table {TABLE}\n"
@@ -74,7 +83,7 @@ def ruleset(blocks: Blocks) -> str:
         }}
         chain input {{
             type filter hook input priority -10
-            {ip} saddr . tcp dport @clients reject with tcp reset
+            {ip} saddr . tcp dport @clients tcp flags & rst == 0 reject with tcp reset
         }}
     }}
     """
@@ -92,7 +101,7 @@ class Blocker:
         self._loaded = Blocks()
         self._renew_at = 0.0
         self._disconnected: dict[str, str] = {}
-        self._closed_sessions = ""
+        self._closed: frozenset[Sessions] = frozenset()
 
     def update(self, blocks: Blocks) -> None:
         """Make *blocks* the only ones, and renew their lease."""
@@ -127,11 +136,11 @@ class Blocker:
                     f"cut off {service}", partial(self._disconnect, engine, node, addresses[node], remaining)
                 )
 
-    def close_sessions(self, address: str, *, own_ports: Collection[int], its_ports: Collection[int]) -> None:
-        """Close the connections between this node and the withdrawn node at *address*, once. "" stands for no node."""
-        if address and address != self._closed_sessions:
-            self._tasks.start("close a sick node's sessions", partial(self._close, address, own_ports, its_ports))
-        self._closed_sessions = address
+    def close_sessions(self, sessions: Collection[Sessions]) -> None:
+        """Close those of *sessions* that the last call did not name."""
+        for each in set(sessions) - self._closed:
+            self._tasks.start(f"close {each}", partial(self._close, each))
+        self._closed = frozenset(sessions)
 
     def _load(self, blocks: Blocks) -> None:
         for cache in self._loaded.caches - blocks.caches:
@@ -149,12 +158,11 @@ class Blocker:
             connection.receive(256)
 
     def _disconnect(self, engine: Engine, node: str, address: str, remaining: Collection[str]) -> None:
-        self._close(address, engine.replication_ports, engine.replication_ports)
+        self._close(Sessions(address, engine.replication_ports, engine.replication_ports))
         engine.cut_off(node, remaining)
 
-    def _close(self, address: str, own_ports: Collection[int], its_ports: Collection[int]) -> None:
-        ends = [*(f"sport = :{port}" for port in own_ports), *(f"dport = :{port}" for port in its_ports)]
+    def _close(self, sessions: Sessions) -> None:
+        ends = [f"sport = :{port}" for port in sessions.own_ports] + [f"dport = :{port}" for port in sessions.its_ports]
         if ends:
-            self._cluster.run(
-                ["ss", "--tcp", "--kill", f"dst {bracketed(address)} and ( {' or '.join(ends)} )"], COMMAND_TIMEOUT
-            )
+            selection = f"dst {bracketed(sessions.address)} and ( {' or '.join(ends)} )"
+            self._cluster.run(["ss", "--tcp", "--kill", selection], COMMAND_TIMEOUT)

@@ -64,7 +64,10 @@ class ClientResets:
         ip = "ip6" if any(map(is_ipv6, peers)) else "ip"
         sources = f"{{ {', '.join(sorted(peers))} }}"
         spared = ", ".join(sorted(address for address in floating if is_ipv6(address) == (ip == "ip6")))
-        clients = f"iif != lo {ip} saddr != {sources}" + (f" {ip} daddr != {{ {spared} }}" if spared else "")
+        # The client's own reset must arrive. The broker would otherwise keep its consumers, and deliver calls to them.
+        clients = f"tcp flags & rst == 0 iif != lo {ip} saddr != {sources}" + (
+            f" {ip} daddr != {{ {spared} }}" if spared else ""
+        )
         sets, rules = [], []
         for number, (service, own_ports) in enumerate(sorted(each for each in ports.items() if each[1])):
             name = f"withdrawn_{number}"

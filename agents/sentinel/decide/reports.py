@@ -16,6 +16,8 @@ UNKNOWN = "unknown"
 NEVER = float("-inf")
 WHOLE_NODE = ""
 """Stands for the name of a service where all services of a node are meant."""
+PROXY = "haproxy"
+"""The service through which a node's other services reach the database, the brokers and Keystone."""
 
 
 @dataclass(frozen=True)

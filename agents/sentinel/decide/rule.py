@@ -18,7 +18,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from quorate.agents.common.engine import Request
-from quorate.agents.sentinel.decide.reports import WHOLE_NODE, Lateness, Situation, Target, is_majority
+from quorate.agents.sentinel.decide.reports import PROXY, WHOLE_NODE, Lateness, Situation, Target, is_majority
 
 # All times are seconds at a time_scale of 1.
 LATE = 0.2
@@ -211,7 +211,11 @@ def _seen_of_itself(situation: Situation, target: Target) -> Iterator[Suspicion]
         same = report.lateness.get(target._replace(node=peer))
         if peer != target.node and same is not None and _stands_out(own, [same.seconds], CUT_OFF_AFTER):
             witnessed[peer] = own
-    yield from (replace(each, is_own_report=True) for each in _suspicion(situation, target, witnessed, target.request))
+    service, subject = (
+        (WHOLE_NODE, "requests to its proxy") if target.service == PROXY else (target.service, target.request)
+    )
+    for suspicion in _suspicion(situation, target, witnessed, subject):
+        yield replace(suspicion, service=service, is_own_report=True)
 
 
 def _suspicion(

@@ -12,11 +12,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from quorate.agents.sentinel.decide.reports import READY, Finding, Situation, StandIn, is_majority
+from quorate.agents.sentinel.decide.reports import PROXY, READY, Finding, Situation, StandIn, is_majority
 
 HANDOVER_TIME = 30.0
 """Seconds that Pacemaker gets to move the address after the holder has returned or released it."""
-PROXY = "haproxy"
 
 
 @dataclass(frozen=True)

@@ -33,6 +33,8 @@ HTTP_ALLOWANCE = 0.8
 """Seconds for a worker to finish other requests first, such as logins. The kernel accepts a connection at once."""
 
 _PADDING = "x" * 1500
+_CACHE_REQUEST = f"get{f' quorate-sentinel-{_PADDING[:230]}' * 6}\r\nstats\r\n".encode()
+"""Both the request and the statistics fill a packet. A key has at most 250 characters."""
 _TLS = tls.client_context()
 """The request has no secret, so nothing is verified."""
 
@@ -77,7 +79,7 @@ class Planner:
                         yield Target(node, service, request), plan
                 elif instance.scheme and instance.port:
                     listener = Listener(service, (address, instance.port), has_tls=instance.scheme == "https")
-                    plan = self._http_plan(listener, HTTP_INTERVAL, is_expected=is_expected, is_guess=not has_sentinel)
+                    plan = self._http_plan(listener, is_proxy=False, is_expected=is_expected, is_guess=not has_sentinel)
                     yield Target(node, service), plan
 
     def for_caches(self, addresses: Mapping[str, str], port: int) -> Iterator[tuple[Target, Plan]]:
@@ -93,14 +95,15 @@ class Planner:
         for listener in listeners:
             if (ip := listener.endpoint[0]) in holders:
                 # A firewall may keep the controllers away from an address, and not the clients.
-                plan = self._http_plan(listener, ADDRESS_INTERVAL, is_expected=True, is_guess=True)
+                plan = self._http_plan(listener, is_proxy=True, is_expected=True, is_guess=True)
                 yield Target(holders[ip], listener.service, address=ip), plan
 
-    def _http_plan(self, listener: Listener, interval: float, *, is_expected: bool, is_guess: bool) -> Plan:
+    def _http_plan(self, listener: Listener, *, is_proxy: bool, is_expected: bool, is_guess: bool) -> Plan:
         return Plan(
             key=listener,
-            probe=lambda _: http_requests(self._host, listener, scale=self._scale),
-            interval=interval,
+            # Where large packets are lost, an API's worker would wait for the rest of the request. A proxy need not.
+            probe=lambda _: http_requests(self._host, listener, _PADDING if is_proxy else "", scale=self._scale),
+            interval=ADDRESS_INTERVAL if is_proxy else HTTP_INTERVAL,
             allowance=HTTP_ALLOWANCE * self._scale,
             is_expected=is_expected,
             is_guess=is_guess,
@@ -108,13 +111,13 @@ class Planner:
 
 
 @contextmanager
-def http_requests(host: Host, listener: Listener, *, scale: float) -> Iterator[Send]:
-    """Yield the function that opens a new connection, and sends a request that fills a packet if that is due.
+def http_requests(host: Host, listener: Listener, padding: str, *, scale: float) -> Iterator[Send]:
+    """Yield the function that opens a new connection, and sends a request with this *padding* if that is due.
 
     It is due after HTTP_INTERVAL, and after any request that was slow. A status from 502 to 504 is a failure.
     """
     # Apache answers this without Horizon, and an API without its database.
-    request = f"OPTIONS / HTTP/1.0\r\nHost: {with_port(*listener.endpoint)}\r\nX-Padding: {_PADDING}\r\n\r\n"
+    request = f"OPTIONS / HTTP/1.0\r\nHost: {with_port(*listener.endpoint)}\r\nX-Padding: {padding}\r\n\r\n"
     due_at = 0.0
 
     def send(deadline: Deadline) -> None:
@@ -138,12 +141,14 @@ def http_requests(host: Host, listener: Listener, *, scale: float) -> Iterator[S
 
 @contextmanager
 def cache_gets(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> Iterator[Send]:
-    """Connect to memcached, and yield the function that asks it for a key that does not exist."""
+    """Connect to memcached, and yield the function that asks it for its statistics and for keys that do not exist."""
     with Connection(host, endpoint, deadline) as connection:
 
         def get(until: Deadline) -> None:
             connection.deadline = until
-            connection.send(b"get quorate-sentinel\r\n")
-            connection.receive(4096)
+            connection.send(_CACHE_REQUEST)
+            reply = b""
+            while reply.count(b"END\r\n") < 2 and b"ERROR" not in reply:
+                reply += connection.receive(4096)
 
         yield get

@@ -131,3 +131,23 @@ def test_only_a_peer_with_the_key_makes_a_hung_node_reset_its_clients(
         established.recv(1)
     assert network.reaches("n1", "n3")
     until(lambda: network.reaches("n2", "n3"), 20)
+
+
+def test_broker_learns_that_its_client_was_reset(network: Network) -> None:
+    """Otherwise the client's old consumer takes every second call, until the broker misses its heartbeats."""
+    client = network.connect_to("n2", "n3")
+    broker = network.stack.enter_context(network.servers["n3"].accept()[0])
+    assert network.reaches("n1", "n3")
+    with network.on("n3"):
+        ClientResets(Cluster(), b"key", "n3", SENTINEL_PORT).prepare(
+            {"rabbitmq": [PORT]}, [network.addresses["n1"]], ()
+        )
+    with network.on("n1"), socket.socket(network.family, socket.SOCK_DGRAM) as sock:
+        ClientResets(Cluster(), b"key", "n1", SENTINEL_PORT).send(sock, "n3", network.addresses["n3"], "rabbitmq")
+    client.send(b"keepalive")
+    with pytest.raises(ConnectionResetError):
+        client.recv(1)
+    broker.settimeout(client_resets.LIFETIME / 2)
+    broker.send(b"call")
+    with pytest.raises(ConnectionResetError):
+        broker.recv(1)

@@ -87,7 +87,7 @@ def test_only_named_listeners_are_tested_with_and_without_tls(proxy: Proxy) -> N
     listeners = read_listeners(RealHost(), proxy.socket, Deadline(time, 10))
     assert listeners == [proxy.listener, Listener("api", ("127.0.0.11", proxy.port), has_tls=True)]
     for listener in listeners:
-        with http_requests(RealHost(), listener, scale=50) as send:
+        with http_requests(RealHost(), listener, "", scale=50) as send:
             send(Deadline(time, 10))
 
 
@@ -96,11 +96,11 @@ def test_proxy_without_a_server_fails_the_next_request_that_is_due(
 ) -> None:
     monkeypatch.setattr(plans, "HTTP_INTERVAL", 600.0)
     monkeypatch.setattr(plans, "HTTP_ALLOWANCE", 600.0)
-    with http_requests(RealHost(), proxy.listener, scale=50) as send:
+    with http_requests(RealHost(), proxy.listener, "", scale=50) as send:
         send(Deadline(time, 10))
         proxy.fail_on(ADDRESS)
         send(Deadline(time, 10))
-    with http_requests(RealHost(), proxy.listener, scale=50) as send:
+    with http_requests(RealHost(), proxy.listener, "", scale=50) as send:
         for _ in range(2):
             with pytest.raises(HealthCheckError, match="503"):
                 send(Deadline(time, 10))
@@ -108,10 +108,34 @@ def test_proxy_without_a_server_fails_the_next_request_that_is_due(
 
 def test_connection_that_only_the_kernel_accepts_is_no_answer() -> None:
     with socket.create_server(("127.0.0.1", 0)) as hung:
-        requests = http_requests(RealHost(), Listener("api", hung.getsockname()), scale=50)
+        requests = http_requests(RealHost(), Listener("api", hung.getsockname()), "", scale=50)
         with requests as send, pytest.raises(HealthCheckError) as caught:
             send(Deadline(time, 0.05))
     assert caught.value.timed_out
+
+
+@pytest.mark.skipif(not shutil.which("memcached"), reason="needs memcached")
+def test_cache_gets_fill_a_packet_in_both_directions() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        endpoint = free.getsockname()
+    with subprocess.Popen(["memcached", "-u", "nobody", "-l", endpoint[0], "-p", str(endpoint[1])]) as memcached:
+        try:
+            until(lambda: is_listening(endpoint), 20)
+            with plans.cache_gets(RealHost(), endpoint, Deadline(time, 10)) as send:
+                send(Deadline(time, 10))
+                send(Deadline(time, 10))
+            with socket.create_connection(endpoint) as connection, connection.makefile() as lines:
+                connection.sendall(b"stats\r\nquit\r\n")
+                statistics = dict(line.split()[1:3] for line in lines if line.startswith("STAT"))
+        finally:
+            memcached.kill()
+    assert int(statistics["bytes_read"]) > 2 * 1500
+    assert int(statistics["bytes_written"]) > 2 * 1500
+
+
+def is_listening(endpoint: tuple[str, int]) -> bool:
+    with socket.socket() as connection:
+        return connection.connect_ex(endpoint) == 0
 
 
 class OneProbe(Engine):

@@ -132,6 +132,13 @@ def test_node_that_cannot_use_its_peers_is_withdrawn_but_never_removed(site: Sit
     assert not site.sentinels["n1"].judgement.useless[0]
 
 
+def test_node_whose_proxy_hangs_is_withdrawn_with_all_its_services(site: Site) -> None:
+    site.faults = [unanswered(site, "n3", "haproxy", request=Request.OWN_CHECK)]
+    site.run(15)
+    assert site.steps() == {(Step.WITHDRAW, "n3", WHOLE_NODE)}
+    assert site.first(Step.WITHDRAW, "n3", WHOLE_NODE) <= 3
+
+
 def test_isolated_node_withdraws_itself_and_no_other(site: Site) -> None:
     site.deaf = {pair for node in site.nodes for pair in ((node, "n3"), ("n3", node))}
     site.faults = [lambda observer, target: math.inf if (observer == "n3") != (target.node == "n3") else None]
