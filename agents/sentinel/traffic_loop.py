@@ -263,8 +263,7 @@ class TrafficLoop:
             self._log_once(f"Readiness does not steer traffic: cannot use UDP port {port}: {error}")
             return None
         if not key:
-            # Then Corosync itself trusts the network, so this is no reason to do without steering.
-            self._log.warning(f"Corosync has no key, so anyone who reaches UDP port {port} can forge readiness")
+            self._log.warning("Corosync has no key, so the peers' reports could be forged, and are ignored")
         self._links = Links(self._log, key, node)
         self._addresses = AddressKeeper(self._host, self._log, self._cluster, self._tasks)
         self._enforcer = Enforcer(

@@ -90,7 +90,9 @@ def encode(key: bytes, datagram: Datagram, now: float) -> bytes:
 
 
 def decode(key: bytes, data: bytes, now: float) -> Datagram:
-    """Return the datagram in *data*. Raises ValueError if it is forged or malformed."""
+    """Return the datagram in *data*. Raises ValueError if it is forged or malformed, or *key* is empty."""
+    if not key:
+        raise ValueError("without a key, anyone can sign")
     body = data[_SIGNATURE_SIZE:]
     if not hmac.compare_digest(data[:_SIGNATURE_SIZE], _sign(key, body)):
         raise ValueError("wrong signature")

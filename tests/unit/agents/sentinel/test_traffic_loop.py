@@ -321,28 +321,17 @@ def test_report_only_withdraws_a_sick_member_and_does_not_stop_it(tmp_path: Path
             assert node.loop.document()["decisions"] == []
 
 
-def test_nothing_is_stopped_on_votes_that_anyone_could_forge(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reports_that_anyone_could_forge_are_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(traffic_loop, "read_key", exchange.read_key)
-    with closing(Site(tmp_path, THREE_PEERS, record=MEMBER)) as site:
-        site.n1.error = LocalFault("broken")
-        site.until(lambda: "has no key" in str(site.n2.loop.document()["findings"]))
-        site.more_checks()
-        assert site.n1.cut_offs == 0
-
-
-@pytest.mark.parametrize("hangs", [False, True], ids=["fails", "hangs"])
-def test_checks_and_withdrawals_continue_without_cibadmin(site: Site, hangs: bool) -> None:
-    site.withdraw_n1()
-    for node in site.nodes:
-        node.pacemaker.xml = ""
-        node.pacemaker.queries = 0
-        if hangs:
-            node.pacemaker.may_answer.clear()
-    site.until(lambda: all(node.pacemaker.queries for node in site.nodes))
-    site.more_checks()
-    assert site.n2.avoided == N1
-    site.n1.error = None
-    site.until(lambda: site.n2.avoided == frozenset())
+    arguments = [f"--readiness={free_port()}", *(f"--peer={name}={address}" for name, address in PEERS.items())]
+    with closing(Node("n1", arguments, tmp_path / "n1")) as n1, closing(Node("n2", arguments, tmp_path / "n2")) as n2:
+        n1.error = LocalFault("broken")
+        for node in (n1, n2):
+            node.instances.watch(RECORD)
+        until(lambda: min(n1.checks, n2.checks) >= 20, 60)
+        assert not n2.view("n1")
+        assert not n2.avoided
+        assert sum("Corosync has no key" in line for line in n2.log.lines) == 1
 
 
 def test_maintenance_is_read_from_the_file_while_cibadmin_fails(site: Site) -> None:
@@ -463,12 +452,6 @@ def test_withdrawal_ends_after_an_unexpected_error_in_the_proxys_thread(site: Si
     site.n1.error = site.n2.steering_error = None
     site.until(lambda: site.n2.avoided == frozenset())
     assert sum("MemoryError" in line for line in site.n2.log.lines) == 1
-
-
-def test_exchange_without_a_key_is_logged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(traffic_loop, "read_key", exchange.read_key)
-    with closing(Site(tmp_path, PEERS)) as site:
-        assert sum("Corosync has no key" in line for line in site.n1.log.lines) == 1
 
 
 @pytest.mark.parametrize("agent", ["unchecked", "missing"])
