@@ -170,7 +170,7 @@ lab-packages: lab-engine
 
 .PHONY: packages
 packages: ## Install the missing Debian packages for `make test`, with sudo unless you are root
-	@lab/setup.sh packages haproxy shellcheck erlang-base
+	@lab/setup.sh packages haproxy memcached shellcheck erlang-base
 
 .PHONY: constraints
 constraints: $(VENV)/.installed ## Pin the installed versions of the development environment in constraints.txt

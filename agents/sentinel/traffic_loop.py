@@ -142,7 +142,9 @@ class TrafficLoop:
         reports = {"": self._own, **exchange.reports(SILENT_AFTER)}
         self._essentials = {node: majority.essentials(report) for node, report in reports.items()}
         is_urgent = bool(self._judgement.to_confirm or self._own.stand_ins)
-        return self._essentials != known or (is_sample_due and (is_urgent or now - self._decided_at >= CALM_INTERVAL))
+        # A decision on a peer's news sends no report, and this node must not fall silent while such news keeps coming.
+        is_routine_due = now - min(self._decided_at, self._sent_at) >= CALM_INTERVAL
+        return self._essentials != known or (is_sample_due and (is_urgent or is_routine_due))
 
     def _measure(self, now: float, exchange: Exchange) -> None:
         instances = self._instances
@@ -205,10 +207,14 @@ class TrafficLoop:
         present = {node: address for node, address in exchange.addresses.items() if node not in self._absent}
         holders = self._addresses.peers_to_test(view.situation, instances.configuration.settings.addresses)
         # The peers refuse the requests of a node that they have withdrawn, which says nothing about them.
-        expects_answers = not view.finding_for(view.situation.node, WHOLE_NODE)
+        expects_answers = not any(
+            (penalty.finding.node, penalty.finding.service) == (view.situation.node, WHOLE_NODE)
+            for report in view.situation.reports.values()
+            for penalty in report.penalties
+        )
         plans = dict(planner.for_members(view.situation, present, instances.engines(), expects_answers=expects_answers))
         plans.update(planner.for_caches(present, instances.cache_port()))
-        plans.update(planner.for_addresses(holders, self._addresses.listeners))
+        plans.update(planner.for_addresses(holders, self._addresses.listeners if expects_answers else ()))
         self._sampler.probes.follow(plans)
 
     def _situation(self, now: float, exchange: Exchange) -> Situation:

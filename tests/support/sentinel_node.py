@@ -170,10 +170,14 @@ class Node:
         new.rename(self.cib_file)
 
     def start(self, *options: str, wait: bool = True) -> subprocess.Popen[bytes]:
+        corosync_conf = self.bin / "corosync.conf"
+        corosync_conf.write_text("key: shared by all test nodes\n")
         code = (
             f"import sys; sys.path[:0] = [{str(ROOT / '.src')!r}, {str(ROOT)!r}]\n"
             f"sys.path += {site.getsitepackages()!r}\n"
             "from quorate.agents.sentinel.main import run\n"
+            "from quorate.agents.sentinel.observe import exchange\n"
+            f"exchange.COROSYNC_CONF = {str(corosync_conf)!r}\n"
             "def load(name):\n"
             "    from tests.support.sentinel_node import load\n"
             "    return load(name)\n"

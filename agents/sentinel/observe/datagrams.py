@@ -1,4 +1,4 @@
-"""The format of the sentinels' datagrams: a signature, followed by JSON.
+"""The format of the sentinels' datagrams: a signature, followed by JSON, which may be compressed with zlib.
 
 The key derives from Corosync's, which only root on a cluster node can read. Nothing is encrypted, and the reasons are
 redacted. Times are sent as ages, so the clocks need not agree. A later version may append fields to any list.
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hmac
 import json
+import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -58,8 +59,11 @@ class Datagram:
     report: NodeReport
 
 
-def encode(key: bytes, datagram: Datagram, now: float) -> bytes:
-    """Return the signed *datagram*. *now* is the monotonic time."""
+def encode(key: bytes, datagram: Datagram, now: float, *, compress: bool = True) -> bytes:
+    """Return the signed *datagram*. *now* is the monotonic time.
+
+    Without *compress*, it needs several IP fragments, of which a lossy link or a firewall can drop any.
+    """
     report = datagram.report
     message = {
         "node": datagram.node,
@@ -86,6 +90,8 @@ def encode(key: bytes, datagram: Datagram, now: float) -> bytes:
         "connected": sorted(report.connected),
     }
     body = json.dumps(message, separators=(",", ":")).encode()
+    if compress:
+        body = zlib.compress(body)
     return _sign(key, body) + body
 
 
@@ -97,14 +103,14 @@ def decode(key: bytes, data: bytes, now: float) -> Datagram:
     if not hmac.compare_digest(data[:_SIGNATURE_SIZE], _sign(key, body)):
         raise ValueError("wrong signature")
     try:
-        message = json.loads(body)
+        message = json.loads(body if body.startswith(b"{") else zlib.decompress(body))
         return Datagram(
             node=str(message["node"]),
             stamp=_decode_stamp(message["stamp"]),
             echoes={node: _decode_stamp(stamp) for node, stamp in message.get("echoes", {}).items()},
             report=_decode_report(message, now),
         )
-    except (AttributeError, LookupError, OverflowError, TypeError, RecursionError):
+    except (AttributeError, LookupError, OverflowError, TypeError, RecursionError, zlib.error):
         raise ValueError("malformed") from None
 
 

@@ -92,10 +92,13 @@ class Exchange:
         """Send *report* to every peer. Errors are ignored, because what a peer misses is unknown to it."""
         now = self._clock.monotonic()
         datagram = Datagram(node=self._node, stamp=Stamp(self._run, now), echoes=self._echoes, report=report)
-        data = encode(self.key, datagram, now)
-        for address in self.addresses.values():
+        # Version 0.4.0 cannot read a compressed datagram.
+        newer = {node for node, last in self._received.items() if not last.datagram.report.is_older_version}
+        kinds = {node in newer for node in self.addresses}
+        data = {compress: encode(self.key, datagram, now, compress=compress) for compress in kinds}
+        for node, address in self.addresses.items():
             with suppress(OSError):
-                self.socket.sendto(data, (address, self.port))
+                self.socket.sendto(data[node in newer], (address, self.port))
 
     def receive(self) -> None:
         """Read the waiting datagrams, and ignore those that are invalid or older than one already read."""

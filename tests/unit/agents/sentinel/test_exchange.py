@@ -142,7 +142,7 @@ def test_evidence_and_votes_arrive_unchanged(pair: Pair) -> None:
 def test_forged_foreign_and_old_datagrams_are_ignored(pair: Pair) -> None:
     for datagram in (
         pair.datagram(BAD, key=b"guessed"),
-        pair.datagram(BAD).replace(b"hung", b"gnuh"),
+        pair.datagram(GOOD)[:32] + pair.datagram(BAD)[32:],
         pair.datagram(BAD)[32:],
         pair.datagram(BAD, node="n1"),
         pair.datagram(BAD, node="unknown-node"),
@@ -221,8 +221,28 @@ def test_version_0_4_is_heard_and_recognised() -> None:
     assert report.is_older_version
 
 
+def test_datagram_is_compressed_only_for_a_peer_that_can_read_it(pair: Pair) -> None:
+    def sent_to_n2() -> bytes:
+        pair.n1.send(report)
+        assert select.select([pair.n2.socket], [], [], 60)[0]
+        return pair.n2.socket.recv(65535)
+
+    services = ("galera", "rabbitmq", "memcached", "keystone", "nova-api", "glance-api", "neutron-api", "dashboard")
+    report = NodeReport(
+        instances={name: Report(name, Verdict(READY)) for name in services},
+        lateness={Target(node, name): Lateness() for node in ("n2", "n3", "n4", "n5") for name in services},
+    )
+    assert len(sent_to_n2()) > 1500
+    pair.deliver(pair.datagram(GOOD))
+    compressed = sent_to_n2()
+    assert len(compressed) < 1200
+    assert decode(KEY, compressed, 0).report == report
+
+
 def test_version_0_4_gets_no_step_that_it_would_discard(pair: Pair) -> None:
-    message = json.loads(pair.datagram(NodeReport(instances=GOOD.instances, votes=(VOTE,)))[32:])
+    pair.n1.send(NodeReport(instances=GOOD.instances, votes=(VOTE,)))
+    assert select.select([pair.n2.socket], [], [], 60)[0]
+    message = json.loads(pair.n2.socket.recv(65535)[32:])
     assert (message["votes"], message["time"]) == ([], 0)
     assert message["instances"]["db"][8:10] == [False, None]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import socket
 import threading
 from collections.abc import Callable, Iterator
@@ -250,6 +251,21 @@ def test_instance_that_alone_fails_is_withdrawn_and_returns(site: Site) -> None:
     site.n1.error = None
     site.until(lambda: site.n2.avoided == frozenset() and not site.n1.instances.withdrawn_nodes(3306))
     assert not site.n1.instances.is_sick("db")
+
+
+def test_sentinel_keeps_reporting_while_a_peer_has_news_all_the_time(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(traffic_loop, "CALM_INTERVAL", 0.5)
+    numbers = itertools.count()
+    reported = set()
+
+    def has_reported_often() -> bool:
+        site.n2.loop.pardon(f"service {next(numbers)}")
+        reported.add(site.n2.instances.view.peers["n1"].instances["db"].ready_at)
+        return len(reported) > 3
+
+    site.until(has_reported_often)
 
 
 def test_peer_removes_the_records_itself_while_it_hears_a_majority(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
