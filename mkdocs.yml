@@ -31,6 +31,7 @@ nav:
       - guides/first-server.md
   - Outages:
       - guides/troubleshooting.md
+      - Runbooks: runbooks/README.md
       - guides/recovery.md
   - Routine tasks:
       - guides/change.md
