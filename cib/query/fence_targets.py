@@ -7,6 +7,8 @@ import re
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from quorate.cib.query import host_map
+
 _BMC_AGENT = re.compile(
     r"fence_(ipmilan(plus)?|idrac|drac|imm|ilo\d?(_ssh|_mp)?|redfish|amt(_ws)?|rsa|rsb|alom|irmc)"
     r"|ipmilan|external/(ipmi|riloe|drac5|ibmrsa(-telnet)?)"
@@ -30,9 +32,9 @@ def shared_targets(devices: Iterable[DeviceSettings]) -> Iterator[tuple[str, str
     """Yield (device id, message) for each node that has the same BMC or plug as an earlier node."""
     owners: dict[Hashable, tuple[str, str]] = {}
     for device, agent, parameters, nodes in devices:
-        host_map = dict(re.findall(r"([^\s;:=]+)[:=]((?:\\.|[^\s;])+)", parameters.get("pcmk_host_map", "")))
+        plugs = host_map.read(parameters.get("pcmk_host_map", ""))
         for node in sorted(nodes) or parameters.get("hostname", "").split():
-            for key, description in _targets(agent, parameters, host_map.get(node, "")):
+            for key, description in _targets(agent, parameters, plugs.get(node, "")):
                 other, other_device = owners.setdefault(key, (node, device))
                 if other != node:
                     yield (

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from lxml import etree
 
+from quorate.cib.query import host_map
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import Primitive
 
@@ -60,7 +61,7 @@ def device(primitive: Primitive) -> Device:
     listed = value(parameters, "pcmk_host_list", "hostlist")
     mapped = value(parameters, "pcmk_host_map")
     check = (value(parameters, "pcmk_host_check") or "").lower()
-    hosts = _parse_host_list(listed or "") | _parse_host_map(mapped or "")
+    hosts = _parse_host_list(listed or "") | host_map.read(mapped or "").keys()
     if check == "none":
         return Device(primitive, None)
     if check in ("dynamic-list", "status") or (not check and listed is None and mapped is None):
@@ -84,11 +85,6 @@ def nodes_without_device(nodes: Iterable[str], targets: Iterable[Collection[str]
 
 def _parse_host_list(text: str) -> set[str]:
     return {name for name in re.split(r"[\s,;]+", text) if name}
-
-
-def _parse_host_map(text: str) -> set[str]:
-    """Return the node names in a map such as ``n1:1;n2:2,3``. ``=`` may replace ``:``."""
-    return {match[1] for match in re.finditer(r"(?:^|[;\s])\s*([^\s;:=]+)\s*[:=]", text)}
 
 
 def levels(configuration: etree._Element) -> Iterator[Level]:

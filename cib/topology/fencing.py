@@ -8,6 +8,7 @@ from quorate.cib.formats import duration
 from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import Operation, Pairs
 from quorate.cib.pacemaker import options
+from quorate.cib.query import host_map
 from quorate.cib.query.fencing import nodes_without_device
 from quorate.cib.topology import keys
 from quorate.cib.topology.fencing_templates import TEMPLATES, WATCHDOG, WATCHDOG_DEFAULT, Template
@@ -17,7 +18,14 @@ from quorate.cib.topology.nodes import attribute_pairs, expand
 
 # Default interval and minimum timeout, in seconds. The monitor reveals a broken device before it is needed.
 _OPERATIONS = {"monitor": (60, 20), "start": (0, 20)}
-_DEFAULT_TIMEOUT = 60
+_DEFAULT_TIMEOUT = 20
+
+# Pacemaker recovers nothing else while it waits for a start or for the first run of a monitor, and a silent device
+# takes the whole timeout for each. A restart repairs no device, and a failed device is still used for fencing.
+# So failures are only recorded, and the monitor keeps running in the background.
+_ON_FAIL = (("on-fail", "ignore"),)
+# When a failure expires, Pacemaker schedules the monitor again, and waits for its first run.
+_META = {"failure-timeout": "0"}
 
 MAX_DEVICES = 100_000
 """The limit after ranges are expanded, because one short entry can stand for a device on every remote node."""
@@ -133,7 +141,7 @@ def _read_devices(
     preset = template if isinstance(template, Template) else Template("")
     agent = fence_agent(items["agent"]) if "agent" in items else preset.agent
     given = _read_parameters(items.get("parameters"))
-    meta = options.read_options(items.get("meta"), options.DEVICE_META)
+    meta = options.merge(_META, options.read_options(items.get("meta"), options.DEVICE_META))
     operations = _read_operations(items.get("operations"))
     hosts = _read_hosts(items["hosts"], node_order) if "hosts" in items else {}
     generated_parameter = preset.bmc_parameter or ("pcmk_host_map" if preset.uses_host_map else "")
@@ -153,7 +161,7 @@ def _read_devices(
         ]
     if preset.uses_host_map:
         nodes = tuple(hosts)
-        given = (*given, ("pcmk_host_map", ";".join(f"{node}:{host}" for node, host in hosts.items())))
+        given = (*given, ("pcmk_host_map", host_map.write(hosts)))
     else:
         nodes = _read_targets(items["nodes"], node_order) if "nodes" in items else tuple(node_order)
     parameters = options.merge(dict(preset.parameters), given)
@@ -172,6 +180,8 @@ def _read_hosts(entry: Entry, node_order: dict[str, int]) -> dict[str, str]:
     for key, item in entry.mapping().items():
         names = list(expand(Entry(item.place, "str", text=key)))
         value = plain_value(item)
+        if "\\" in value:
+            raise item.place.problem("cannot contain a backslash; write a ':' or a space as it is")
         hosts = list(expand(Entry(item.place, "str", text=value))) if "[" in key and "[" in value else [value]
         if len(hosts) != len(names):
             raise item.place.problem(f"{value} expands to {len(hosts)} value(s) for {len(names)} node(s)")
@@ -229,4 +239,4 @@ def _read_operation(name: str, entry: Entry | None) -> Operation:
             raise given["timeout"].place.problem(
                 f"{given['timeout'].text} is shorter than the {min_timeout}s that a fencing device needs"
             )
-    return Operation(name, duration.canonical(interval), duration.canonical(timeout))
+    return Operation(name, duration.canonical(interval), duration.canonical(timeout), _ON_FAIL)

@@ -19,6 +19,7 @@ _CHANGING_ROLES = ("Starting", "Stopping", "Promoting", "Demoting", "Migrating")
 """crm_mon shows these operations as the role. Its attribute ``pending`` has only the others, such as a monitor."""
 _HARD_EXIT_CODES = (ERR_ARGS, ERR_UNIMPLEMENTED, ERR_PERM, ERR_INSTALLED, ERR_CONFIGURED)
 INFINITY = 1000000
+_PENDING_CALL = "-1"
 _RECURRING = re.compile(r"(.+)_monitor_[1-9]\d*")
 
 
@@ -105,7 +106,8 @@ class ClusterStatus:
     """A snapshot of the cluster status.
 
     *options* has cluster options such as ``maintenance-mode``. *pending_fencing* has (action, node) pairs.
-    *failed_fencing* has the nodes whose last finished fencing has failed.
+    *failed_fencing* has the nodes whose last finished fencing has failed. *failing_devices* has the (id, node) of each
+    started fence device whose last operation has failed. With ``on-fail=ignore``, its instance looks healthy.
     """
 
     dc: str
@@ -117,6 +119,7 @@ class ClusterStatus:
     fail_counts: tuple[FailCount, ...] = ()
     pending_fencing: tuple[tuple[str, str], ...] = ()
     failed_fencing: frozenset[str] = frozenset()
+    failing_devices: frozenset[tuple[str, str]] = frozenset()
 
     @property
     def has_pending_actions(self) -> bool:
@@ -132,11 +135,12 @@ def parse(text: str) -> ClusterStatus:
         raise Failed(f"crm_mon did not print XML: {error}") from None
     dc = root.find("summary/current_dc")
     options = root.find("summary/cluster_options")
+    failing_devices = frozenset(_failing_devices(root))
     return ClusterStatus(
         dc=(dc.get("name") or "") if dc is not None and dc.get("present") == "true" else "",
         quorate=dc is not None and dc.get("with_quorum") == "true",
         nodes=tuple(_node(element) for element in root.iterfind("nodes/node")),
-        instances=tuple(_instances(root, _degraded(root))),
+        instances=tuple(_instances(root, _degraded(root) | failing_devices)),
         failures=tuple(_failure(element) for element in root.iterfind("failures/failure")),
         options={} if options is None else dict(options.attrib),
         fail_counts=tuple(_fail_counts(root)),
@@ -145,7 +149,24 @@ def parse(text: str) -> ClusterStatus:
             for event in root.iterfind("fence_history/fence_event[@status='pending']")
         ),
         failed_fencing=_failed_fencing(root),
+        failing_devices=failing_devices,
     )
+
+
+def _failing_devices(root: Element) -> Iterable[tuple[str, str]]:
+    """A failure stays listed after the device has recovered, but the history has the results in their order."""
+    started = {
+        (element.get("id"), node.get("name"))
+        for element in root.iterfind("resources//resource[@failure_ignored='true']")
+        for node in element.iterfind("node")
+        if (element.get("resource_agent") or "").startswith("stonith:")
+    }
+    for node in root.iterfind("node_history/node"):
+        for history in node.iterfind("resource_history"):
+            place = (history.get("id") or "", node.get("name") or "")
+            results = [operation.get("rc") for operation in history if operation.get("call") != _PENDING_CALL]
+            if place in started and results and results[-1] != "0":
+                yield place
 
 
 def _failed_fencing(root: Element) -> frozenset[str]:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
+from quorate.cib.query import host_map
 from quorate.cib.query.addresses import front_end_addresses, requires_fencing
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.fencing import WATCHDOG, Level
@@ -325,18 +325,16 @@ def fencing_action_parameter(context: Context) -> Iterator[Violation]:
     "fencing-host-map-bad",
     ERROR,
     "pcmk_host_map is malformed",
-    why="Pacemaker skips malformed entries, so the device cannot fence those nodes.",
-    fix="use the format node:port;node:port",
+    why="Pacemaker skips or misreads malformed entries, so the device cannot fence those nodes.",
+    fix="use the format node:port;node:port, with a backslash before each ':', '=', ';' or space in a port",
 )
 def fencing_host_map_bad(context: Context) -> Iterator[Violation]:
     for device in context.cib.devices:
         pair = device.primitive.parameters.get("pcmk_host_map")
         if pair is None:
             continue
-        for part in re.split(r"[;\s]+", pair.value.strip()):
-            if part and not re.fullmatch(r"[^:=;\s]+[:=][^:=;\s]+", part):
-                yield Violation(pair.element, f"fencing device {device.id}: invalid pcmk_host_map entry {part!r}")
-                break
+        if malformed := host_map.malformed_entries(pair.value):
+            yield Violation(pair.element, f"fencing device {device.id}: invalid pcmk_host_map entry {malformed[0]!r}")
 
 
 @rule(

@@ -224,11 +224,11 @@ def on_fail_stop_ignored(context: Context) -> Iterator[Violation]:
     WARNING,
     "operation failures are ignored",
     why="The failure is recorded, but the resource is treated as running and is not recovered. For a monitor, "
-    "this is a note.",
+    "this is a note. Fencing devices are exempt, because a restart does not repair them.",
     fix="remove on-fail=ignore, and use external monitoring for checks that should only alert",
 )
 def on_fail_ignored(context: Context) -> Iterator[Violation]:
-    for primitive in context.cib.primitives:
+    for primitive in context.cib.services:
         # An alias reports a failed start through its next monitor, and must not be banned for it.
         exempt = ("start", "stop") if primitive.agent == "ocf:quorate:dns-alias" else ("stop",)
         for operation in primitive.operations:

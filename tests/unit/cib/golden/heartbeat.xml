@@ -28,9 +28,12 @@
           <nvpair id="power-instance_attributes-pcmk_host_list" name="pcmk_host_list" value="n1 n2 n3"/>
           <nvpair id="power-instance_attributes-secret_file" name="secret_file" value="/etc/quorate/fencing.secret"/>
         </instance_attributes>
+        <meta_attributes id="power-meta_attributes">
+          <nvpair id="power-meta_attributes-failure-timeout" name="failure-timeout" value="0"/>
+        </meta_attributes>
         <operations>
-          <op id="power-monitor-60s" name="monitor" interval="60s" timeout="60s"/>
-          <op id="power-start-0s" name="start" interval="0s" timeout="60s"/>
+          <op id="power-monitor-60s" name="monitor" interval="60s" timeout="20s" on-fail="ignore"/>
+          <op id="power-start-0s" name="start" interval="0s" timeout="20s" on-fail="ignore"/>
         </operations>
       </primitive>
       <clone id="haproxy-clone">
