@@ -73,7 +73,7 @@ class ClusterDiff:
         classic_queues: The durable queues that must make room for quorum queues.
         ends_tls: The database's accounts may still require TLS, although ``tls: all`` is off.
         new_services: The services that are not in the CIB yet.
-        new_devices: The fence devices that are new or have other settings.
+        new_devices: The fence devices that are new or have other settings, each with its timeout in seconds.
         cib: The changes of the CIB, as text.
         catalog: The changes in Keystone, as text.
         knows_catalog: Keystone has answered, so *catalog* is complete.
@@ -90,7 +90,7 @@ class ClusterDiff:
     classic_queues: tuple[str, ...] = ()
     ends_tls: bool = False
     new_services: tuple[str, ...] = ()
-    new_devices: tuple[str, ...] = ()
+    new_devices: Mapping[str, float] = field(default_factory=dict)
     cib: tuple[str, ...] = ()
     catalog: tuple[str, ...] = ()
     knows_catalog: bool = False

@@ -57,6 +57,7 @@ class Machine:
     files: Files = field(default_factory=dict)
     backups: dict[str, Files] = field(default_factory=dict)
     packages: set[str] = field(default_factory=set)
+    interfaces: tuple[str, ...] = ("eth0", "eth1")
     agents: str = ""
     version: str = ""
     markers: set[str] = field(default_factory=set)
@@ -410,6 +411,8 @@ class Machines:
     def _answer(machine: Machine, kind: str, subject: str) -> bytes:
         if kind in ("package", "program"):
             return b"1" if (subject if kind == "package" else "fence-agents") in machine.packages else b""
+        if kind == "interface":
+            return b"1" if subject in machine.interfaces else b""
         if kind == "keys":
             keys = machine.keys(subject.rpartition("/")[2])
             return b"".join(b"%s\0%s\0" % (index.encode(), key) for index, key in keys.items())

@@ -13,7 +13,9 @@ from quorate.admin.workstation.deploy.cib import front_end, objects, parameters
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
 from quorate.admin.workstation.deploy.compare import endpoints, outages, preflight
 from quorate.admin.workstation.deploy.compare.corosync import require_quorum, with_corosync
+from quorate.admin.workstation.deploy.compare.fence_timeouts import fencing_timeouts
 from quorate.admin.workstation.deploy.compare.node import compare_node
+from quorate.admin.workstation.deploy.compare.sbd import require_working_sbd
 from quorate.admin.workstation.deploy.compare.secrets import completed_secrets
 from quorate.admin.workstation.deploy.context import Context
 from quorate.admin.workstation.deploy.differences import ClusterDiff, NodeDiff
@@ -51,11 +53,14 @@ def compare(session: Session, allowed: Collection[str] = ()) -> Context:
         stored = session.directory.secrets()
         files.render(stored)
         session.identify(partial(_questions, session, files, cib))
-        preflight.require_subnets(topology, session.facts.values())
+        for node in session.cluster.nodes:
+            preflight.require_interfaces(topology, node, session.facts[node])
         secrets = completed_secrets(session, stored)
         files.render(secrets)
         diff = _compare_nodes(session, files, ndb)
         live = session.running_pacemaker().live_state() if diff.running else None
+        facts = {node: session.facts[node] for node in session.cluster.nodes}
+        require_working_sbd(session.cluster.remote, facts, cib.wanted if live is None else cib.merged(live.cib))
         if live is None:
             diff = _compare_stopped_cluster(session, cib, diff, allowed)
         else:
@@ -81,6 +86,7 @@ def _questions(session: Session, files: NodeFiles, cib: TargetCib, node: str) ->
         files=[*files.of(node), *config_ini.expected_files(session.site, cib.wanted)],
         packages=projects.packages(session.site, node),
         programs=sorted({device.agent for device in session.cluster.topology.fencing}),
+        interfaces=sorted(preflight.interfaces_of(session.cluster.topology, node)),
         options=[file.path for file in files.of(node) if b"[oslo_messaging_rabbit]" in file.content],
     )
 
@@ -119,7 +125,7 @@ def _compare_stopped_cluster(
             require_same_data(cib.deployed, cib.wanted, objects.primitives(cib.deployed))
         return diff
     _require_unused_addresses(session, cib, None)
-    return replace(diff, new_services=cib.missing_services(None), new_devices=objects.changed_devices(None, cib.wanted))
+    return replace(diff, new_services=cib.missing_services(None), new_devices=fencing_timeouts(cib.wanted))
 
 
 def _compare_running_cluster(
@@ -133,15 +139,13 @@ def _compare_running_cluster(
     _require_unused_addresses(session, cib, live.cib)
     target = cib.merged(live.cib)
     require_same_data(live.cib, target, {instance.resource for instance in live.status.instances if instance.node})
-    # The check would lack a password that only the CIB has.
-    untestable = objects.changed_devices(target, cib.wanted)
     changes = differences(normalize(objects.without_hold(live.cib)), normalize(objects.without_hold(target)))
     diff = replace(
         diff,
         adding=tuple(name for name in session.cluster.nodes if name not in known),
         leaving=tuple(name for name in session.intent.removes if name in known),
         new_services=cib.missing_services(live.cib),
-        new_devices=tuple(name for name in objects.changed_devices(live.cib, target) if name not in untestable),
+        new_devices=_devices_to_check(live.cib, target, cib.wanted),
         cib=tuple(map(_describe, changes)),
     )
     diff = with_corosync(diff, session.facts, files.of(diff.running[0].name))
@@ -160,6 +164,19 @@ def _compare_running_cluster(
         warning = f"after this change, hypervisors and other clients need the new settings, as in {path}"
         diff = diff.with_warnings([warning])
     return outages.including_new_parameters(diff)
+
+
+def _devices_to_check(live: etree._Element, target: etree._Element, wanted: etree._Element) -> dict[str, float]:
+    """Return the timeouts of the fence devices that get other settings, or less time, when *target* is loaded."""
+    changed = objects.changed_devices(live, target)
+    # The check would lack a password that only the CIB has.
+    untestable = objects.changed_devices(target, wanted)
+    before = fencing_timeouts(live)
+    return {
+        name: timeout
+        for name, timeout in fencing_timeouts(target).items()
+        if (name in changed or timeout < before[name]) and name not in untestable
+    }
 
 
 def _with_new_parameters(

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Collection, Sequence
+import time
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -13,6 +14,7 @@ from quorate.admin.node.doctor.node import Request
 from quorate.admin.node.doctor.resources import QUORATE, REMOTE, Resource
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import shell
+from quorate.admin.workstation.deploy.compare.fence_timeouts import too_slow
 from quorate.admin.workstation.deploy.nodes.survey import Facts
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents import registry
@@ -28,6 +30,8 @@ from quorate.lib.system.host import Result
 from quorate.lib.untrusted import printable
 
 _FENCE_TIMEOUT = 60.0
+_ATTEMPTS = 2
+"""Pacemaker also tries a fence device twice."""
 _NEED_A_CLUSTER = ("fence_mpath", "fence_sbd", "fence_scsi", "fence_watchdog")
 """Their monitors pass only after Pacemaker has unfenced the node, or while the daemon sbd runs."""
 
@@ -114,25 +118,49 @@ def examine_nodes(cluster: Cluster, nodes: Sequence[str]) -> list[str]:
     return [f"warning: {line}" for node_lines in lines.values() for line in node_lines]
 
 
-def require_subnets(topology: Topology, facts: Collection[Facts]) -> None:
-    """Raise Problem if no node is on the subnet of a floating IPv4 address, so that IPaddr2 would find no interface.
+def _floating_addresses(topology: Topology, node: str) -> dict[str, dict[str, str]]:
+    """Return the parameters of each IPaddr2 resource that may run on *node*, by its id."""
+    return {
+        primitive.id: dict(primitive.parameters)
+        for resource in topology.resources
+        for primitive in resource.primitives
+        if primitive.type == "IPaddr2"
+        and any(allowed.name == node for allowed in allowed_nodes(resource.placement, topology.nodes))
+    }
 
-    Nothing is refused if a node's subnets are unknown, as those of Pacemaker Remote nodes are.
+
+def _interface(parameters: Mapping[str, str]) -> str:
+    """IPaddr2 reads ``eth0:1`` as the interface eth0 with a label."""
+    return parameters.get("nic", "").partition(":")[0]
+
+
+def interfaces_of(topology: Topology, node: str) -> set[str]:
+    """Return the interfaces that the floating addresses name, and that *node* must therefore have."""
+    return set(map(_interface, _floating_addresses(topology, node).values())) - {""}
+
+
+def require_interfaces(topology: Topology, node: str, facts: Facts) -> None:
+    """Raise Problem if IPaddr2 would find no interface on *node* for one of the floating addresses.
+
+    Its start would return OCF_ERR_CONFIGURED, which stops the address on every node. An address that names no
+    interface needs one on its subnet. That is not checked if the node's subnets are unknown, or for IPv6.
     """
-    if topology.remotes or not all(node_facts.subnets for node_facts in facts):
-        return
-    subnets = sorted({subnet for node_facts in facts for subnet in node_facts.subnets})
-    for primitive in (member for resource in topology.resources for member in resource.primitives):
-        parameters = dict(primitive.parameters)
-        if primitive.type != "IPaddr2" or parameters.keys() >= {"nic", "cidr_netmask"}:
+    for name, parameters in _floating_addresses(topology, node).items():
+        interface = _interface(parameters)
+        if interface and interface not in facts.interfaces:
+            raise Problem(
+                f"{name}: {node} has no interface {interface}, so nothing was changed. "
+                "Correct the address's interface, or give it that name on every node"
+            )
+        if not facts.subnets or (interface and "cidr_netmask" in parameters):
             continue
         # An IPv6 address or a malformed subnet leaves the decision to the agent.
         with suppress(ValueError):
             address = ipaddress.IPv4Interface(f"{parameters.get('ip')}/{parameters.get('cidr_netmask', 32)}")
-            if not any(address.network.subnet_of(ipaddress.IPv4Network(subnet)) for subnet in subnets):
+            if not any(address.network.subnet_of(ipaddress.IPv4Network(subnet)) for subnet in facts.subnets):
                 raise Problem(
-                    f"{primitive.id}: no node is on the subnet of {address}, so nothing was changed. Their subnets are "
-                    f"{', '.join(subnets)[:200]}. Correct the address, or give its interface and prefix"
+                    f"{name}: {node} is not on the subnet of {address}, so nothing was changed. Its subnets are "
+                    f"{', '.join(sorted(facts.subnets))[:200]}. Correct the address, or give its interface and prefix"
                 )
 
 
@@ -147,28 +175,23 @@ def require_unused(cluster: Cluster, addresses: Collection[str]) -> None:
             )
 
 
-def check_fencing(cluster: Cluster, names: Collection[str]) -> list[str]:
-    """Run the monitor of the fence devices *names* on the nodes that would use them. Return a warning per failure.
+def check_fencing(cluster: Cluster, timeouts: Mapping[str, float]) -> list[str]:
+    """Run and time the monitor of fence devices on the nodes that would use them. Return a warning per failure.
 
-    The cluster would otherwise run its services without being able to recover from the loss of a node.
-    Raises Failed if every device of some node has failed everywhere.
+    *timeouts* names the devices, each with the seconds that it gets for fencing. The cluster would otherwise run its
+    services without being able to recover from the loss of a node.
+    Raises Failed if a device is too slow, or if every device of some node has failed everywhere.
     """
     devices = cluster.topology.fencing
     warnings = []
     broken = set()
-    for device in (other for other in devices if other.name in names):
+    for device in (other for other in devices if other.name in timeouts):
         is_stopped = dict(device.meta).get("target-role", "").lower() == "stopped"
         if is_stopped or device.agent in _NEED_A_CLUSTER or not device.agent.startswith("fence_"):
             continue
-        # In turn, because a power switch may allow only one session. Pacemaker also tries twice.
+        # In turn, because a power switch may allow only one session.
         users = [node for node in cluster.nodes if node != device.avoids]
-        faults = []
-        for node in users:
-            fault = _monitor(cluster, device, node)
-            if fault:
-                fault = _monitor(cluster, device, node)
-            if fault:
-                faults.append(fault)
+        faults = [fault for node in users if (fault := _measure(cluster, device, node, timeouts[device.name]))]
         warnings += [f"warning: fencing: {fault}" for fault in faults]
         if faults and len(faults) == len(users):
             broken.add(device.name)
@@ -177,6 +200,24 @@ def check_fencing(cluster: Cluster, names: Collection[str]) -> list[str]:
                 advice = "Correct the device or its parameters, and run this command again"
                 raise Failed(f"fencing: {faults[0]}\n  {advice}")
     return warnings
+
+
+def _measure(cluster: Cluster, device: FencingDevice, node: str, timeout: float) -> str:
+    """Return why *device* does not work from *node*, or "". Raises Failed if it is too slow for *timeout*."""
+    refusal = ""
+    for _ in range(_ATTEMPTS):
+        began = time.monotonic()
+        fault = _monitor(cluster, device, node)
+        seconds = time.monotonic() - began
+        if fault:
+            continue
+        cause = too_slow(device, seconds, timeout)
+        if not cause:
+            return ""
+        refusal = f"fencing: the device {device.name} needs {seconds:.1f} s to answer {node}, so {cause}"
+    if refusal:
+        raise Failed(refusal)
+    return fault
 
 
 def _monitor(cluster: Cluster, device: FencingDevice, node: str) -> str:

@@ -24,9 +24,8 @@ _SHIPPED_WITH = {
 }
 _TOOLS = {
     "ipmilan": "ipmitool",
-    "sbd": "sbd",
     "scsi": "sg3-utils",
-    **dict.fromkeys(("virsh", "ilo-ssh"), "openssh-client"),
+    **dict.fromkeys(("apc", "virsh", "ilo-ssh"), "openssh-client"),
     **dict.fromkeys(("apc-snmp", "cisco-mds", "eaton-snmp", "ibmblade", "ifmib", "intelmodular", "ipdu"), "snmp"),
 }
 """What the agents run. Debian 12's package does not depend on these."""

@@ -78,12 +78,14 @@ class Questions:
     files: Sequence[ConfigFile] = ()
     packages: Collection[str] = ()
     programs: Collection[str] = ()
+    interfaces: Collection[str] = ()
     options: Collection[str] = ()
 
     def as_arguments(self) -> list[str]:
         """Return the arguments for survey.sh."""
         arguments = [f"package={name}" for name in self.packages]
         arguments += [f"program={name}" for name in self.programs]
+        arguments += [f"interface={name}" for name in self.interfaces]
         arguments += [f"options={path}" for path in self.options]
         for file in self.files:
             arguments.append(f"keys={file.owner}:{file.key_store}" if is_repository(file) else f"file={file.path}")
@@ -97,6 +99,7 @@ class Facts:
     Attributes:
         system: The distribution and its release, such as ``debian 12``.
         subnets: The IPv4 networks on its links, such as ``192.0.2.0/24``. Empty if it has no ``ip`` command yet.
+        interfaces: Those of the wanted network interfaces that exist.
         pending: Its :mod:`.markers`.
         record: Its site and revision. A node whose files were installed by hand has none.
         is_busy: Whether apt or a schema migration of an earlier run is still running.
@@ -120,6 +123,7 @@ class Facts:
     size: MachineSize = ASSUMED_SIZE
     addresses: frozenset[str] = frozenset()
     subnets: frozenset[str] = frozenset()
+    interfaces: frozenset[str] = frozenset()
     pending: frozenset[str] = frozenset()
     record: NodeRecord | None = None
     is_busy: bool = False
@@ -212,6 +216,7 @@ def _facts(reply: Reply, answers: Mapping[str, bytes]) -> Facts:
         ),
         addresses=frozenset(str(ipaddress.ip_address(word)) for word in _text(reply.addresses).split()),
         subnets=frozenset(str(ipaddress.IPv4Network(word)) for word in _text(reply.subnets).split()),
+        interfaces=frozenset(answered("interface=")),
         pending=frozenset(filter(markers.is_valid, _text(reply.markers).split("\0"))),
         record=_record(reply.record),
         is_busy=reply.is_busy,

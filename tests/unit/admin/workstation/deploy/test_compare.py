@@ -267,5 +267,6 @@ def test_ndb_nodes_cannot_be_added() -> None:
 )
 def test_floating_address_needs_a_subnet_or_an_interface(address: str, subnets: list[str], is_refused: bool) -> None:
     described = topology(frontend=f"{{kind: virtual-ip, addresses: {{public: {address}}}}}")
-    with pytest.raises(Problem, match="no node is on the subnet") if is_refused else nullcontext():
-        preflight.require_subnets(described, [replace(STOCK, subnets=frozenset(subnets))])
+    with pytest.raises(Problem, match="n1 is not on the subnet") if is_refused else nullcontext():
+        facts = replace(STOCK, subnets=frozenset(subnets), interfaces=frozenset({"eth1"}))
+        preflight.require_interfaces(described, "n1", facts)
