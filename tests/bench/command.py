@@ -21,6 +21,7 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lib.errors import Inconclusive, Problem
 from tests.bench import (
     agent_cpu,
+    commands,
     commit_latency,
     false_positives,
     idle_cpu,
@@ -128,6 +129,19 @@ def bench_agent_cpu(session: Session, sentinel: bool) -> int:
         costs = agent_cpu.measure(session.lab, session.progress)
     problems = [f"{cost.action} exceeds its CPU limit" for cost in costs if not cost.within_limit]
     return session.report(costs, [agent_cpu.table(costs)], problems)
+
+
+@bench.command("commands")
+@_pass_session
+def bench_commands(session: Session) -> int:
+    """Time the offline commands and crmsh, for three nodes and for thirty. This needs no lab.
+
+    \b
+    Example:
+      make bench ARGS='commands --markdown out/commands.md'
+    """
+    timings = commands.measure(session.progress)
+    return session.report(timings, [commands.table(timings)])
 
 
 @bench.command("idle-cpu")
