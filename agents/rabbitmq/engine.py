@@ -17,7 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.agents.common.engine import Confirmation, Engine, Peer, Probe, Request, Send
-from quorate.agents.rabbitmq.checks import erl_call
+from quorate.agents.rabbitmq.checks import erl_call, tls_relay
 from quorate.agents.rabbitmq.checks.amqp_check import CLOSE_TIMEOUT, read_login
 from quorate.agents.rabbitmq.checks.route_record import recorded_queue
 from quorate.agents.rabbitmq.server import erlang
@@ -25,14 +25,18 @@ from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import PROBE_PREFIX
 from quorate.lib.ocf.readiness import Unverified
 from quorate.lib.probes import amqp
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import Connection, HealthCheckError, TlsVerificationError
+from quorate.lib.probes.tls import client_context
 from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
+    from ssl import SSLContext
+
     from quorate.lib.system.host import Host
 
 EPMD_PORT = 4369
+CA_FILE = f"{tls_relay.DIRECTORY}/ca.pem"
 ALARM_TIMEOUT = 8.0
 ALARM_PAUSE_FACTOR = 3
 """After each question about the alarms, the next waits this many times as long. rabbitmqctl needs a second of CPU."""
@@ -60,10 +64,12 @@ class BrokerEngine(Engine):
     def probes(self, peer: Peer) -> Mapping[Request, Probe]:
         params = self._broker.params
         probes: dict[Request, Probe] = {Request.ALARM: lambda _: nullcontext(partial(self._require_no_alarm, peer))}
-        if params.text("credentials_file") and not params.number("tls_port"):
+        if params.text("credentials_file") and (
+            not params.number("tls_port") or self._broker.host.files.exists(CA_FILE)
+        ):
             probes[Request.PLAIN] = partial(self._round_trips, peer)
         else:
-            # With TLS, the password must not go to a server whose certificate is not verified.
+            # The password must not go to a server whose certificate cannot be verified.
             endpoint = (peer.address, params.number("distribution_port"))
             probes[Request.PLAIN] = lambda _: nullcontext(partial(probe_vm, self._broker.host, endpoint))
         if params.text("credentials_file") and peer.test_queue:
@@ -95,7 +101,13 @@ class BrokerEngine(Engine):
 
     @contextmanager
     def _round_trips(self, peer: Peer, deadline: Deadline) -> Iterator[Send]:
-        with self._client((peer.address, self._broker.params.number("port")), deadline) as client:
+        number = self._broker.params.number
+        tls = (
+            client_context(self._broker.host.files.read_secret(CA_FILE), check_name=True)
+            if number("tls_port")
+            else None
+        )
+        with self._client((peer.address, number("tls_port") or number("port")), deadline, tls) as client:
             yield client.ping
 
     @contextmanager
@@ -110,15 +122,19 @@ class BrokerEngine(Engine):
             raise Unverified(error.detail) from None
 
     @contextmanager
-    def _client(self, endpoint: tuple[str, int], deadline: Deadline) -> Iterator[amqp.Client]:
+    def _client(
+        self, endpoint: tuple[str, int], deadline: Deadline, tls: SSLContext | None = None
+    ) -> Iterator[amqp.Client]:
         host = self._broker.host
         login = read_login(host, self._broker.params.text("credentials_file"))
         try:
-            client = amqp.Client(host, endpoint, login, deadline)
+            client = amqp.Client(host, endpoint, login, deadline, tls)
             try:
                 yield client
             finally:
                 client.close(Deadline(host.clock, CLOSE_TIMEOUT))
+        except TlsVerificationError as error:
+            raise Unverified(error.detail) from None
         except amqp.Closed as error:
             if error.is_about_account:
                 raise Unverified(error.detail) from None
