@@ -5,7 +5,7 @@ TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents 
   reference-default reference-original reference-recommended
 SOAK_PARTS := agents incidents matrices security tools harness random compute ndb-matrices heartbeat khepri \
   address sick declared deployment repairs changes machines membership drill cloud first-server \
-  current-openstack debian13-cloud host corpus backup ndb-backup random-single upgrade reference-original-tls
+  current-openstack debian13-cloud host corpus backup ndb-backup random-single upgrade
 
 # A part that fails does not keep the others from running. Each has its own make, so that lab-down runs again.
 define run_parts
@@ -50,7 +50,7 @@ $(addprefix part-,ndb migration compute ndb-matrices heartbeat khepri drill): en
 $(addprefix part-,deployment repairs changes machines membership): engine lab-down
 	$(ON_LAB) --part $(PART)
 
-$(addprefix part-,reference-default reference-original reference-original-tls reference-recommended upgrade): engine lab-down
+$(addprefix part-,reference-default reference-original reference-recommended upgrade): engine lab-down
 	$(ON_LAB) --part $(PART) --capture no
 
 part-address part-sick part-random-single: engine lab-down

@@ -217,7 +217,8 @@ UNREACHABLE_NODE = Incident(
     correction=f"iptables -D {_NEW_CONNECTIONS}",
     expectation=f"{_await_weight('keystone', zero=False)}\n{_NOTHING_RESTARTED}",
 )
-_DASHBOARD_WITHDRAWN = "echo port 80 | socat - /run/quorate/sentinel.sock | grep -q withdrawn"
+_EXPORT_APACHE_PORT = "if [ -e /etc/quorate/tls/ca.pem ]; then export port=443; else export port=80; fi"
+_DASHBOARD_WITHDRAWN = "echo port $port | socat - /run/quorate/sentinel.sock | grep -q withdrawn"
 BUSY_APACHE = Incident(
     name="busy-apache",
     description="hold 450 unfinished requests on one node's Apache",
@@ -225,12 +226,14 @@ BUSY_APACHE = Incident(
     position=2,
     cause=f"""
     {_NOTE_ALL_PIDS}; touch /run/chaos.requests
-    {command_for("hold_requests.py")} >/dev/null 2>&1 &
+    {_EXPORT_APACHE_PORT}
+    {command_for("hold_requests.py")} "$port" >/dev/null 2>&1 &
     timeout 40 sh -c 'until {_DASHBOARD_WITHDRAWN}; do sleep 1; done' || {{ echo 'it was not withdrawn' >&2; exit 1; }}
-    {command_for("await_no_clients.sh", "80")}
+    {command_for("await_no_clients.sh")} "$port"
     """,
     correction="rm -f /run/chaos.requests",
     expectation=f"""
+    {_EXPORT_APACHE_PORT}
     timeout 60 sh -c 'while {_DASHBOARD_WITHDRAWN}; do sleep 1; done' || {{ echo 'it stayed withdrawn' >&2; exit 1; }}
     {_NOTHING_RESTARTED}
     """,

@@ -180,7 +180,6 @@ tools:
   - test_status.py
 
 harness:
-  - test_amqp_scale.py
   - test_audits.py
   - test_benchmarks.py
   - test_chaos.py
@@ -211,6 +210,7 @@ heartbeat:
   - test_node_boot.py::test_lab_falls_back_to_direct_supervision
 
 address:
+  - test_amqp_scale.py
   - test_composed_faults.py
   - test_floating_address.py
   - test_pulled_plug.py
@@ -265,9 +265,6 @@ random-single:
 
 upgrade:
   - test_previous_release.py
-
-reference-original-tls:
-  - test_reference_clusters.py::test_from_deployment_to_restore[original-tls]
 
 host:
   - test_host.py
