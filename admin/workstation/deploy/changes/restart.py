@@ -9,11 +9,13 @@ from quorate.admin.workstation.deploy.cib import objects
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
 from quorate.admin.workstation.deploy.cluster.rollout import Rollout, restart_order, restart_outages
 from quorate.admin.workstation.deploy.compare import preflight
+from quorate.admin.workstation.deploy.nodes import upgrades
 from quorate.admin.workstation.deploy.nodes.survey import Questions
 from quorate.admin.workstation.deploy.session import Session
 from quorate.admin.workstation.deploy.site import identification
 from quorate.admin.workstation.deploy.steps import Plan, Step, nothing_to_undo, outage_details, outage_interruption
 from quorate.cib.formats.yaml_source import suggest
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Problem
 
 
@@ -48,6 +50,9 @@ def plan_restart(
 
     tidy_up = session.rollout.end_temporary_measures
     steps = [Step("End any temporary measure of an interrupted run", tidy_up, undo=nothing_to_undo)]
+    if upgrade:
+        download = partial(call_each, partial(upgrades.download, session.cluster), chosen)
+        steps.append(Step(f"Download the upgrades on {', '.join(chosen)}", download, undo=nothing_to_undo))
     for node in restart_order(live.status, chosen):
         outages = _outages(session, live, resources, node)
         keeps_quorum = objects.primitive_of(live.cib, "rabbitmq") not in outages

@@ -12,7 +12,7 @@ from quorate.admin.node.status.model import Row
 from quorate.admin.workstation.deploy import projects, shell
 from quorate.admin.workstation.deploy.cib import objects
 from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker
-from quorate.admin.workstation.deploy.nodes import machines
+from quorate.admin.workstation.deploy.nodes import machines, upgrades
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents.rabbitmq.stop import MIRROR_CHECK, QUORUM_CHECK, critical_queues, reported_queues
 from quorate.cib.topology.model import SENTINEL
@@ -126,14 +126,16 @@ class Rollout:
         shell.run(self._cluster.remote, node, "haproxy", "reload")
 
     def reboot(self, node: str, *, upgrade: bool) -> None:
-        """Reboot *node*, and wait until its services are ready. With *upgrade*, upgrade its packages first."""
+        """Reboot *node*, and wait until its services are ready. With *upgrade*, install the downloads first."""
         resources = self._resources_on(node)
         self._require_peers(node, resources)
         self._require_quorum_without(node)
         with self._drained(node, self._site.services):
             machines.systemctl(self._cluster, node, "stop", "pacemaker")
         if upgrade:
-            machines.upgrade_packages(self._cluster, node, projects.units(self._site, node))
+            result = upgrades.install(self._cluster, node, projects.units(self._site, node))
+            for line in result.lines():
+                self._pacemaker.progress.note(f"{node}: {line}")
         self._cluster.exec(node, ["touch", _BOOT_MARKER])
         with suppress(Unreachable):
             machines.systemctl(self._cluster, node, "reboot")

@@ -35,9 +35,9 @@ def run_to_completion(
     try:
         result = cluster.exec(node, shell.command("to_completion", *argv), timeout=LONG_TIMEOUT, env=env, check=False)
     except TimedOut:
-        raise Failed(f"{node}: {title} has not finished within the --timeout. {timeout_advice}") from None
+        raise TimedOut(f"{node}: {title} has not finished within the --timeout. {timeout_advice}") from None
     if result.rc:
-        tail = "".join(f"\n  {line}" for line in result.out.strip().splitlines()[-8:])
+        tail = "".join(f"\n  {line}" for line in (result.out + result.err).strip().splitlines()[-8:])
         raise Failed(f"{node}: {title} failed. The end of {LOG} there is:{tail}")
     return result.out
 
@@ -48,11 +48,6 @@ def install_packages(cluster: Cluster, node: str, packages: Sequence[str], agent
         cluster.put(node, [File(PACKAGE_FILE, agents)])
     command = shell.command("packages", " ".join(units), "install", PACKAGE_FILE if agents else "", *packages)
     run_to_completion(cluster, node, command, "installing the packages")
-
-
-def upgrade_packages(cluster: Cluster, node: str, units: Sequence[str]) -> None:
-    """Upgrade all packages of *node* within its release, keeping its configuration files. No service is started."""
-    run_to_completion(cluster, node, shell.command("packages", " ".join(units), "upgrade"), "upgrading the packages")
 
 
 def prepare(cluster: Cluster, node: str, units: Sequence[str], dc_deadtime: str) -> None:
