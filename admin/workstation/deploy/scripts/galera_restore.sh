@@ -23,7 +23,11 @@ can_link() { [ "$(findmnt -no ID --target "$datadir/.")" = "$(findmnt -no ID --t
 copy_method() { if can_link; then echo --link; else echo --reflink=auto; fi; }
 
 require_stopped() {
-    if pgrep -u "$user" -x 'mariadbd|mysqld' >/dev/null; then fail "MariaDB is running, so $datadir was not touched"; fi
+    status=0
+    pgrep -u "$user" -x 'mariadbd|mysqld' >/dev/null || status=$?
+    # Only the exit code 1 means that there is no such process.
+    [ $status != 0 ] || fail "MariaDB is running, so $datadir was not touched"
+    [ $status = 1 ] || fail "pgrep cannot tell whether MariaDB is running, so $datadir was not touched"
 }
 
 write_grastate() {
@@ -36,7 +40,8 @@ examine() {
     [ -d "$datadir" ] || fail "$datadir is missing: create it for the user $user"
     [ -n "$(find "$parent/." -maxdepth 0 -user root ! -perm /022)" ] || fail "only root may be able to write to $parent"
     pattern='innodb.(data.home.dir|log.group.home.dir|undo.directory)|aria.log.dir.path'
-    if option=$(as_server my_print_defaults --mysqld | grep -m 1 -oE "$pattern"); then
+    options=$(as_server my_print_defaults --mysqld) || fail "MariaDB's option files cannot be read"
+    if option=$(printf '%s\n' "$options" | grep -m 1 -oE "$pattern"); then
         fail "a restore needs all data in $datadir, but the option $option is set"
     fi
     if can_link; then echo true; else echo false; fi

@@ -1,33 +1,61 @@
 #!/bin/sh
 # Usage: haproxy statistics | drain BACKEND/SERVER... | undrain | reload
+set -e
 socket=UNIX-CONNECT:/run/haproxy/admin.sock
 undo=/run/quorate-deploy.undrain
 
-statistics() { echo 'show stat' | socat - $socket; }
+fail() { echo "$*" >&2 && exit 1; }
+
+# By default, socat waits half a second for the reply, and then succeeds without it.
+ask() { socat -t 8 - $socket; }
+
+# socat exits with 1 if it cannot connect. Any other failure says nothing about HAProxy.
+is_listening() {
+    socat -u /dev/null $socket 2>/dev/null && return 0
+    [ $? = 1 ] || fail "socat does not work; install it"
+    return 1
+}
+
+# HAProxy answers a successful command with an empty line.
+change() {
+    reply=$(ask) || return 1
+    [ -z "$reply" ] || { echo "HAProxy has refused the command: $reply" >&2 && return 1; }
+}
+
+statistics() { echo 'show stat' | ask; }
 
 drain() {
     { printf 'set server %s state ready;' "$@" && echo; } >$undo.$$
     # The timer does nothing if its own commands have already been sent.
     # shellcheck disable=SC2016
     setsid sh -c 'sleep 600; socat - "$1" <"$0"; rm "$0"' $undo.$$ $socket </dev/null >/dev/null 2>&1 &
-    { printf 'set server %s state drain;' "$@" && echo; } | socat - $socket
+    # After a last semicolon, HAProxy would print its help.
+    { printf 'set server %s state drain;' "$@" && echo; } | sed 's/;$//' | change
 }
 
+# A new HAProxy has forgotten the states, and a reload may have removed a server. Neither is a failure.
 undrain() {
     for file in "$undo".*; do
         [ -e "$file" ] || continue
-        socat - $socket <"$file"
+        if is_listening && ! echo "$(cat "$file")show info" | ask | grep -q '^Pid: '; then
+            ! is_listening || fail "HAProxy does not answer, so its servers stay drained for up to ten minutes"
+        fi
         rm -f "$file"
-    done 2>/dev/null
+    done
 }
 
-worker() { echo 'show info' | socat - $socket 2>/dev/null | sed -n 's/^Pid: //p'; }
+worker() { echo 'show info' | ask 2>/dev/null | sed -n 's/^Pid: //p'; }
 
 # The new worker takes over the listeners, and the old one finishes its sessions. The master is found through the
 # socket, because Neutron's agents run their own HAProxy.
 reload() {
+    if ! is_listening; then
+        # A stopped HAProxy reads the file when it starts. A running one may have a configuration without the socket.
+        if systemctl --quiet is-active haproxy 2>/dev/null; then systemctl reload haproxy; fi
+        return
+    fi
     old=$(worker)
-    [ -n "$old" ] || return 0
+    [ -n "$old" ] || fail "HAProxy does not answer on its socket, so it still runs its old configuration"
     master=$(ps -o ppid= -p "$old" | tr -d ' ')
     if [ "$(cat "/proc/$master/comm")" = haproxy ]; then kill -USR2 "$master"; else service haproxy reload; fi
     for _ in $(seq 100); do
@@ -35,8 +63,7 @@ reload() {
         [ "${new:-$old}" = "$old" ] || return 0
         sleep 0.2
     done
-    echo "no new worker has started, so HAProxy still runs its old configuration; see journalctl -u haproxy" >&2
-    return 1
+    fail "no new worker has started, so HAProxy still runs its old configuration; see journalctl -u haproxy"
 }
 
 "$@"

@@ -44,7 +44,11 @@ unpack)
 set-aside)
     job=$1
     shift
-    if pgrep -u "$user" -x 'ndbd|ndbmtd' >/dev/null; then fail "a data node is still running. Stop it, and try again"; fi
+    status=0
+    pgrep -u "$user" -x 'ndbd|ndbmtd' >/dev/null || status=$?
+    # Only the exit code 1 means that there is no such process.
+    [ $status != 0 ] || fail "a data node is still running. Stop it, and try again"
+    [ $status = 1 ] || fail "pgrep cannot tell whether a data node is running"
     for files in "$datadir"/ndb_*_fs; do
         [ -e "$files" ] || continue
         kept=$files.before-restore-$job

@@ -4,7 +4,8 @@
 # Its programs are in DIRECTORY.programs/usr. They are only unpacked, because their packages conflict with Oracle's.
 datadir=$2 programs=$2.programs
 pkill -KILL -f "^mariadbd --no-defaults --user=[^ ]+ --datadir=$datadir "
-rm -rf "$datadir" "$programs"
+# The dying server may still create a file.
+rm -rf "$datadir" "$programs" 2>/dev/null || { sleep 1 && rm -rf "$datadir" "$programs"; } || exit
 [ "$1" = start ] || exit 0
 
 set -eu

@@ -4,8 +4,8 @@
 # kills it. dpkg and schema migrations do not survive that. The next survey sees the lock, which --close keeps from any
 # daemon that is started.
 log=/var/log/quorate-deploy.log lock=/run/quorate-deploy.step
-(umask 077 && touch $log $lock)
-output=$(mktemp)
+(umask 077 && touch $log $lock) || exit
+output=$(mktemp) || exit
 trap 'rm -f "$output"' EXIT
 # shellcheck disable=SC2016
 setsid --fork --wait sh -c '{ "$@"; echo "exit code $?"; } 2>&1 | tee -a "$0"' $log \
