@@ -29,7 +29,7 @@ from quorate.admin.workstation.progress import Progress
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import Remote, Unreachable
 from quorate.lib.cluster.ssh import LoginFailed
-from quorate.lib.errors import Problem
+from quorate.lib.errors import Failed, Problem
 from quorate.lib.redact import redact_known
 from quorate.lib.system.host import Result
 
@@ -48,7 +48,7 @@ class Intent:
         adopts: The site directory is to be used although it is out of date, or was made for other machines.
         downgrades: The nodes are to get older agents.
         restores: A backup is to be restored, so an earlier restore need not have finished.
-        only_reads: No node is to be changed, so those that cannot be reached are left out.
+        only_reads: No node is to be changed, so those that do not answer are left out.
     """
 
     removes: tuple[str, ...] = ()
@@ -160,14 +160,13 @@ class Session:
         topology = self.cluster.topology
         site = self.directory.state()
         self._state = site
-        nodes = self.cluster.nodes
         if self.intent.only_reads:
-            # If none can be reached, the survey says why.
-            nodes = self.cluster.running() or nodes
-        self.facts = call_each(lambda node: self._survey(node, questions(node)), nodes)
+            self.facts = self._survey_those_that_answer(questions)
+        else:
+            self.facts = call_each(lambda node: self._survey(node, questions(node)), self.cluster.nodes)
         if not (needs_site or site.corosync_key or any(facts.record for facts in self.facts.values())):
             site = replace(site, corosync_key=self.facts[self.cluster.nodes[0]].corosync_key)
-        for node in (node for node in topology.nodes if node.name in nodes):
+        for node in (node for node in topology.nodes if node.name in self.facts):
             identification.require_described(node, self.facts[node.name])
             identification.require_ours_or_unused(node.name, self.facts[node.name], site)
         self.members = {node: facts for node, facts in self.facts.items() if identification.is_member(facts, site)}
@@ -181,6 +180,23 @@ class Session:
         if not (self.intent.downgrades or self.intent.only_reads):
             identification.require_no_downgrade(site, self.members, quorate.__version__, self.agents)
         self._identify_members()
+
+    def _survey_those_that_answer(self, questions: Callable[[str], Questions]) -> dict[str, Facts]:
+        """Leave out the machines that are dead or hung. If all are, raise the Failed of the first."""
+
+        def try_survey(node: str) -> Facts | Failed:
+            try:
+                return self._survey(node, questions(node))
+            except Failed as failure:
+                return failure
+
+        answers = call_each(try_survey, self.cluster.running() or self.cluster.nodes)
+        failures = [answer for answer in answers.values() if isinstance(answer, Failed)]
+        if len(failures) == len(answers):
+            raise failures[0]
+        for failure in failures:
+            self.progress.note(f"warning: {failure}. That node is left out")
+        return {node: answer for node, answer in answers.items() if not isinstance(answer, Failed)}
 
     def _survey(self, node: str, questions: Questions) -> Facts:
         def is_busy() -> list[str]:

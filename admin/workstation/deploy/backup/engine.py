@@ -105,9 +105,10 @@ class Engine(Protocol):
     """A kind of database. It is made from a Session that is locked and identified."""
 
     def dump(self) -> Dump:
-        """Write a consistent copy with every acknowledged commit to OUTGOING, which is empty. Raises Failed.
+        """Write a consistent copy with every acknowledged commit to OUTGOING, which it creates. Raises Failed.
 
-        It must not disturb a client or fill a disk. Only ``session.running`` may be reachable.
+        It must not disturb a client or fill a disk. Only ``session.running`` may be reachable, and some of those
+        nodes may be sick.
         """
 
     def plan_restore(self, job: RestoreJob) -> RestorePlan:

@@ -12,6 +12,7 @@ import uuid
 from contextlib import suppress
 from functools import partial
 
+from quorate.admin.node.status.model import Verdict
 from quorate.admin.workstation.deploy import shell
 from quorate.admin.workstation.deploy.backup import transfer
 from quorate.admin.workstation.deploy.backup.engine import (
@@ -24,6 +25,7 @@ from quorate.admin.workstation.deploy.backup.engine import (
     Space,
     Staging,
 )
+from quorate.admin.workstation.deploy.cib import objects
 from quorate.admin.workstation.deploy.nodes import machines
 from quorate.admin.workstation.deploy.services.accounts import sql
 from quorate.admin.workstation.deploy.session import Session
@@ -31,6 +33,7 @@ from quorate.admin.workstation.deploy.steps import Step, nothing_to_undo
 from quorate.agents.common.recovery import TIMELINE_COPY
 from quorate.agents.galera import state
 from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.errors import Failed, Problem
 from quorate.lib.probes.haproxy import CHECK_USER
 
@@ -46,6 +49,7 @@ MARKERS = (
 )
 """The agent's files beside the datadir. They describe the present data, and so are put aside with it."""
 
+_STATUS_TIMEOUT = 30
 _STATUS = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN ('wsrep_local_state_comment', 'wsrep_cluster_size');"
     "SELECT 'clients', COUNT(*) FROM information_schema.processlist"
@@ -66,22 +70,51 @@ class Galera:
         self._socket = service.parameters["socket"]
 
     def dump(self) -> Dump:
-        """Copy the member with the fewest clients. The proxies send all queries to one member, so it has none."""
+        """Copy the ready member with the fewest clients, or the next member if that fails.
+
+        The proxies send all queries to one member, so the others have no clients.
+        """
         clients = self._synced_members()
         if not clients:
             raise Failed("no Galera member is Synced, so no backup was made. See `quorate status`")
+        ready = self._ready_members().intersection(clients) or set(clients)
         # Of the members without clients, the last is also the last to get them after a failure.
-        node = min(reversed(clients), key=clients.__getitem__)
-        if len(clients) == 1:
-            self._session.progress.note(f"warning: only {node} is Synced, so its commits pause as the copy ends")
+        backwards = reversed(clients)
+        candidates = sorted(backwards, key=lambda node: (node not in ready, clients[node]))
+        failures = []
+        for node in candidates:
+            ready.discard(node)
+            try:
+                return Dump([self._copy(node, may_desync=bool(ready))], details={})
+            except TimedOut:
+                # The next member would need as long.
+                raise
+            except Failed as failure:
+                failures.append(str(failure))
+                self._session.progress.note(f"warning: {node} cannot make the backup: {failure}")
+                with suppress(Failed):
+                    transfer.remove(self._cluster, [node], OUTGOING)
+        raise Failed(f"no Galera member could make the backup. {failures[0]}")
+
+    def _copy(self, node: str, *, may_desync: bool) -> Part:
         # This includes the redo log and the gcache, for which a restored server needs room too.
         size = transfer.size_of(self._cluster, node, self._datadir)
         transfer.require_space(self._cluster, [Space(node, OUTGOING, size)])
-        mode = "desync" if len(clients) > 1 else "stay-synced"
+        transfer.make_empty(self._cluster, [node], OUTGOING)
+        if not may_desync:
+            self._session.progress.note(f"warning: only {node} is usable, so its commits pause as the copy ends")
+        mode = "desync" if may_desync else "stay-synced"
         command = shell.command("galera_backup", self._datadir, self._user, self._socket, f"{OUTGOING}/{STREAM}", mode)
         advice = "No backup was made. Raise the --timeout"
         machines.run_to_completion(self._cluster, node, command, "mariabackup", timeout_advice=advice)
-        return Dump([Part(STREAM, node, size)], details={})
+        return Part(STREAM, node, size)
+
+    def _ready_members(self) -> set[str]:
+        """A member whose disk is full or hung stays Synced, and only its readiness check fails."""
+        pacemaker = self._session.running_pacemaker()
+        resource = objects.primitive_of(pacemaker.cib(), "galera")
+        rows = pacemaker.report(_STATUS_TIMEOUT).rows
+        return {row.node for row in rows if row.resource == resource and row.verdict is Verdict.OK}
 
     def _synced_members(self) -> dict[str, int]:
         """Return the number of clients of each Synced member of the largest component, in the topology's order."""

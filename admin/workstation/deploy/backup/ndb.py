@@ -43,6 +43,7 @@ from quorate.lib.errors import Failed, Problem
 from quorate.lib.untrusted import printable
 
 _BAN = "quorate-restore-data-nodes"
+_SURVEY_TIMEOUT = 120.0
 _PART = re.compile(r"ndb-([1-9][0-9]{0,2})\.tar\.gz")
 _STATUSES = "SELECT JSON_OBJECTAGG(node_id, status) FROM ndbinfo.nodes"
 _USED_MEMORY = "SELECT MAX(used) FROM ndbinfo.memoryusage WHERE memory_type = 'Data memory'"
@@ -102,9 +103,10 @@ class Ndb:
     def dump(self) -> Dump:
         """Write all NDB tables, as they are when the backup ends, to OUTGOING. Raises Failed."""
         data = self._data
-        hosts = [node for node in data.ids if node in self._session.running]
-        server = self._session.running_pacemaker().hosts_of("ndb-sql")[0]
-        started = self._started(server)
+        pacemaker = self._session.running_pacemaker()
+        server, started = pacemaker.retry("the data nodes to be started or stopped", self._survey, _SURVEY_TIMEOUT)
+        # A stopped data node takes no part, so its machine may have a full or broken disk.
+        hosts = [node for node, number in data.ids.items() if number in started and node in self._session.running]
         memory = shell.decode(server, accounts.sql(self._cluster, server, _USED_MEMORY), int)
         if table := printable(accounts.sql(self._cluster, server, _OTHER_TABLES).strip()[:200]):
             self._session.progress.note(f"warning: the backup omits the tables that are not in NDB, such as {table}")
@@ -115,16 +117,27 @@ class Ndb:
             words = (action, data.user, data.backup_dir, number, *arguments)
             return shell.run(self._cluster.remote, node, "ndb_backup", *words, timeout=machines.LONG_TIMEOUT)
 
+        def prepare(node: str) -> None:
+            try:
+                run(node, "begin")
+                # While its peers are down, a data node writes all its rows.
+                transfer.require_space(
+                    self._cluster, [Space(node, path, memory) for path in (data.backup_dir, OUTGOING)]
+                )
+                transfer.make_empty(self._cluster, [node], OUTGOING)
+            except Failed as failure:
+                raise Failed(
+                    f"{failure}\nEvery running data node takes part in NDB's backup. "
+                    f"To back up without {node}, first run: crm --wait node standby {node}"
+                ) from None
+
         def pack(node: str) -> Part | None:
             name = f"ndb-{data.ids[node]}.tar.gz"
             size = run(node, "pack", f"{OUTGOING}/{name}")
             return None if size.strip() == "null" else Part(name, node, shell.decode(node, size, int))
 
         try:
-            call_each(lambda node: run(node, "begin"), hosts)
-            # While its peers are down, a data node writes all its rows.
-            needs = [Space(node, path, memory) for node in hosts for path in (data.backup_dir, OUTGOING)]
-            transfer.require_space(self._cluster, needs)
+            call_each(prepare, hosts)
             run(server, "take", data.bin_dir, *data.tool_options(server))
             started |= self._started(server)
             parts = [part for part in call_each(pack, hosts).values() if part]
@@ -137,6 +150,16 @@ class Ndb:
         if missing := started - {data.ids[part.node] for part in parts}:
             raise Failed(f"the part of data node {min(missing)} is missing. Try again when `quorate status` is OK")
         return Dump(parts, {"backup-id": number, "memory": str(memory * data.groups)})
+
+    def _survey(self) -> tuple[str, set[int]]:
+        """Return the node of an SQL server that works, and the ids of the started data nodes. Raises Failed."""
+        failures = []
+        for server in self._session.running_pacemaker().hosts_of("ndb-sql"):
+            try:
+                return server, self._started(server)
+            except Failed as failure:
+                failures.append(failure)
+        raise failures[0]
 
     def _started(self, server: str) -> set[int]:
         statuses = shell.decode(server, accounts.sql(self._cluster, server, _STATUSES), dict[int, str])

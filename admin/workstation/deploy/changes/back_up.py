@@ -49,18 +49,23 @@ def back_up(session: Session, path: Path) -> None:
             began = pacemaker.clock()
         try:
             with session.progress.step("copying the database"):
-                transfer.make_empty(cluster, session.running, OUTGOING)
+                _remove_copies(session)
                 dump = engine_of(session).dump()
             with session.progress.step(f"writing {path}"):
                 _write(session, writer, dump, began)
         finally:
             # This also cancels a copy that is still running. The next backup removes what an unreachable node keeps.
-            with suppress(Failed):
-                transfer.remove(cluster, session.running, OUTGOING)
+            _remove_copies(session)
     try:
         pacemaker.run(*_RECORD_TIME, f"--update={began}")
     except Failed as failure:
         session.progress.note(f"warning: the backup is complete, but the CIB has not recorded its time: {failure}")
+
+
+def _remove_copies(session: Session) -> None:
+    """Remove OUTGOING wherever that is possible. A node with a broken disk must not prevent the backup."""
+    with suppress(Failed):
+        transfer.remove(session.cluster, session.running, OUTGOING)
 
 
 def _write(session: Session, writer: archive.Writer, dump: Dump, began: int) -> None:

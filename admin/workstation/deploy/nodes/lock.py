@@ -13,7 +13,6 @@ from functools import partial
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import shell
 from quorate.lib.cluster.parallel import call_each
-from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed
 from quorate.lib.untrusted import printable
 
@@ -33,7 +32,7 @@ class Lock:
 
     @contextmanager
     def held(self, *, needs_all: bool = True) -> Iterator[None]:
-        """Hold the lock. Raises Failed if another run has it, or, with *needs_all*, if a node is unreachable."""
+        """Hold the lock. Raises Failed if another run has it, or, with *needs_all*, if a node cannot be locked."""
         done = threading.Event()
         claimed = []
         renewal = threading.Thread(target=self._renew, args=(done,), daemon=True)
@@ -42,7 +41,7 @@ class Lock:
             for node in sorted(self._cluster.nodes):
                 try:
                     owner = self._claim(node, LIFETIME)
-                except Unreachable:
+                except Failed:
                     if needs_all:
                         raise
                     continue

@@ -162,11 +162,39 @@ def test_backup_avoids_the_active_server_and_a_dead_node(workstation: Workstatio
     assert servers.source == "n2"
 
 
+@pytest.mark.parametrize("failing", ["lock", "survey", "make-empty", "file-system", "galera_backup"])
+def test_backup_uses_the_next_member_if_one_fails(workstation: Workstation, failing: str) -> None:
+    servers = Servers(workstation)
+
+    def answer(node: str, words: Sequence[str]) -> Result | None:
+        if node == "n3" and failing in words[:2]:
+            return Result(1, "", "No space left on device")
+        return servers.answer(node, words)
+
+    workstation.machines.intercept = answer
+    workstation.run("backup backup.tar")
+    assert servers.source == ("n3" if failing == "lock" else "n2")
+
+
+def test_backup_avoids_a_synced_member_that_is_not_ready(workstation: Workstation) -> None:
+    servers = Servers(workstation)
+    galera = workstation.machines["n3"].processes["galera"]
+
+    def answer(node: str, words: Sequence[str]) -> Result | None:
+        galera.ready_at = float("inf") if words[0].endswith("quorate-status") else 0
+        return servers.answer(node, words)
+
+    workstation.machines.intercept = answer
+    workstation.run("backup backup.tar")
+    assert servers.source == "n2"
+
+
 @pytest.mark.parametrize("failing", ["galera_backup", "digest"])
 def test_failed_backup_leaves_nothing(workstation: Workstation, failing: str) -> None:
     servers = Servers(workstation)
     del workstation.machines.state.machines["n3"]
     servers.active = "n2"
+    fail(workstation, "galera", "n2")
     servers.failing = failing
     workstation.run("backup backup.tar", code=1)
     assert not servers.failing

@@ -85,6 +85,22 @@ def data_nodes(workstation: Workstation) -> DataNodes:
     return simulated
 
 
+@pytest.mark.parametrize("is_started", [False, True])
+def test_backup_needs_no_disk_of_a_stopped_data_node(workstation: Workstation, is_started: bool) -> None:
+    data_nodes = DataNodes(workstation)
+
+    def answer(node: str, words: Sequence[str]) -> Result | None:
+        if node == "n1" and words[0] in ("ndb_backup", "transfer", "mariadb"):
+            return Result(1, "", "No space left on device")
+        if "ndbinfo.nodes" in workstation.machines.commands[-1][1] and not is_started:
+            return Result(0, json.dumps(dict.fromkeys((12, 13), "STARTED")), "")
+        return data_nodes.answer(node, words)
+
+    workstation.machines.intercept = answer
+    output = workstation.run("backup backup.tar", TOPOLOGY, code=int(is_started))
+    assert ("crm --wait node standby n1" in output) == is_started
+
+
 @pytest.mark.parametrize("failing", ["set-aside n3", "load n1"])
 def test_resumed_load_begins_with_empty_nodes(workstation: Workstation, data_nodes: DataNodes, failing: str) -> None:
     data_nodes.failing = failing
