@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import unquote
 
-from quorate.admin.workstation import node_files
+from quorate.admin.workstation import crash_files, node_files
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import LocalRemote, Remote
@@ -43,6 +43,9 @@ COMMANDS = {
     "journal.log": f"{JOURNAL} --lines=50000",
     "units.txt": "systemctl list-units --type=service --all",
     "packages.txt": "dpkg-query -W",
+    "disks.txt": "df --local --output",
+    "kernel.log": f"{JOURNAL} --lines=5000 _TRANSPORT=kernel",
+    "core-dumps.txt": "ls -lR /var/lib/systemd/coredump /var/lib/pacemaker/cores /var/lib/pacemaker/blackbox",
 }
 """Commands to run on each node, by output file. Service configuration is omitted because it contains passwords."""
 
@@ -55,6 +58,7 @@ LOGS = (
     "/var/log/apache2",
     "/var/log/haproxy.log",
     "/var/log/quorate",
+    "/var/log/quorate-deploy.log",
 )
 
 CONFIGURATION = (
@@ -79,6 +83,7 @@ MIN_SECRET_LENGTH = 8
 MAX_FILE = 8 << 20
 MAX_DIRECTORY = 24 << 20
 _COMMAND_TIMEOUT = 20.0
+_CRASH_FILES = "the crash files"
 _PRIVATE_KEY = re.compile(r"PRIVATE KEY-----(.*?)-----END", re.DOTALL)
 _CONTROL_CHARACTER = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 # The parameter of the generic agents. Its value becomes part of a path, so it must be one plain word.
@@ -142,10 +147,13 @@ def _collect_node(remote: Remote, node: str) -> _Collected:
     except Failed as failure:
         collected.problems.append(f"nothing was collected from {node}: {failure}")
         return collected
-    for part in (*COMMANDS, *LOGS, *(f"/var/log/{project}" for project in projects)):
+    for part in (*COMMANDS, *LOGS, *(f"/var/log/{project}" for project in projects), _CRASH_FILES):
         try:
             if part in COMMANDS:
                 collected.texts[part] = command_output(remote, node, COMMANDS[part])
+            elif part == _CRASH_FILES:
+                crashes = crash_files.read(remote, node, cib)
+                collected.texts |= {f"crash{path}": text for path, text in crashes.items()}
             else:
                 logs = node_files.read(remote, node, (part,), each=MAX_FILE, total=MAX_DIRECTORY)
                 collected.texts |= {f"log/{path.removeprefix('/var/log/')}": text for path, text in logs.items()}

@@ -13,6 +13,8 @@ from quorate.lib.untrusted import decode_json
 
 COMPRESSED = (".gz", ".xz", ".bz2", ".zst")
 """Such files are never read, because they cannot be redacted."""
+_MEMORY_DUMP = "erl_crash.dump"
+"""Only its beginning can be redacted."""
 TIMEOUT = 60.0
 
 _SCRIPT = read_script(__name__, "read_files.py")
@@ -32,6 +34,7 @@ def read(
     each: int = 0,
     total: int = 0,
     follow_links: bool = False,
+    names: Sequence[str] = (),
 ) -> dict[str, str]:
     """Return the text of every uncompressed regular file at or below *paths* on *node*, by path. Raises Failed.
 
@@ -44,9 +47,19 @@ def read(
         each: Read at most this many bytes from the end of a file. 0 is no limit.
         total: The limit for all files together. In each directory, the newest files are read first.
         follow_links: Also read the files that links lead to. Their content must then not be passed on.
+        names: Read only the files whose name matches one of these shell patterns. By default, all are read.
     """
-    request = {"paths": paths, "read": True, "start": dict(start or {}), "skip": COMPRESSED}
+    skip = (*COMPRESSED, _MEMORY_DUMP)
+    request = {"paths": paths, "read": True, "start": dict(start or {}), "skip": skip, "names": names}
     return _run_script(remote, node, request | {"each": each, "total": total, "follow_links": follow_links}, str)
+
+
+def read_beginnings(
+    remote: Remote, node: str, paths: Sequence[str], *, names: Sequence[str], each: int, total: int
+) -> dict[str, str]:
+    """Like :func:`read`, but return the whole lines among the first *each* bytes of a file."""
+    request = {"paths": paths, "read": True, "beginning": True, "names": names, "each": each, "total": total}
+    return _run_script(remote, node, request, str)
 
 
 def _run_script(remote: Remote, node: str, request: Mapping[str, object], shape: type) -> dict[str, Any]:

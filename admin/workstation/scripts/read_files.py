@@ -12,6 +12,7 @@ import stat
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from functools import partial
 
 
@@ -45,6 +46,8 @@ def main() -> None:
     budget = request.get("total") or sys.maxsize
     result: dict[str, int | str] = {}
     for path, name, directory in walk(request["paths"]):
+        if not any(fnmatchcase(name, pattern) for pattern in request.get("names") or ["*"]):
+            continue
         with suppress(OSError), open(os.open(name, flags, dir_fd=directory), "rb") as file:
             status = os.fstat(file.fileno())
             size = status.st_size
@@ -52,6 +55,10 @@ def main() -> None:
                 continue
             if not request["read"]:
                 result[path] = size
+            elif request.get("beginning"):
+                data = file.read(min(request["each"], budget))
+                budget -= len(data)
+                result[path] = data[: data.rfind(b"\n") + 1].decode("utf-8", "replace")
             elif not path.endswith(tuple(request["skip"])):
                 start = absolute_offset(request["start"].get(path, 0), size)
                 cut = max(start, size - min(request["each"] or size, budget))

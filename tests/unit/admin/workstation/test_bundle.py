@@ -124,6 +124,22 @@ def test_examples_in_comments_are_not_learned() -> None:
     assert not list(bundle.secrets_in("[database]\n# connection = mysql://user:password@host\nauth_type = password"))
 
 
+def test_crash_files_are_collected_without_data(tmp_path: Path) -> None:
+    files: dict[str, str | bytes] = {
+        "n1/var/lib/pacemaker/cib/cib.xml": '<nvpair id="d" name="datadir" value="/srv/ndb"/>',
+        "n1/srv/ndb/ndb_11_error.log": "Message: File system full\n",
+        "n1/srv/ndb/ndb_11_trace.log.1_t2": "JAM CONTENTS\n--------------- Signal ----------------\n H'rows\n",
+        "n1/srv/ndb/ndb_11_fs/D8/DBLQH/S0.FragLog": "rows",
+        "n2/var/log/rabbitmq/erl_crash.dump": "=erl_crash_dump:0.5\nSlogan: no memory\n=proc:<0.0.0>\nrows\n",
+    }
+    assert bundle.collect(nodes(tmp_path, files), tmp_path / "out") == []
+    texts = {path.name: path.read_text() for path in (tmp_path / "out").rglob("*") if path.is_file()}
+    assert texts["ndb_11_error.log"] == "Message: File system full\n"
+    assert texts["ndb_11_trace.log.1_t2"] == "JAM CONTENTS\n"
+    assert texts["erl_crash.dump"].endswith("Slogan: no memory\n")
+    assert not [name for name, text in texts.items() if "rows" in text]
+
+
 def test_password_in_the_cib_is_removed_from_the_logs(tmp_path: Path) -> None:
     remote = nodes(tmp_path, {"n1/var/log/pacemaker/pacemaker.log": b"\xff sent hunter2hunter2"})
     remote.on(("sh", "-c", "cibadmin --query 2>&1"), '<nvpair name="passwd" value="hunter2hunter2"/>')
