@@ -34,6 +34,7 @@ services:
   dashboard: {{}}
   sentinel: {{}}
 config: {{galera: {{wsrep_provider_options: gcache.size=16M}}}}
+tls: sst
 """
 CIB = "/var/lib/pacemaker/cib/cib.xml"
 OPTIONS = "/etc/mysql/mariadb.conf.d/99-fault.cnf"
@@ -183,7 +184,19 @@ def test_the_printed_fix_repairs_a_unit(cluster: Cluster, verb: str, unit: str) 
         assert cluster.findings("--check units") == set()
 
 
+NOVA = "/etc/nova/nova.conf"
+BROKER = "/etc/rabbitmq/conf.d/60-quorate.conf"
 LOCAL_FAULTS = [
+    *(
+        ("configuration", path, edited(path, "sed '$a not (valid'"))
+        for path in (NOVA, BROKER, HORIZON, "/etc/haproxy/haproxy.cfg", "/etc/apache2/apache2.conf")
+    ),
+    ("configuration", "/etc/corosync/corosync.conf", edited("/etc/corosync/corosync.conf", "sed '$a nodelist {'")),
+    (
+        "disks",
+        "/var/lib/mysql",
+        ("mount -t tmpfs -o size=64k full /var/lib/mysql", "umount /var/lib/mysql"),
+    ),
     ("limits", "rabbitmq-server.service", drop_in("rabbitmq-server", "LimitNOFILE=1024")),
     ("packages", "/usr/sbin/mariadbd", hidden("/usr/sbin/mariadbd")),
     ("packages", "pymysql", hidden(f"{SITE_PACKAGES}/pymysql")),

@@ -7,6 +7,8 @@ from quorate.admin.node.doctor import (
     certificates,
     client,
     clock,
+    configuration,
+    disks,
     galera,
     keys,
     network,
@@ -19,6 +21,8 @@ from quorate.admin.node.doctor import (
 
 CHECKS = (
     packages.PACKAGES,
+    disks.DISKS,
+    configuration.CONFIGURATION,
     units.UNITS,
     units.LIMITS,
     updates.UPDATES,

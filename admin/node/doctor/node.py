@@ -141,6 +141,10 @@ class Node:
         """Return the services with one of the agents *names*, by default all."""
         return [service for service in self._services if not names or service.name in names]
 
+    def has_account(self, service: Service) -> bool:
+        """Return whether the user of *service* exists, or it needs none. The account comes with its package."""
+        return not service.get("user") or self.host.user_id(service.get("user")) is not None
+
     def units(self) -> Iterator[tuple[str, Resource, bool]]:
         """Yield each unit of a managed service, its resource, and whether Pacemaker starts the service through it."""
         if not self.has_systemd:

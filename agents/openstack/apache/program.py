@@ -48,6 +48,11 @@ class Program:
         self._host.files.make_dir(variables.get("APACHE_RUN_DIR") or "/run/apache2", 0o755)
         self._host.files.make_dir(self._lock_dir, 0o755, variables.get("APACHE_RUN_USER") or "root")
 
+    def test_configuration(self, deadline: Deadline) -> Result:
+        """Let Apache parse its configuration. Unlike a start, this needs none of :meth:`make_directories`."""
+        existing = ("env", "APACHE_RUN_DIR=/run", "APACHE_LOCK_DIR=/run")
+        return self._run([*self._shell, *existing, self.binary, "-f", self.config, "-t"], deadline)
+
     def reload(self, pid: int, deadline: Deadline) -> None:
         """Begin a graceful restart of server *pid*. Raises OcfError if an invalid configuration would make it exit."""
         from signal import SIGUSR1

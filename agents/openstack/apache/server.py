@@ -50,7 +50,7 @@ class Apache(Server):
         httpd = self.params.text("unit").startswith("httpd")
         binary = given.get("binary", "/usr/sbin/httpd" if httpd else APACHE_BINARY)
         config = normpath(given.get(service.apache_config_parameter, apache_processes.default_config(binary)))
-        self._program = Program(self.host, instance, binary=binary, config=config, envvars=self.params.text("envvars"))
+        self.program = Program(self.host, instance, binary=binary, config=config, envvars=self.params.text("envvars"))
         self._shared = SharedState(self.host, instance, config)
         # Whether a stop has found that the server has exited, is suspended or does not answer.
         self._has_failed = False
@@ -59,9 +59,9 @@ class Apache(Server):
 
     @cached_property
     def _config(self) -> Config:
-        installed = self.host.files.exists(self._program.config)
-        variables = self._program.variables(self.service.deadline) if installed else {}
-        return Config(self.host.files, self._program.config, variables)
+        installed = self.host.files.exists(self.program.config)
+        variables = self.program.variables(self.service.deadline) if installed else {}
+        return Config(self.host.files, self.program.config, variables)
 
     @cached_property
     def _mounts(self) -> list[Mount]:
@@ -120,14 +120,14 @@ class Apache(Server):
 
     def validate(self) -> None:
         service = self.service
-        path = self._program.config
+        path = self.program.config
         parameter = self.service.apache_config_parameter
-        self._require_program(self._program.binary)
+        self._require_program(self.program.binary)
         self.params.require_files(self.host.files, *self.params.given.keys() & {"envvars"})
         if not self.host.files.exists(path):
             raise OcfError(ERR_ARGS, f"{path} does not exist on this host (parameter {parameter})")
         unit = service.processes.unit.removesuffix(".service")
-        default = path == apache_processes.default_config(self._program.binary)
+        default = path == apache_processes.default_config(self.program.binary)
         if service.uses_systemd() and ("@" in unit if default else "unit" not in self.params.given):
             raise OcfError(ERR_ARGS, f"Unit {unit} does not read {path}: set both unit and {parameter}")
         if not self._is_configured():
@@ -146,7 +146,7 @@ class Apache(Server):
 
     def _validate_modules(self, port: int) -> None:
         if "wsgi" not in self._config.modules:
-            raise OcfError(ERR_INSTALLED, f"mod_wsgi is not loaded in {self._program.config}")
+            raise OcfError(ERR_INSTALLED, f"mod_wsgi is not loaded in {self.program.config}")
         if self.service.health.requires_tls() and not self._config.uses_tls(port):
             raise OcfError(ERR_ARGS, f"TLS is required, but Apache has no 'SSLEngine on' for port {port}")
 
@@ -183,13 +183,13 @@ class Apache(Server):
     # --- start and monitor
 
     def command(self) -> Command:
-        return Command(self._program.argv("-DFOREGROUND"), log=self.params.given.get("log", APACHE_LOG))
+        return Command(self.program.argv("-DFOREGROUND"), log=self.params.given.get("log", APACHE_LOG))
 
     def _find_main(self) -> Process | None:
         for record in (self.service.processes.record(), *self._shared.other_users().values()):
             if record and (main := processes.read_recorded_process(self.host, record)):
                 return main
-        return next(iter(apache_processes.main_processes(self.host, self._program.binary, self._program.config)), None)
+        return next(iter(apache_processes.main_processes(self.host, self.program.binary, self.program.config)), None)
 
     def _register(self) -> None:
         # If the site has been removed from the files, the running server still has the recorded scripts.
@@ -231,11 +231,11 @@ class Apache(Server):
             self.service.context.log.warning(
                 "start: reloading Apache, because the application has no daemon process in it"
             )
-            self._program.reload(main.pid, self.service.deadline)
+            self.program.reload(main.pid, self.service.deadline)
 
     def prepare(self) -> None:
-        self._program.make_directories(self.service.deadline)
-        self._program.remove_stale_pid_file(self.service.deadline)
+        self.program.make_directories(self.service.deadline)
+        self.program.remove_stale_pid_file(self.service.deadline)
 
     def spawned(self) -> None:
         self._shared.unlock()
@@ -263,7 +263,7 @@ class Apache(Server):
         self._unload(main)
         has_new_rule = self._install_rule()
         if has_new_rule:
-            self._program.reload(main.pid, service.deadline)
+            self.program.reload(main.pid, service.deadline)
         if not self._rejects_requests(main):
             service.context.log.warning(f"stop: Apache does not reject requests, so it also stops for {users}")
             if self._has_failed:
