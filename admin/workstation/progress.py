@@ -5,6 +5,7 @@ Library modules never print. They report to a :class:`Progress`, which is silent
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -16,6 +17,11 @@ from rich.progress import Progress as Bar
 from rich.progress import SpinnerColumn, TextColumn, TimeElapsedColumn
 
 from quorate.lib.untrusted import printable
+
+QUIET_TIME = 10.0
+"""Seconds after which a step says what it waits for, without a terminal. It is also the least time between lines."""
+REPETITIONS = 6
+"""The number of QUIET_TIMEs after which an unchanged line is repeated."""
 
 
 class Progress:
@@ -36,6 +42,8 @@ class Progress:
 class ConsoleProgress(Progress):
     """Prints a line for each finished step, and shows a spinner with the elapsed time on a terminal.
 
+    Without a terminal, a long step prints what it waits for.
+
     With *step_log*, those lines are appended to that file, and only the failed steps are printed.
     """
 
@@ -43,6 +51,7 @@ class ConsoleProgress(Progress):
         self._step_log = step_log
         self._console = console
         self._update: Callable[[str], None] = _ignore_detail
+        self._detail = ""
 
     @contextmanager
     def step(self, title: str) -> Iterator[None]:
@@ -53,17 +62,48 @@ class ConsoleProgress(Progress):
         bar = Bar(*columns, console=self._console, transient=True, disable=not live)
         task = bar.add_task(_escape(title))
         outer = self._update
-        self._update = lambda text: bar.update(task, description=f"{_escape(title)} [dim]{_escape(text)}[/dim]")
+
+        def update(text: str) -> None:
+            bar.update(task, description=f"{_escape(title)} [dim]{_escape(text)}[/dim]")
+
+        self._update = update
+        self._detail = ""
+        finished = threading.Event()
+        reporter = threading.Thread(target=self._report_waits, args=(title, update, finished), daemon=True)
         if live:
             bar.start()
+        elif not self._step_log:
+            reporter.start()
         try:
             yield
             outcome = "done"
         finally:
             if live:
                 bar.stop()
+            finished.set()
+            if reporter.is_alive():
+                reporter.join()
             self._update = outer
+            self._detail = ""
             self._report(outcome, title, time.monotonic() - started)
+
+    def _report_waits(self, title: str, update: Callable[[str], None], finished: threading.Event) -> None:
+        """Print lines until the step has *finished*. It is silent while a nested step has replaced its *update*."""
+        started = time.monotonic()
+        shown = None
+        skipped = 0
+        while not finished.wait(QUIET_TIME):
+            detail = self._detail
+            skipped += 1
+            if self._update is not update or (detail == shown and skipped < REPETITIONS):
+                continue
+            shown = detail
+            skipped = 0
+            text = printable(f"{title}: {detail}" if detail else title)
+            # The step itself notices a closed pipe, when it prints its result.
+            with suppress(OSError):
+                self._console.file.write(f"  ...     {text}  {time.monotonic() - started:.0f} s\n")
+                self._console.file.flush()
 
     def _report(self, outcome: str, title: str, seconds: float) -> None:
         if self._step_log:
@@ -75,6 +115,7 @@ class ConsoleProgress(Progress):
             self._console.print(f"  {label}  {_escape(title)}  [dim]{seconds:.1f} s[/dim]", soft_wrap=True)
 
     def detail(self, text: str) -> None:
+        self._detail = text
         self._update(text)
 
     def note(self, text: str) -> None:

@@ -125,7 +125,7 @@ class Session:
                 yield
         except Problem as problem:
             values = [value.decode("ascii", "ignore").strip() for value in self.secrets.values.values()]
-            message = redact_known(str(problem), [value for value in values if len(value) > 11 and "\n" not in value])
+            message = redact_known(str(problem), [value for value in values if len(value) > 11 and value.isprintable()])
             if isinstance(problem, LoginFailed):
                 message = message.rstrip(".") + ". If the login needs options, give the ssh command with --ssh"
                 if (self.directory.path / DEPLOYED_CIB).exists():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
@@ -44,6 +45,7 @@ class Step:
         undo: Takes the same step towards the earlier state. It must also work if *apply* has not begun or finished.
         rollback: When *undo* is called. See :func:`with_rollback`.
         interruption: How it interrupts clients, as the rest of a sentence that begins with "this change", or "".
+        outage_seconds: The expected length of the outage that it begins, or 0 if that has no end.
     """
 
     description: str
@@ -53,6 +55,7 @@ class Step:
     undo: Callable[[], object] | None = None
     rollback: Rollback | None = None
     interruption: str = ""
+    outage_seconds: float = 0
 
     def lines(self) -> list[str]:
         """Return the description with its marks, and then the indented details, without control characters."""
@@ -83,6 +86,14 @@ class Plan:
     def interrupts_clients(self) -> bool:
         """Whether the plan needs ``--allow-outage``."""
         return any(step.interruption for step in self.steps)
+
+    def outage_estimate(self) -> str:
+        """Return a sentence with the expected length of all outages, or "" if there is none."""
+        seconds = sum(step.outage_seconds for step in self.steps if step.interruption)
+        if not seconds:
+            return ""
+        length = f"{math.ceil(seconds / 10) * 10} s" if seconds < 90 else f"{math.ceil(seconds / 60)} min"
+        return f"Expect an outage of about {length}. This is estimated from the services' last starts."
 
     def require_no_interruption(self) -> None:
         """Raise Problem with the last step that interrupts clients, if there is one."""

@@ -14,7 +14,7 @@ from quorate.admin.workstation.deploy.changes import (
     start_nodes,
 )
 from quorate.admin.workstation.deploy.changes.rolling_update import RollingUpdate
-from quorate.admin.workstation.deploy.cib import front_end, objects
+from quorate.admin.workstation.deploy.cib import durations, front_end, objects
 from quorate.admin.workstation.deploy.cluster import stack
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
 from quorate.admin.workstation.deploy.compare import outages, queues
@@ -35,7 +35,7 @@ def steps(context: Context, live: LiveState) -> list[Step]:
     sequence = [
         *delete_queues.steps(context, live),
         *remove_nodes.stop(context),
-        _stop_services(context),
+        _stop_services(context, live),
         _replace_files(context),
         _change_cib_and_corosync(context),
         *remove_nodes.forget(context),
@@ -53,7 +53,7 @@ def steps(context: Context, live: LiveState) -> list[Step]:
     return with_rollback(sequence, rollback)
 
 
-def _stop_services(context: Context) -> Step:
+def _stop_services(context: Context, live: LiveState) -> Step:
     session = context.session
     diff = context.diff
 
@@ -97,7 +97,15 @@ def _stop_services(context: Context) -> Step:
         # After an interruption, what this run replaces is no longer what has worked.
         undo=None if diff.has_begun_outage else stop_again,
         interruption=outage_interruption(causes),
+        outage_seconds=_outage_seconds(context, live),
     )
+
+
+def _outage_seconds(context: Context, live: LiveState) -> float:
+    if context.diff.restarts_corosync:
+        return durations.NEW_MEMBERSHIP + durations.restart_seconds(live.cib, objects.primitives(live.cib))
+    # A service that is removed does not return.
+    return durations.restart_seconds(live.cib, context.diff.outages.keys() & objects.primitives(context.cib.wanted))
 
 
 def _replace_files(context: Context) -> Step:

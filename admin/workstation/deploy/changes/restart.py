@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from quorate.admin.workstation.deploy.cib import objects
+from quorate.admin.workstation.deploy.cib import durations, objects
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
 from quorate.admin.workstation.deploy.cluster.rollout import Rollout, restart_order, restart_outages
 from quorate.admin.workstation.deploy.compare import preflight
@@ -17,6 +17,9 @@ from quorate.admin.workstation.deploy.steps import Plan, Step, nothing_to_undo, 
 from quorate.cib.formats.yaml_source import suggest
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Problem
+
+_REBOOT_SECONDS = 180.0
+"""Assumed for the estimate of an outage."""
 
 
 def plan_restart(
@@ -54,7 +57,7 @@ def plan_restart(
         download = partial(call_each, partial(upgrades.download, session.cluster), chosen)
         steps.append(Step(f"Download the upgrades on {', '.join(chosen)}", download, undo=nothing_to_undo))
     for node in restart_order(live.status, chosen):
-        outages = _outages(session, live, resources, node)
+        outages = outages_without(session, live, resources, node)
         keeps_quorum = objects.primitive_of(live.cib, "rabbitmq") not in outages
         rollout = Rollout(session.pacemaker, session.site, keeps_quorum=keeps_quorum)
         if services:
@@ -69,6 +72,7 @@ def plan_restart(
             details=outage_details(outages),
             undo=None if upgrade else nothing_to_undo,
             interruption=outage_interruption(outages),
+            outage_seconds=durations.restart_seconds(live.cib, outages) + (0 if services else _REBOOT_SECONDS),
         )
         steps.append(step)
     return Plan(steps)
@@ -84,8 +88,8 @@ def _resources(session: Session, live: LiveState, services: Sequence[str]) -> se
     return {objects.primitive_of(live.cib, name) for name in services} or clones
 
 
-def _outages(session: Session, live: LiveState, resources: Collection[str], node: str) -> dict[str, str]:
-    """Return why some of *resources* do not serve while they restart on *node*, by their id."""
+def outages_without(session: Session, live: LiveState, resources: Collection[str], node: str) -> dict[str, str]:
+    """Return why some of *resources* do not serve while they are stopped on *node*, by their id."""
     if len(session.cluster.nodes) == 1:
         return dict.fromkeys(sorted(resources), "the cluster has only one node")
     affected = [

@@ -19,7 +19,7 @@ from quorate.admin.workstation.deploy.backup.engine import INCOMING, OUTGOING, R
 from quorate.admin.workstation.deploy.backup.journal import Journal
 from quorate.admin.workstation.deploy.changes import rotate_passwords
 from quorate.admin.workstation.deploy.changes.back_up import database_of, engine_of
-from quorate.admin.workstation.deploy.cib import objects
+from quorate.admin.workstation.deploy.cib import durations, objects
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState, has_started
 from quorate.admin.workstation.deploy.compare import preflight
 from quorate.admin.workstation.deploy.services.keystone import ADMIN_PASSWORD
@@ -36,6 +36,8 @@ DATABASE_BAN = "quorate-restore-database"
 """The ids of the location constraints."""
 
 _KEYSTONE_TIMEOUT = 300.0
+_LOAD_RATE = 20e6
+"""Bytes per second with which a backup is assumed to reach all members, for the estimate of the outage."""
 
 
 def plan_restore(session: Session, archive: Archive) -> Plan:
@@ -169,6 +171,9 @@ def _outage(
     clients = sorted({*early, *services})
     late = sorted(services.keys() - early)
 
+    database = [objects.primitive_of(live.cib, name) for name in (database_of(session).name, "ndb-data")]
+    size = sum(archive.manifest.parts.values())
+
     def stop_clients() -> None:
         session.pacemaker.ban(CLIENTS_BAN, clients)
         session.rollout.end_temporary_measures()
@@ -185,6 +190,7 @@ def _outage(
             f"Stop {', '.join(clients) or 'any client of the database'} on all nodes",
             stop_clients,
             interruption="stops the database and all OpenStack services",
+            outage_seconds=durations.restart_seconds(live.cib, [*clients, *database]) + size / _LOAD_RATE,
         ),
         *engine.replace,
         Step(

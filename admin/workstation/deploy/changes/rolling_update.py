@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from quorate.admin.workstation.deploy.cib import objects
+from quorate.admin.workstation.deploy.cib import durations, objects
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
 from quorate.admin.workstation.deploy.cluster.rollout import Rollout, restart_order
 from quorate.admin.workstation.deploy.differences import NodeDiff
 from quorate.admin.workstation.deploy.nodes import markers
 from quorate.admin.workstation.deploy.session import Session
-from quorate.admin.workstation.deploy.steps import Rollback, Step, outage_details, outage_interruption
+from quorate.admin.workstation.deploy.steps import Rollback, Step, grouped, outage_details, outage_interruption
 from quorate.admin.workstation.deploy.target.cib import TargetCib
 from quorate.admin.workstation.deploy.target.files import BACKUP_NOTE, NodeFiles
 from quorate.cib.topology.model import SENTINEL
@@ -52,6 +52,7 @@ class RollingUpdate:
                 undo=partial(self._undo, node) if rollback else None,
                 rollback=rollback,
                 interruption=outage_interruption(outages),
+                outage_seconds=durations.restart_seconds(self.live.cib, outages),
             )
 
     def _update(self, node: NodeDiff) -> None:
@@ -124,7 +125,23 @@ class RollingUpdate:
             return f"Reload HAProxy on {node.name}"
         return f"Update {node.name}"
 
+    def _restart_reason(self, node: NodeDiff, service: str) -> str:
+        paths = dict.fromkeys(
+            file.key_store or file.path for file in self.files.changing(node) if service in file.read_by
+        )
+        if paths:
+            return f"it reads {', '.join(paths)}"
+        if service in node.new_parameters:
+            return "it cannot reload its new parameters"
+        if service == SENTINEL and node.needs_agents:
+            return "it must run the new agents"
+        if markers.RESTART + service in node.pending:
+            return "an earlier run has not finished its restart"
+        return "the configuration of the cluster that it uses changes"
+
     def _details(self, node: NodeDiff, rollback: Rollback | None) -> Iterator[str]:
+        reasons = grouped((service, self._restart_reason(node, service)) for service in self._restarts(node))
+        yield from (f"Restart of {services}: {reason}." for reason, services in reasons.items())
         if node.new_parameters:
             yield f"Load the new parameters of {', '.join(sorted(node.new_parameters))}."
         if node.files and not self.after_outage:

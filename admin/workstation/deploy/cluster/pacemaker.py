@@ -15,9 +15,8 @@ from typing import TypeVar
 from lxml import etree
 from lxml.builder import E
 
-from quorate.admin.node.doctor.resources import QUORATE
 from quorate.admin.node.status.command import collect
-from quorate.admin.node.status.model import ClusterState, Report, Row, Verdict
+from quorate.admin.node.status.model import Report, Row, Verdict
 from quorate.admin.node.status.observation import Evidence
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.cluster_health import membership_problems
@@ -31,10 +30,10 @@ from quorate.cib.plan import push
 from quorate.cib.plan.errors import StalePlan
 from quorate.cib.plan.history_workarounds import delete_probe_records, probe_records
 from quorate.cib.scheduler.runner import parse
-from quorate.cib.topology.model import SENTINEL
 from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, INFINITY, ClusterStatus, Failure, Instance
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.parallel import call_each
+from quorate.lib.cluster.status_codes import Code
 from quorate.lib.errors import Failed
 from quorate.lib.rc import ERR_CONFIGURED
 
@@ -48,6 +47,7 @@ _SHORTEST_STATUS_TIMEOUT = 20
 _SETTLE_TIMEOUT = 60.0
 _LOAD_ATTEMPTS = 5
 _CLEANUP_ROUNDS = 3
+_CHOSEN = (Code.FENCING_DISABLED, Code.QUEUES_UNREPLICATED, Code.STRANDED, Code.NOT_STEERED, Code.NO_CREDENTIALS)
 _Result = TypeVar("_Result")
 
 
@@ -197,6 +197,15 @@ class Pacemaker:
             instance for instance in self.status().instances if instance.resource in resources and _is_active(instance)
         ]
         return [_state(instance) for instance in instances if node in ("", instance.node)]
+
+    def wait_vacated(self, node: str) -> None:
+        """Wait until no resource is active on *node*."""
+
+        def problems() -> list[str]:
+            instances = self.status().instances
+            return [_state(instance) for instance in instances if instance.node == node and _is_active(instance)]
+
+        self.wait(f"the resources to leave {node}", problems)
 
     def release(self) -> None:
         """Let the instances start again that :meth:`hold` has stopped, in this run or in an interrupted one."""
@@ -379,6 +388,7 @@ class Pacemaker:
     def _poll(self, what: str, problems: Callable[[], Sequence[str]], seconds: float) -> None:
         began = time.monotonic()
         deadline = began + seconds
+        has_waited = False
         while True:
             asked = time.monotonic()
             try:
@@ -388,10 +398,13 @@ class Pacemaker:
             except Failed as failure:
                 remaining = [str(failure)]
             if not remaining:
+                if has_waited:
+                    self.progress.detail("")
                 return
             if (now := time.monotonic()) > deadline:
                 raise Failed(f"waited {seconds:.0f} s for {what}: {'; '.join(remaining[:4])}{self._reasons()}")
-            self.progress.detail(remaining[0][:100])
+            has_waited = True
+            self.progress.detail(f"waiting for {what} ({remaining[0][:160]})")
             # A slow answer means busy nodes. They get as long to work off their backlog as the question took.
             # Otherwise it grows until their monitors time out, and Pacemaker restarts healthy services.
             pause = max(now - asked, min((now - began) / 10, _LONG_POLL_INTERVAL))
@@ -432,13 +445,7 @@ def has_started(instance: Instance) -> bool:
 
 def is_chosen(row: Row, instances: Collection[Instance]) -> bool:
     """Return whether the problem in *row* follows from the configuration, so that no wait would end it."""
-    is_steered = {f"{QUORATE}haproxy", QUORATE + SENTINEL} <= {instance.agent for instance in instances}
-    return (
-        any(instance.resource == row.resource and instance.disabled for instance in instances)
-        or row.pacemaker in (ClusterState.UNFENCED, ClusterState.UNREPLICATED, ClusterState.STRANDED)
-        or (row.pacemaker == ClusterState.MISROUTED and not row.node and not is_steered)
-        or (bool(row.answers) and row.cause.endswith("set parameter credentials_file"))
-    )
+    return row.code in _CHOSEN or any(instance.resource == row.resource and instance.disabled for instance in instances)
 
 
 def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
