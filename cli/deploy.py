@@ -1,4 +1,4 @@
-"""The commands that lock a cluster: ``quorate deploy``, ``restart``, ``rotate``, ``backup`` and ``restore``."""
+"""The commands that lock a cluster, such as ``quorate deploy``, ``restart`` and ``backup``."""
 
 from __future__ import annotations
 
@@ -7,10 +7,12 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
+from click.core import ParameterSource
 from rich.console import Console
 
 from quorate.admin.node.access import SSH_HELP
@@ -21,10 +23,12 @@ from quorate.admin.workstation.deploy.changes.deploy import plan_deployment
 from quorate.admin.workstation.deploy.changes.restart import plan_restart
 from quorate.admin.workstation.deploy.changes.restore import plan_restore
 from quorate.admin.workstation.deploy.changes.rotate import KINDS, plan_rotation
+from quorate.admin.workstation.deploy.changes.standby import plan_online, plan_standby
 from quorate.admin.workstation.deploy.compare.cluster import compare
+from quorate.admin.workstation.deploy.compare.file_differences import describe_files
 from quorate.admin.workstation.deploy.executor import execute
 from quorate.admin.workstation.deploy.session import DEFAULT_TIMEOUT, Intent, Session
-from quorate.admin.workstation.deploy.site.directory import CLOUDS
+from quorate.admin.workstation.deploy.site.directory import CLOUDS, SiteDirectory
 from quorate.admin.workstation.deploy.steps import Plan
 from quorate.admin.workstation.deploy.verification import status_after_restart, verify_deployment
 from quorate.admin.workstation.nodeconfig.output import PLAY
@@ -33,7 +37,20 @@ from quorate.cib.topology.reader import read_topology
 from quorate.cli.output import echo
 from quorate.lab.interrupt import terminable
 from quorate.lib.cluster.ssh import SshRemote
-from quorate.lib.errors import Failed, Problem
+from quorate.lib.errors import Failed, Problem, Unavailable
+
+if TYPE_CHECKING:
+    from quorate.lab.docker.rehearsal import Rehearsal
+
+
+class _ClusterCommand(click.Command):
+    """With ``--lab``, the argument TOPOLOGY may be left out. It is then an empty string."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        values, _, _ = self.make_parser(ctx).parse_args(list(args))
+        if isinstance(values.get("lab"), str) and not str(values.get("topology")).endswith((".yaml", ".yml")):
+            args = ["", *args]
+        return super().parse_args(ctx, args)
 
 
 def _session_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -47,6 +64,12 @@ def _session_options(command: Callable[..., Any]) -> Callable[..., Any]:
             help="Merge FILE into the topology. Can be repeated.",
         ),
         click.option("--ssh", metavar="COMMAND", default="ssh", help=f"{SSH_HELP} It logs in to the nodes by name."),
+        click.option(
+            "--lab",
+            metavar="NAME",
+            help="Work on the lab NAME, with its site directory. Without a TOPOLOGY that ends in .yaml or .yml, "
+            "use the lab's present topology.",
+        ),
         click.option(
             "--site",
             metavar="DIR",
@@ -91,6 +114,7 @@ class _Options:
     topology: str
     overlays: Sequence[str]
     ssh: str
+    lab: str | None
     site: Path
     timeout: int
     dry_run: bool = False
@@ -100,22 +124,51 @@ class _Options:
     @contextmanager
     def session(self, intent: Intent) -> Iterator[Session]:
         """Read the topology, and yield a session that holds the lock unless this is a dry run."""
-        topology = read_topology(self.topology, self.overlays)
-        for warning in topology.warnings:
+        progress = ConsoleProgress(Console())
+        if self.rehearsal:
+            cluster = self.rehearsal.cluster(progress)
+            site = self.rehearsal.site
+        else:
+            site = self.site
+            topology = read_topology(self.topology, self.overlays, default_tls=SiteDirectory(site).default_tls())
+            cluster = Cluster(topology, SshRemote([*(node.name for node in topology.nodes), *intent.removes], self.ssh))
+        for warning in cluster.topology.warnings:
             echo(f"warning: {warning}", err=True)
-        nodes = [node.name for node in topology.nodes]
         for name in intent.removes:
-            if name in nodes:
-                raise Problem(f"--remove-node {name}: first delete that node from {self.topology}")
-        cluster = Cluster(topology, SshRemote([*nodes, *intent.removes], self.ssh))
-        session = Session(cluster, self.site, ConsoleProgress(Console()), timeout=self.timeout, intent=intent)
+            if name in cluster.nodes:
+                raise Problem(f"--remove-node {name}: first delete that node from {self.topology or 'the topology'}")
+        session = Session(cluster, site, progress, timeout=self.timeout, intent=intent)
         with terminable(), session.locked(dry_run=self.dry_run):
             yield session
 
+    @cached_property
+    def rehearsal(self) -> Rehearsal | None:
+        """The lab, if ``--lab`` is given. Raises Problem or Unavailable."""
+        if self.lab is None:
+            return None
+        for name in ("ssh", "site"):
+            if click.get_current_context().get_parameter_source(name) is not ParameterSource.DEFAULT:
+                raise Problem(f"--lab cannot be combined with --{name}")
+        try:
+            # Only --lab needs the package docker.
+            from quorate.lab.docker.rehearsal import Rehearsal  # noqa: PLC0415
+        except ModuleNotFoundError as error:
+            raise Unavailable(f"--lab needs the Python package {error.name}; install it") from None
+        return Rehearsal(self.lab, self.topology, self.overlays)
+
 
 def _confirm_and_execute(session: Session, plan: Plan, options: _Options) -> None:
-    """Show *plan*, get the operator's consent, and run its steps. A dry run exits after showing it."""
+    _get_consent(session, plan, options)
+    _execute(session, plan)
+
+
+def _get_consent(session: Session, plan: Plan, options: _Options, differences: Sequence[str] = ()) -> None:
+    """Show *plan* and the files' *differences*, and return only if it may run. A dry run exits."""
     _show(session.cluster, plan)
+    if differences:
+        echo("\n".join([*differences, ""]))
+    if estimate := plan.outage_estimate():
+        echo(estimate)
     if options.dry_run:
         if plan.interrupts_clients and not options.allow_outage:
             echo("To make these changes, you must add --allow-outage.")
@@ -124,6 +177,9 @@ def _confirm_and_execute(session: Session, plan: Plan, options: _Options) -> Non
         plan.require_no_interruption()
     if plan.has_changes and not options.yes:
         _confirm()
+
+
+def _execute(session: Session, plan: Plan) -> None:
     try:
         execute(session, plan.steps)
     except KeyboardInterrupt:
@@ -148,11 +204,15 @@ def _confirm() -> None:
         raise Failed("nothing was changed")
 
 
-def _advise_backup(site: Path) -> None:
-    echo(f"Keep a backup of {site}, which has the cluster's passwords and keys. Earlier copies are now out of date.")
+def _advise_backup(options: _Options) -> None:
+    if options.lab is None:
+        site = options.site
+        echo(
+            f"Keep a backup of {site}, which has the cluster's passwords and keys. Earlier copies are now out of date."
+        )
 
 
-@click.command()
+@click.command(cls=_ClusterCommand)
 @_common_options
 @click.option(
     "--allow", "allowed", metavar="RULE", multiple=True, help="Accept the errors of this lint rule, or of cold-start."
@@ -166,8 +226,9 @@ def _advise_backup(site: Path) -> None:
 )
 @click.option("--adopt", is_flag=True, help="Use a site directory that is out of date, or was made for other machines.")
 @click.option("--allow-downgrade", is_flag=True, help="Replace the nodes' agents by the older ones of this version.")
+@click.option("--diff", is_flag=True, help="Show with the plan how each file differs, without its secrets.")
 def deploy(
-    *, allowed: tuple[str, ...], removes: tuple[str, ...], adopt: bool, allow_downgrade: bool, **common: Any
+    *, allowed: tuple[str, ...], removes: tuple[str, ...], adopt: bool, allow_downgrade: bool, diff: bool, **common: Any
 ) -> None:
     """Bring the machines in the file TOPOLOGY to the state that it describes.
 
@@ -179,7 +240,8 @@ def deploy(
     \b
     Examples:
       quorate deploy topology.yaml
-      quorate deploy topology.yaml --dry-run
+      quorate deploy topology.yaml --dry-run --diff
+      quorate deploy --lab quorate --overlay change.yaml
       quorate deploy topology.yaml --ssh 'ssh -l admin' --yes
       quorate deploy topology.yaml --remove-node n4
     """
@@ -187,21 +249,30 @@ def deploy(
     with options.session(Intent(removes, adopts=adopt, downgrades=allow_downgrade)) as session:
         context = compare(session, allowed)
         plan = plan_deployment(context)
-        _confirm_and_execute(session, plan, options)
+        _get_consent(session, plan, options, describe_files(context) if diff else ())
+        if options.rehearsal and plan.has_changes:
+            options.rehearsal.reach_repositories()
+            options.rehearsal.grant_aliases(context.files.rendered)
+        _execute(session, plan)
+        if options.rehearsal:
+            options.rehearsal.save_topology()
         report, endpoints = verify_deployment(context)
     echo(f"\n{report.as_text()}")
     if endpoints:
         echo("\n".join(["", "These endpoints have answered a request:", *(f"  {url}" for url in endpoints)]))
+    if options.rehearsal:
+        return
+    if endpoints:
         echo(f"To use them: export OS_CLIENT_CONFIG_FILE={(options.site / CLOUDS).absolute()} OS_CLOUD=admin")
     if dashboard := session.site.services.get("dashboard"):
         echo(f"Horizon is at {session.site.external_endpoint(dashboard).url}/horizon/")
     if "nova-conductor" in session.site.services:
         echo(f"To attach or update hypervisors: ansible-playbook -i INVENTORY {options.site / 'nodes' / PLAY}")
     if plan.has_changes:
-        _advise_backup(options.site)
+        _advise_backup(options)
 
 
-@click.command()
+@click.command(cls=_ClusterCommand)
 @_common_options
 @click.argument("kinds", nargs=-1, required=True, type=click.Choice(KINDS))
 def rotate(kinds: tuple[str, ...], **common: Any) -> None:
@@ -219,10 +290,10 @@ def rotate(kinds: tuple[str, ...], **common: Any) -> None:
     with options.session(Intent()) as session:
         _confirm_and_execute(session, plan_rotation(session, kinds), options)
         echo(session.pacemaker.report().summary)
-    _advise_backup(options.site)
+    _advise_backup(options)
 
 
-@click.command()
+@click.command(cls=_ClusterCommand)
 @_common_options
 @click.argument("services", nargs=-1)
 @click.option("--machines", is_flag=True, help="Reboot the machines instead of restarting services.")
@@ -245,13 +316,56 @@ def restart(*, services: tuple[str, ...], machines: bool, upgrade: bool, nodes: 
         raise click.UsageError("name either services, or --machines with or without --upgrade")
     options = _Options(**common)
     with options.session(Intent()) as session:
-        _confirm_and_execute(session, plan_restart(session, services, nodes, upgrade=upgrade), options)
+        plan = plan_restart(session, services, nodes, upgrade=upgrade)
+        _get_consent(session, plan, options)
+        if options.rehearsal and upgrade:
+            options.rehearsal.reach_repositories()
+        _execute(session, plan)
         report = status_after_restart(session)
     echo(report.summary)
     return int(bool(report.health))
 
 
-@click.command()
+@click.command(cls=_ClusterCommand)
+@_common_options
+@click.argument("node")
+def standby(node: str, **common: Any) -> None:
+    """Take NODE out of service, after its requests have ended.
+
+    The other nodes must be ready, and every replicated queue must be able to do without NODE. It then stays in
+    Pacemaker's standby, also after a reboot, until `quorate online`.
+
+    \b
+    Examples:
+      quorate standby topology.yaml n2
+    """
+    options = _Options(**common)
+    with options.session(Intent()) as session:
+        _confirm_and_execute(session, plan_standby(session, node), options)
+    echo(f"{node} is in standby, and may be shut down. To bring it back, use `quorate online`.")
+
+
+@click.command(cls=_ClusterCommand)
+@_common_options
+@click.argument("nodes", nargs=-1, required=True)
+def online(nodes: tuple[str, ...], **common: Any) -> int:
+    """End the standby of NODES, and wait until their services are ready.
+
+    The command exits with 1 if the status is not OK afterwards.
+
+    \b
+    Examples:
+      quorate online topology.yaml n2
+    """
+    options = _Options(**common)
+    with options.session(Intent()) as session:
+        _confirm_and_execute(session, plan_online(session, nodes), options)
+        report = status_after_restart(session)
+    echo(report.summary)
+    return int(bool(report.health))
+
+
+@click.command(cls=_ClusterCommand)
 @_session_options
 @click.argument("destination", metavar="ARCHIVE", type=click.Path())
 def backup(destination: str, **common: Any) -> None:
@@ -278,7 +392,7 @@ def backup(destination: str, **common: Any) -> None:
     echo(f"The backup is in {archive}. Keep it private, because it has the cluster's passwords and keys.")
 
 
-@click.command()
+@click.command(cls=_ClusterCommand)
 @_common_options
 @click.argument("archive", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 def restore(archive: Path, **common: Any) -> None:

@@ -46,6 +46,7 @@ COMMANDS = {
     "doctor": LazyCommand("doctor:doctor", "Check nodes for configuration faults, and print the fix for each."),
     "lab": LazyCommand("lab.cluster:lab", "Run a real cluster in Docker: three nodes, real services, real fencing."),
     "ndb": LazyCommand("ndb:ndb", "Build MySQL Cluster (NDB), and prepare databases for it."),
+    "online": LazyCommand("deploy:online", "End the standby of NODES, and wait until their services are ready."),
     "rabbitmq": LazyCommand("rabbitmq:rabbitmq", "Administer a RabbitMQ cluster."),
     "restart": LazyCommand("deploy:restart", "Restart SERVICES, or reboot the machines, one node at a time."),
     "restore": LazyCommand(
@@ -55,6 +56,7 @@ COMMANDS = {
         "deploy:rotate",
         "Replace Fernet keys, the services' passwords or the nodes' certificates, while the cluster serves.",
     ),
+    "standby": LazyCommand("deploy:standby", "Take NODE out of service, after its requests have ended."),
     "status": LazyCommand(
         "status:status",
         "Show whether APIs, SQL and RPC work, and one cause and next step for each sick node.",

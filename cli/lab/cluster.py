@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 from rich.console import Console
 
+from quorate.admin.workstation.cluster import File
 from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cli.lab.options import NAME, SUBNET, TOPOLOGY
 from quorate.lab import layout, paths
@@ -18,6 +19,8 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.terminal import interactive
 from quorate.lab.images import apt
 from quorate.lab.services import PROFILES
+
+_NODE_CLOUDS = "/root/.config/openstack/clouds.yaml"
 
 DB = click.option(
     "--db",
@@ -105,9 +108,26 @@ def up(
     with state.exclusive_lock(name):
         fresh = bringup.up(opened, release, text, ConsoleProgress(Console()), bare=bare, with_systemd=systemd)
     click.echo(f"lab {name!r} is up{'' if fresh else ' (already existed)'}: {', '.join(_node_addresses(opened))}")
-    if layout.HYPERVISOR in opened.layout.servers and not bare:
-        click.echo(f"OpenStack: export OS_CLIENT_CONFIG_FILE={cloud.write_clouds_yaml(opened)} OS_CLOUD=demo")
-        click.echo(f"Dashboard: {catalog.dashboard_url(opened.topology)} (the passwords are in that file)")
+    if not bare:
+        _show_how_to_use(opened)
+
+
+def _show_how_to_use(opened: Lab) -> None:
+    """Give the nodes' OpenStack client its settings. Only the lab's machines resolve the names in the catalog."""
+    services = {service.name for service in opened.topology.services}
+    if "keystone" not in services:
+        return
+    settings = File(_NODE_CLOUDS, cloud.clouds_yaml(opened, aliases=True), mode=0o600)
+    for node in opened.nodes:
+        opened.put(node, [settings])
+    clouds = cloud.write_clouds_yaml(opened)
+    if "dashboard" in services:
+        click.echo(f"Dashboard: {catalog.dashboard_url(opened.topology)} (the passwords are in {clouds})")
+    if layout.HYPERVISOR in opened.layout.servers:
+        click.echo(f"OpenStack, from this host: export OS_CLIENT_CONFIG_FILE={clouds} OS_CLOUD=demo")
+    name = "" if opened.name == layout.DEFAULT_NAME else f" --name {opened.name}"
+    click.echo("Each node has the OpenStack client, with the clouds demo and admin:")
+    click.echo(f"  quorate lab exec{name} {opened.nodes[0]} -- openstack --os-cloud demo catalog list")
 
 
 @lab.command()

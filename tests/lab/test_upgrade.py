@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -83,21 +82,11 @@ def stop_times(lab: Lab, node: str, unit: str, since: float) -> list[int]:
 
 def test_a_rolling_reboot_needs_no_manual_step(lab: Lab, tmp_path: Path) -> None:
     began = time.time()
-    shutdowns: list[str] = []
-
-    def reboot() -> None:
-        with ThreadPoolExecutor(1) as pool:
-            guide = pool.submit(restart, lab)
-            while not guide.done():
-                # A container exits where a machine would reset.
-                for node in set(lab.nodes) - set(lab.running()):
-                    shutdowns.append(node)
-                    lab.power.on(node)
-                time.sleep(1)
-            guide.result()
-
-    under_load(lab, tmp_path, reboot, WORKLOADS)
+    boots = {node: lab.power.state(node).boot for node in lab.nodes}
+    under_load(lab, tmp_path, lambda: restart(lab), WORKLOADS)
+    shutdowns = sorted(lab.nodes, key=lambda node: lab.power.state(node).boot)
     assert tuple(shutdowns) == lab.nodes[::-1]
+    assert not [node for node in lab.nodes if lab.power.state(node).boot == boots[node]]
     for node in shutdowns:
         times = {unit: stop_times(lab, node, unit, began) for unit in SERVICES}
         for client, server in (("nova-api", "keystone"), ("nova-api", "rabbitmq-server"), ("keystone", "mariadb")):

@@ -77,6 +77,9 @@ def workstation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.
         ("deploy topology.yaml --ssh false --yes", 1, "n1: cannot log in"),
         ("restart topology.yaml keystone --site damaged-record", 2, "revision.json"),
         ("restart topology.yaml keystone --node n9", 2, "no node 'n9'"),
+        ("standby topology.yaml n9", 2, "no node 'n9'"),
+        ("deploy --lab quorate --site site", 2, "--lab cannot be combined with --site"),
+        ("restart keystone --lab quorate --ssh false", 2, "--lab cannot be combined with --ssh"),
     ],
 )
 def test_bad_input_gets_one_message(workstation: Workstation, command: str, code: int, message: str) -> None:
@@ -89,6 +92,9 @@ def test_bad_input_gets_one_message(workstation: Workstation, command: str, code
         "deploy topology.yaml --site topology.yaml",
         "deploy topology.yaml --timeout 0",
         "rotate topology.yaml",
+        "rotate --lab quorate",
+        "backup --lab quorate",
+        "deploy",
         "rotate topology.yaml tokens",
         "restart topology.yaml",
         "restart topology.yaml keystone --machines",

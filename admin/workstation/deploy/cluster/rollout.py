@@ -1,4 +1,4 @@
-"""Take one node out of service at a time: to restart its services, to reboot it, or to remove it."""
+"""Take one node out of service at a time: for a restart, a reboot, a standby or its removal."""
 
 from __future__ import annotations
 
@@ -26,6 +26,8 @@ PEER_TIMEOUT = 120.0
 """Seconds for the other nodes to become ready, before one is taken out."""
 DRAIN_TIMEOUT = 30.0
 """Seconds for the requests in progress to end. An upload or a console can last much longer."""
+SQL_DRAIN_TIMEOUT = 35.0
+"""Seconds until every pool has replaced the connections that it uses: the rendered connection_recycle_time is 30 s."""
 ONE_NODE = "it runs on only one node"
 """A cause of an outage."""
 
@@ -108,7 +110,8 @@ class Rollout:
         self._require_peers(node, resources, may_repair=may_repair)
         # The services of a node reach the database only through its HAProxy, so they get no request until that is back.
         proxy = objects.primitive_of(live, "haproxy") if "haproxy" in services else ""
-        with self._drained(node, self._site.services if proxy else services):
+        apis = [name for name, service in self._site.services.items() if proxy and service.is_http]
+        with self._drained(node, {*services, *apis}):
             try:
                 self._pacemaker.hold(resources, node)
                 while_stopped()
@@ -131,8 +134,10 @@ class Rollout:
         self._require_peers(node, resources)
         self._require_quorum_without(node)
         with self._drained(node, self._site.services):
+            self._pacemaker.progress.detail("waiting for Pacemaker to stop the services")
             machines.systemctl(self._cluster, node, "stop", "pacemaker")
         if upgrade:
+            self._pacemaker.progress.detail(f"waiting for apt, which writes to {machines.LOG}")
             result = upgrades.install(self._cluster, node, projects.units(self._site, node))
             for line in result.lines():
                 self._pacemaker.progress.note(f"{node}: {line}")
@@ -148,6 +153,25 @@ class Rollout:
         self._pacemaker.wait_online([node])
         self._pacemaker.wait_started(resources, node)
         self._pacemaker.wait_node_ready(node, resources)
+
+    def enter_standby(self, node: str) -> None:
+        """Put *node* in standby once its peers can replace it and its requests have ended, and wait for the stops."""
+        self._require_peers(node, self._resources_on(node))
+        with self._drained(node, self._site.services):
+            self._pacemaker.run("crm_standby", f"--node={node}", "--lifetime=forever", "--update=on")
+            self._pacemaker.wait_vacated(node)
+
+    def leave_standby(self, nodes: Collection[str]) -> None:
+        """End the standby of *nodes*, and wait until their services are ready."""
+        self.undrain(self._cluster.nodes)
+        for node in nodes:
+            for lifetime in ("forever", "reboot"):
+                self._pacemaker.run("crm_standby", f"--node={node}", f"--lifetime={lifetime}", "--delete")
+        self._pacemaker.wait_online(nodes)
+        clones = {instance.resource for instance in self._pacemaker.status().instances if instance.clone}
+        for node in nodes:
+            self._pacemaker.wait_started(clones, node)
+            self._pacemaker.wait_node_ready(node, clones)
 
     def remove(self, node: str) -> None:
         """Stop the cluster on *node* for good, and remove its broker. A dead node must have been fenced.
@@ -235,8 +259,14 @@ class Rollout:
 
     @contextmanager
     def _drained(self, node: str, services: Collection[str]) -> Iterator[None]:
-        """Send no new request to the HTTP *services* on *node*, and let those in progress end."""
-        backends = [name for name in services if name in self._site.proxied and self._site.services[name].is_http]
+        """Send no new request to the HTTP *services* on *node*, and let those in progress end.
+
+        The clients of NDB's SQL server move too. MySQL counts idle time in whole seconds, so its agent cannot close
+        a busy connection safely, but the client's pool replaces it between two requests.
+        """
+        proxied = [name for name in services if name in self._site.proxied]
+        backends = [name for name in proxied if name == "ndb-sql" or self._site.services[name].is_http]
+        timeout = SQL_DRAIN_TIMEOUT if "ndb-sql" in backends else DRAIN_TIMEOUT
         proxies = [name for name in self._cluster.nodes if name in self._site.proxy_hosts and backends]
 
         def servers(proxy: str) -> list[dict[str, str]]:
@@ -254,12 +284,12 @@ class Rollout:
 
         def busy() -> list[str]:
             rows = [row for proxy_rows in call_each(servers, proxies).values() for row in proxy_rows]
-            return [f"{row['# pxname']} has requests in progress" for row in rows if row.get("scur") != "0"]
+            return [f"{row['# pxname']} has open connections" for row in rows if row.get("scur") != "0"]
 
         try:
             call_each(drain, proxies)
             with suppress(Failed):
-                self._pacemaker.wait("the requests to end", busy, DRAIN_TIMEOUT)
+                self._pacemaker.wait("the requests to end", busy, timeout)
             yield
         finally:
             self.undrain(proxies)

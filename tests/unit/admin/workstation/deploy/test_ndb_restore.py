@@ -85,6 +85,22 @@ def data_nodes(workstation: Workstation) -> DataNodes:
     return simulated
 
 
+def test_the_clients_of_an_sql_node_are_moved_before_it_stops(workstation: Workstation) -> None:
+    machines = workstation.machines
+    drained_at_stop = []
+
+    def statistics(node: str, words: Sequence[str]) -> Result | None:
+        if "ndb-sql" not in machines["n1"].processes:
+            drained_at_stop.append({*machines["n2"].drained})
+        is_asked = list(words) == ["haproxy", "statistics"]
+        return Result(0, "# pxname,svname,status,scur\nndb-sql,n1,UP,0\n", "") if is_asked else None
+
+    machines.intercept = statistics
+    workstation.run("restart ndb-sql --node n1 --yes", TOPOLOGY)
+    assert drained_at_stop[0] == {"ndb-sql/n1"}
+    assert not machines["n2"].drained
+
+
 @pytest.mark.parametrize("is_started", [False, True])
 def test_backup_needs_no_disk_of_a_stopped_data_node(workstation: Workstation, is_started: bool) -> None:
     data_nodes = DataNodes(workstation)
