@@ -87,8 +87,7 @@ def find_causes(rows: Sequence[Row], unavailable: Collection[str]) -> list[Cause
     # Each family becomes one cause. Its first group of rows is the cause itself.
     families: dict[object, list[list[Row]]] = {}
     for key, group in alike.items():
-        is_one_node = len({row.node for row in group}) == 1 and group[0].node and group[0].code is not Code.DIVERGED
-        families.setdefault(group[0].node if is_one_node else key, []).append(group)
+        families.setdefault(_family_name(group) or key, []).append(group)
     if shared:
         families[Code.SHARED_FAILURE] = [shared]
 
@@ -103,6 +102,15 @@ def find_causes(rows: Sequence[Row], unavailable: Collection[str]) -> list[Cause
         is_urgent = any(_is_part_of_outage(row, rows, unavailable) for row in (*own, *affected))
         ranked.append(((not is_urgent, _rank(cause.code), own[0].verdict.rank), cause))
     return [cause for _, cause in sorted(ranked, key=lambda pair: pair[0])]
+
+
+def _family_name(group: Sequence[Row]) -> str | Code | None:
+    """Return the node or the state of the cluster below which *group* is folded, or None if it stands alone."""
+    first = group[0]
+    is_one_node = bool(first.node) and all(row.node == first.node for row in group)
+    if first.code is Code.NO_QUORUM or (first.code is Code.MAINTENANCE and not is_one_node):
+        return first.code
+    return f"node {first.node}" if is_one_node and first.code is not Code.DIVERGED else None
 
 
 def _rank(code: Code | None) -> int:
@@ -156,10 +164,10 @@ def _cause(family: Sequence[Sequence[Row]], affected: list[Row]) -> Cause:
     step = first.next_step
     if rest := [row for row in group if row.next_step != step]:
         step = f"first for {name_rows([first])}, and then likewise for {name_rows(rest)}: {step}"
-    is_planned = first.code in (Code.RESTORE_RUNNING, Code.RESTORE_UNFINISHED, Code.NO_QUORUM)
+    blames_no_node = first.code in (Code.RESTORE_RUNNING, Code.RESTORE_UNFINISHED, Code.NO_QUORUM)
     return Cause(
         code=first.code,
-        nodes=[] if is_planned else sorted({row.node for row in group} - {""}),
+        nodes=[] if blames_no_node else sorted({row.node for row in group} - {""}),
         subject=name_rows(group),
         text=first.cause,
         next_step=step,

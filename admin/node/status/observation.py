@@ -11,6 +11,7 @@ from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.indirect import Symptom
 from quorate.admin.node.status.shortages import Shortage
 from quorate.agents.sentinel.decide.reports import UNKNOWN
+from quorate.lib.cluster.crm_mon import NodeState
 from quorate.lib.cluster.crm_mon import parse as parse_crm_mon
 from quorate.lib.errors import Failed
 from quorate.lib.redact import redact
@@ -202,10 +203,18 @@ class Observation:
 
     def missing_nodes(self) -> list[str]:
         """Return the nodes that Pacemaker has lost or shows as offline, or none if it has not answered."""
+        return [node.name for node in self._node_states() if not node.online]
+
+    def sick_peers(self) -> set[str]:
+        """Return the other nodes that wait for their fencing, or that its sentinel expects no timely answer from."""
+        unclean = {node.name for node in self._node_states() if node.unclean}
+        return unclean.union(self.majority.unusable_nodes() if self.majority else ()) - {self.node}
+
+    def _node_states(self) -> tuple[NodeState, ...]:
         try:
-            return [node.name for node in parse_crm_mon(self.crm_mon).nodes if not node.online]
+            return parse_crm_mon(self.crm_mon).nodes
         except (Failed, ValueError):
-            return []
+            return ()
 
     def encode(self) -> str:
         """Return one line of JSON."""

@@ -71,7 +71,7 @@ LIVE_SHARE = 0.65
 DETAIL_SHARE = 0.45
 """The share of the live checks' time for one that only adds detail to the sentinel's result."""
 HURRIED_SHARE = 0.05
-"""With recent evidence: the share of the time limit for the live checks if the sentinel names a sick peer. A check that
+"""With recent evidence: the share of the time limit for the live checks if a peer is sick or unclean. A check that
 takes longer is probably waiting for that peer."""
 FRESH_TIME = 7.0
 """Seconds to wait for the sentinel's next results."""
@@ -128,10 +128,11 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         end = deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
         if evidence is Evidence.RECENT:
             end = end.within(deadline.length * LIVE_SHARE)
-        sick_peers = sentinel.majority.unusable_nodes() - {node.name} if sentinel.majority else set()
-        missing = sick_peers.union(_observation_of(results).missing_nodes())
+        first_view = _observation_of(results)
+        sick_peers = first_view.sick_peers()
+        missing = sick_peers.union(first_view.missing_nodes())
         jobs = _jobs(node, end, evidence=evidence, verdicts=verdicts, missing=missing)
-        for resource, job in address_jobs(node, _observation_of(results).crm_mon).items():
+        for resource, job in address_jobs(node, first_view.crm_mon).items():
             jobs[_JobKey(_JobKind.ADDRESS, resource)] = job
         peers = {
             service.resource.id: list(service.peers)

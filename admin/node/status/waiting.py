@@ -53,6 +53,8 @@ def request_rows(view: ClusterStatus, rows: Sequence[Row], majority: Majority) -
         for late in failing_requests(majority)
         if explained.isdisjoint((late.node, late.observer)) and (late.service, late.node) not in unusable
     }
+    failing = {service for service, _ in unusable}
+    paths |= {f"to {service} on all nodes" for service in majority.held_up if service not in failing}
     if paths:
         listed = ", ".join(sorted(paths)[:_LISTED_REQUESTS]) + (", and others" if len(paths) > _LISTED_REQUESTS else "")
         cause = f"The sentinels' requests fail or are late, and the faulty node is not known yet: {listed}"

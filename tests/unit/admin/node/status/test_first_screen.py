@@ -250,3 +250,16 @@ def test_a_node_of_version_0_4_is_understood() -> None:
     document["shortages"] = [{"kind": "backup", "subject": "", "cause": "It is old", "nodes": []}]
     report = build_report([Observation.decode("n1", json.dumps(document), "")])
     assert causes(report) == [(Code.NODE_SICK, ["n3"]), (Code.BACKUP_OLD, [])]
+
+
+def test_maintenance_is_one_cause_although_it_prevents_several_checks() -> None:
+    view = pacemaker().replace(' role="', ' managed="false" role="')
+    checks = {name: Check(True, True, f"{name} is not verified", unverified=True) for name in ("galera", "rabbitmq")}
+    report = judge(*(seen(node, checks, crm_mon=view) for node in NODES))
+    assert report.headline == "WARNING: Maintenance is on. SQL, RPC unknown; APIs working. Cause: maintenance"
+
+
+def test_a_minority_blames_the_quorum_and_does_not_claim_an_outage() -> None:
+    view = pacemaker().replace('with_quorum="true"', 'with_quorum="false"')
+    report = judge(seen("n1", {"galera": WAITS, "rabbitmq": DEAD}, crm_mon=view))
+    assert report.headline == "CRITICAL: APIs, SQL, RPC unknown. Cause: no-quorum"

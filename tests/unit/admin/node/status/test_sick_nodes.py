@@ -66,8 +66,8 @@ def test_one_witness_accuses_no_node() -> None:
     assert not judge(seen("n3", Majority(findings=[Finding("n1", witnesses=["n3"])]))).problems
 
 
-@pytest.mark.parametrize(("check", "verdict"), [(SYNCED, Verdict.OK), (WAITING, Verdict.CRITICAL)])
-def test_held_up_counts_only_with_failing_checks(check: Check, verdict: Verdict) -> None:
+@pytest.mark.parametrize(("check", "verdict"), [(SYNCED, Verdict.WARNING), (WAITING, Verdict.CRITICAL)])
+def test_waiting_clients_are_an_outage_only_with_failing_checks(check: Check, verdict: Verdict) -> None:
     assert judge(*(seen(node, Majority(["galera"]), check) for node in NODES[:2])).verdict is verdict
 
 
