@@ -41,16 +41,15 @@ class Isolation:
         self._cluster = cluster
         self._log = log
 
-    def block(self, node: str, address: str, ports: Collection[int] | None = None) -> bool:
-        """Block *node* on *ports*, by default the configured ones. Return whether that succeeded. Errors are logged."""
-        port_list = self._ports if ports is None else ",".join(map(str, sorted(ports)))
-        if not self._ports or not port_list:
+    def block(self, node: str, address: str) -> bool:
+        """Block *node*, and return whether that succeeded. Errors are logged."""
+        if not self._ports:
             return False
         program = _program(address)
         self._programs.add(program)
         expiry = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() + RULE_LIFETIME))
         match = [
-            *("-d", address, "-p", "tcp", "-m", "multiport", "--ports", port_list),
+            *("-d", address, "-p", "tcp", "-m", "multiport", "--ports", self._ports),
             *("-m", "time", "--datestop", expiry, "-m", "comment", "--comment", COMMENT),
         ]
         # Reject new outgoing connections immediately. On existing ones, let only RST packets through.
@@ -60,7 +59,7 @@ class Isolation:
         ):
             result = self._run(program, "-I", "OUTPUT", position, *match, *rule)
             if result.rc:
-                self._log.info(f"Cannot block lost node {node} on ports {port_list}: {result.last_line()}")
+                self._log.info(f"Cannot block lost node {node} on ports {self._ports}: {result.last_line()}")
                 return False
         return True
 
@@ -70,20 +69,11 @@ class Isolation:
 
     def unblock(self, addresses: Collection[str]) -> None:
         """Remove the rules for *addresses*. Raises OSError."""
-        self._delete([rule for rule in self._rules() if _address(rule) in addresses])
-
-    def renew(self, node: str, address: str, further_ports: Collection[int]) -> None:
-        """Replace the rules for *address* without a gap, on the configured and *further_ports*. Raises OSError."""
-        outdated = [rule for rule in self._rules() if _address(rule) == address]
-        self.block(node, address)
-        self.block(node, address, further_ports)
-        self._delete(outdated)
-
-    def _delete(self, rules: Collection[list[str]]) -> None:
-        for rule in rules:
-            result = self._run(_program(_address(rule)), "-D", *rule)
-            if result.rc:
-                raise OSError(result.last_line())
+        for rule in self._rules():
+            if _address(rule) in addresses:
+                result = self._run(_program(_address(rule)), "-D", *rule)
+                if result.rc:
+                    raise OSError(result.last_line())
 
     def _rules(self) -> list[list[str]]:
         if not self._ports:
