@@ -165,6 +165,7 @@ security:
   - test_tls_everywhere.py
 
 tools:
+  - test_rehearsal.py
   - test_horizon.py
   - test_doctor.py
   - test_growth_and_updates.py
