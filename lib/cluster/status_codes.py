@@ -33,6 +33,7 @@ class Code(StrEnum):
     NODE_UNCLEAN = "node-unclean", "nodes"
     FENCING_FAILED = "fencing-failed", "nodes"
     FENCING_DISABLED = "fencing-disabled", "nodes"
+    FENCE_DEVICE_FAILS = "fence-device-fails", "nodes"
     NODE_OFFLINE = "node-offline", "nodes"
 
     INSTANCE_SICK = "instance-sick", "services"

@@ -23,6 +23,7 @@ _OBSTACLES = {
     Code.NODE_UNCLEAN: "Pacemaker recovers nothing until {node} is fenced",
     Code.FENCING_FAILED: "Pacemaker recovers nothing until {node} is fenced",
     Code.FENCING_DISABLED: "fencing is disabled",
+    Code.FENCE_DEVICE_FAILS: "a fence device does not work",
     Code.MAINTENANCE: "nothing is recovered in maintenance",
     Code.STRANDED: "a resource has no other node to run on",
     Code.QUEUES_UNREPLICATED: "some queues have too few replicas",

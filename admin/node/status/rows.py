@@ -22,7 +22,7 @@ class ClusterState(StrEnum):
     EMPTY = "empty"
     """No resource is configured."""
     UNFENCED = "unfenced"
-    """Fencing is disabled although there is a fence device."""
+    """Fencing is disabled although there is a fence device, or a device does not work."""
     UNMANAGED = "unmanaged"
     UNCLEAN = "unclean"
     OFFLINE = "offline"

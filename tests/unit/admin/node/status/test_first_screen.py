@@ -263,3 +263,13 @@ def test_a_minority_blames_the_quorum_and_does_not_claim_an_outage() -> None:
     view = pacemaker().replace('with_quorum="true"', 'with_quorum="false"')
     report = judge(seen("n1", {"galera": WAITS, "rabbitmq": DEAD}, crm_mon=view))
     assert report.headline == "CRITICAL: APIs, SQL, RPC unknown. Cause: no-quorum"
+
+
+def test_a_fence_device_whose_failure_pacemaker_ignores_is_a_warning() -> None:
+    device = """<resource id="bmc" resource_agent="stonith:fence_ipmilan" role="Started" active="true"
+        failure_ignored="true"><node name="n1"/></resource></resources>
+        <node_history><node name="n1"><resource_history id="bmc"><operation_history call="7" rc="1"/>
+        </resource_history></node></node_history>"""
+    report = judge(seen("n1", crm_mon=pacemaker().replace("</resources>", device)))
+    assert causes(report) == [(Code.FENCE_DEVICE_FAILS, [])]
+    assert report.redundancy.survives is False
