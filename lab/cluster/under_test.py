@@ -31,7 +31,7 @@ class ClusterUnderTest(Cluster):
     Attributes:
         power: The nodes' power switches.
         folder: A private directory on this host, for locks and generated files.
-        ca_file: The file on this host that verifies the services' certificates, or "" without ``tls: all``.
+        ca_file: The file on this host that verifies the services' certificates, or "" without TLS.
         machines: The host of the nodes, or None on a real cluster.
     """
 

@@ -114,7 +114,7 @@ class Accounts:
             self._change(node, files[database.ACCOUNTS] + files.get(database.DURABLE_COMMIT, b""))
 
     def allow_plain_logins(self) -> None:
-        """Undo the ``REQUIRE SSL`` of ``tls: all``. accounts.sql does not, because an operator may have set it."""
+        """Undo the ``REQUIRE SSL`` of a site with TLS. accounts.sql does not: an operator may have set it."""
         users = map(self._secrets.account, database.databases(self._site))
         statements = "".join(f"ALTER USER IF EXISTS '{user}'@'%' REQUIRE NONE;" for user in users)
 

@@ -127,7 +127,7 @@ class Keystone:
         return [node for node in self._site.topology.nodes if node.name in hosts and node.name in self._cluster.nodes]
 
     def _instances(self) -> Iterator[tuple[Node, Location]]:
-        """Yield each node with its own Keystone, which has the other protocol until `tls: all` has been switched.
+        """Yield each node with its own Keystone, which has the other protocol until TLS has been switched.
 
         The password stays on that node, so trying plain HTTP does not reveal it.
         """
