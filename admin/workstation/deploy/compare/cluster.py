@@ -22,6 +22,7 @@ from quorate.admin.workstation.deploy.differences import ClusterDiff, NodeDiff
 from quorate.admin.workstation.deploy.ndb import config_ini
 from quorate.admin.workstation.deploy.ndb.setup import NdbSetup, require_same_data
 from quorate.admin.workstation.deploy.nodes import machines, markers
+from quorate.admin.workstation.deploy.nodes.fence_packages import fence_tools
 from quorate.admin.workstation.deploy.nodes.survey import Questions
 from quorate.admin.workstation.deploy.session import Session
 from quorate.admin.workstation.deploy.target.cib import TargetCib
@@ -82,10 +83,11 @@ def compare(session: Session, allowed: Collection[str] = ()) -> Context:
 
 
 def _questions(session: Session, files: NodeFiles, cib: TargetCib, node: str) -> Questions:
+    fence_agents = sorted({device.agent for device in session.cluster.topology.fencing})
     return Questions(
         files=[*files.of(node), *config_ini.expected_files(session.site, cib.wanted)],
-        packages=projects.packages(session.site, node),
-        programs=sorted({device.agent for device in session.cluster.topology.fencing}),
+        packages=[*projects.packages(session.site, node), *fence_tools(fence_agents)],
+        programs=fence_agents,
         interfaces=sorted(preflight.interfaces_of(session.cluster.topology, node)),
         options=[file.path for file in files.of(node) if b"[oslo_messaging_rabbit]" in file.content],
     )

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from quorate.admin.workstation.deploy import projects
 from quorate.admin.workstation.deploy.differences import NodeDiff
 from quorate.admin.workstation.deploy.nodes import markers
-from quorate.admin.workstation.deploy.nodes.fence_packages import fence_packages
+from quorate.admin.workstation.deploy.nodes.fence_packages import fence_packages, fence_tools
 from quorate.admin.workstation.deploy.nodes.survey import Facts, fingerprint, is_repository
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.site import Site
@@ -25,8 +25,9 @@ def compare_node(
         # Every action starts a new agent process, but the sentinel keeps running.
         restarts.add(SENTINEL)
     missing = [name for name in projects.packages(site, node.name) if name not in facts.installed]
-    fence_agents = {device.agent for device in site.topology.fencing} - facts.installed
-    missing += fence_packages(fence_agents, facts.system)
+    fence_agents = {device.agent for device in site.topology.fencing}
+    missing += fence_packages(fence_agents - facts.installed, facts.system)
+    missing += [name for name in fence_tools(fence_agents) if name not in facts.installed]
     return NodeDiff(
         name=node.name,
         is_new=not is_member,

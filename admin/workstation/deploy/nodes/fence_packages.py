@@ -31,21 +31,27 @@ _TOOLS = {
 """What the agents run. Debian 12's package does not depend on these."""
 
 
+def _family(agent: str) -> str:
+    name = agent.removeprefix("fence_").replace("_", "-")
+    return _SHIPPED_WITH.get(name, name)
+
+
+def fence_tools(agents: Iterable[str]) -> list[str]:
+    """Return the sorted packages of the programs that *agents* run. A node can have an agent without its program."""
+    return sorted({_TOOLS[name] for name in map(_family, agents) if name in _TOOLS})
+
+
 def fence_packages(agents: Iterable[str], system: str) -> list[str]:
-    """Return the sorted packages for *agents*, such as ``fence_ipmilan``, on a *system* such as ``debian 13``.
+    """Return the sorted packages of *agents*, such as ``fence_ipmilan``, on a *system* such as ``debian 13``.
 
     An agent that Debian 13 does not have gets none there. The check of the fencing devices reports it.
     """
     packages = set()
-    for agent in agents:
-        name = agent.removeprefix("fence_").replace("_", "-")
-        name = _SHIPPED_WITH.get(name, name)
+    for name in map(_family, agents):
         if name in ("virt", "xvm"):
             packages.add("fence-virt")
         elif system == "debian 12":
             packages.add("fence-agents")
         elif name in _SPLIT.split():
             packages.add(f"fence-agents-{name}")
-        if name in _TOOLS:
-            packages.add(_TOOLS[name])
     return sorted(packages)

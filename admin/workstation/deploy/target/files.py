@@ -12,7 +12,7 @@ from quorate.admin.workstation.deploy.nodes import machines, markers
 from quorate.admin.workstation.deploy.services import keystone
 from quorate.admin.workstation.deploy.session import Session
 from quorate.admin.workstation.deploy.site.directory import CLOUDS
-from quorate.admin.workstation.nodeconfig import output
+from quorate.admin.workstation.nodeconfig import output, power_key
 from quorate.admin.workstation.nodeconfig.installer import install_script
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.render import Rendered, render
@@ -20,6 +20,9 @@ from quorate.cib.topology.model import Topology
 from quorate.lib.errors import Failed
 
 BACKUP_NOTE = "This also undoes edits by hand. The old files are kept in /var/backups."
+
+_RELOAD_LOGIND = "! systemctl --quiet is-active systemd-logind || systemctl reload-or-restart systemd-logind"
+"""Debian 12 can only restart it, which keeps the sessions."""
 
 
 def run_installer(session: Session, node: str, files: Sequence[ConfigFile], options: Sequence[str]) -> None:
@@ -95,6 +98,9 @@ class NodeFiles:
         if node.is_running:
             markers.add(cluster, [node.name], [markers.RESTART + name for name in node.restarts])
         self._run(node, [option])
+        # An interrupted run may have installed the file without this.
+        if power_key.PATH in node.files or markers.RUN in node.pending:
+            cluster.exec(node.name, ["sh", "-c", _RELOAD_LOGIND])
         # An interrupted run may have installed the files, which then show no difference.
         was_interrupted = markers.RESTART + "rabbitmq" in node.pending
         if not node.is_running or was_interrupted or any(path.startswith("/etc/systemd/") for path in node.files):

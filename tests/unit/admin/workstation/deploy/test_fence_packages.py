@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.workstation.deploy.nodes.fence_packages import fence_packages
+from quorate.admin.workstation.deploy.nodes.fence_packages import fence_packages, fence_tools
 
 
 @pytest.mark.parametrize(
@@ -18,4 +18,4 @@ from quorate.admin.workstation.deploy.nodes.fence_packages import fence_packages
     ],
 )
 def test_only_the_named_agent_is_installed(agent: str, release: int, packages: list[str]) -> None:
-    assert fence_packages([agent], f"debian {release}") == packages
+    assert fence_packages([agent], f"debian {release}") + fence_tools([agent]) == packages

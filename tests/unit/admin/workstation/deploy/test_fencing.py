@@ -1,4 +1,4 @@
-"""A deployment times each fence device, and checks the interfaces of the floating addresses."""
+"""A deployment prepares the nodes for their fence devices, times each device, and checks the nodes' interfaces."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ import pytest
 
 from quorate.admin.workstation.deploy import shell
 from quorate.admin.workstation.deploy.compare import preflight
+from quorate.admin.workstation.nodeconfig import power_key
 from quorate.lib.system.host import Result
+from tests.support.deploy.sites import build
 from tests.support.deploy.workstation import Snapshot, Workstation, described
 
 
@@ -63,6 +65,34 @@ def test_a_slow_device_with_enough_time_is_loaded(
         "deploy --yes", with_parameters("cipher: 3", cluster=f"{{options: {{stonith-timeout: {timeout}}}}}")
     )
     assert 'name="cipher"' in workstation.machines.state.cib
+
+
+def test_the_program_that_an_installed_agent_runs_is_installed(workstation: Workstation) -> None:
+    workstation.machines["n2"].packages.remove("ipmitool")
+    workstation.run("deploy --yes")
+    assert "ipmitool" in workstation.machines["n2"].packages
+
+
+@pytest.mark.parametrize(
+    ("fencing", "ignores_the_key"),
+    [
+        ("[{name: power, agent: fence_redfish}]", True),
+        ("existing", True),
+        ("[{name: power, agent: fence_virsh}]", False),
+        ("none", False),
+    ],
+)
+def test_the_power_key_is_ignored_where_a_device_may_press_it(fencing: str, ignores_the_key: bool) -> None:
+    assert (power_key.PATH in build(fencing=fencing).files["n1"]) == ignores_the_key
+
+
+def test_a_running_node_gets_the_power_key_without_a_restart_of_its_services(workstation: Workstation) -> None:
+    machines = workstation.machines
+    del machines["n2"].files[power_key.PATH]
+    workstation.run("deploy --yes")
+    assert b"\nHandlePowerKey=ignore\n" in machines["n2"].read(power_key.PATH)
+    assert sum("reload-or-restart systemd-logind" in words[-1] for words, _ in machines.commands) == 1
+    assert machines.events == []
 
 
 def test_an_interface_that_one_node_lacks_is_refused(unused: Snapshot, tmp_path: Path) -> None:
