@@ -36,11 +36,22 @@ from quorate.lab.cluster import cloud, health, iptables
 from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER
 from quorate.lab.cluster.config import FENCING_SECRET, NAMED_CONF, server_files, with_lab_settings
 from quorate.lab.cluster.secrets import SITE, Secrets
-from quorate.lab.docker import archive, containers, disks, engine, fence_gateway, rpc_hosts, state, systemd
+from quorate.lab.docker import (
+    archive,
+    containers,
+    disks,
+    engine,
+    fence_gateway,
+    power_containers,
+    rpc_hosts,
+    state,
+    systemd,
+)
 from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.state import Record
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.layout import DNS, HYPERVISOR, Layout, read_topology
+from quorate.lab.power_devices import power_devices
 from quorate.lib.errors import Problem, Unavailable
 
 _GATEWAY_SOURCE = Path(fence_gateway.__file__)
@@ -65,12 +76,14 @@ def up(
 
     A fully provisioned lab is reused, and its agents and CIB are updated. An incomplete or outdated lab is removed and
     recreated. With *bare*, stop once the nodes have formed a cluster with an empty CIB. *topology_text* is saved for
-    later commands. A service that the topology newly declares is added to the running lab.
+    later commands. A service that the topology newly declares is added to the running lab, and so is a BMC or a PDU.
 
     *with_systemd* selects how the nodes boot. By default an existing lab stays as it is, and a new one uses systemd if
     the Docker engine can run it. Raises Unavailable if systemd is requested and cannot run.
     """
     progress = progress or Progress()
+    if power_devices(lab.topology, lab.layout):
+        layers.ensure_power(lab.client, progress)
     image = layers.ensure(lab.client, release, progress, khepri=lab.on_khepri, profile=lab.profile)
     if lab.on_ndb:
         mysql_cluster.archive(lab.client, progress)  # compile before any node is running
@@ -80,8 +93,9 @@ def up(
         record = state.read(lab.name)
         reusable = _is_reusable(lab, record, release, layer, bare) and with_systemd in (None, lab.has_systemd)
         if record and reusable:
-            extends = record.provisioned and _has_new_declaration(lab)
             _refresh(lab, progress)
+            has_other_devices = _start_power_devices(lab)
+            extends = record.provisioned and (has_other_devices or _has_new_declaration(lab))
             # The new resources must not start before the deployment has installed their packages.
             if record.provisioned and not extends:
                 _reset_cib(lab, progress)
@@ -92,6 +106,7 @@ def up(
         progress.note("Creating the lab. With the default services, that takes about 5 min on two cores.")
         record = Record(release, systemd=_use_systemd(lab, image, with_systemd, progress))
         record = _create_machines(lab, record, image=image, layer=layer, topology_text=topology_text, progress=progress)
+        _start_power_devices(lab)
         _deploy(lab, record, progress, bare=bare, may_rewrite=True)
     return True
 
@@ -162,7 +177,7 @@ def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare
     existing = [
         container
         for container in containers.of_lab(lab.client, lab.name)
-        if container.labels.get(engine.ROLE_LABEL) not in (rpc_hosts.ROLE, fence_gateway.CABLE)
+        if container.labels.get(engine.ROLE_LABEL) not in (rpc_hosts.ROLE, fence_gateway.CABLE, power_containers.ROLE)
     ]
     if sorted(container.id or "" for container in existing) != sorted(record.containers):
         return False
@@ -295,6 +310,18 @@ def gateway_files(secrets: Secrets, program: bytes) -> tuple[File, ...]:
     )
 
 
+def _start_power_devices(lab: Lab) -> bool:
+    """Run the topology's BMCs and PDUs, and give the nodes their passwords. Return whether they were other devices."""
+    devices = power_devices(lab.topology, lab.layout)
+    secret = lab.secrets.fencing_secret
+    if devices:
+        # An earlier PDU at the same address may have had another host key.
+        files = [File("/root/.ssh/known_hosts", b""), *(device.node_file(secret) for device in devices)]
+        for container in map(lab.container, lab.nodes):
+            archive.put_files(container, files, archive.read_accounts(container))
+    return power_containers.ensure(lab.client, lab.layout, devices, secret)
+
+
 def _refresh(lab: Lab, progress: Progress) -> None:
     """Power on stopped nodes, and undo what tests and faults have left behind."""
     disks.attach(lab.layout)
@@ -353,8 +380,8 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
     if lab.on_ndb:
         built = str(mysql_cluster.archive(lab.client, progress))
         topology = replace(topology, config=replace(topology.config, ndb_archive=built))
-    if may_rewrite and topology.declared and DNS in lab.layout.servers:
-        # No image has the packages of a declared service.
+    if may_rewrite and (topology.declared or power_devices(topology, lab.layout)) and DNS in lab.layout.servers:
+        # No image has the packages of a declared service, or the fence agents.
         add_repository_hosts(lab, record.release)
     cluster = Cluster(topology, lab.remote, lab.name)
     # A lab follows its checkout, also back to an earlier commit.

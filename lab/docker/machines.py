@@ -19,6 +19,7 @@ from quorate.lab.guard.disks import ThrottleDisk
 from quorate.lab.guard.mechanism import Mechanism
 from quorate.lab.guard.requester import guarded
 from quorate.lab.layout import GATEWAY, Layout
+from quorate.lab.power_devices import bmc_name
 from quorate.lab.services import Service
 from quorate.lib.errors import Failed
 from quorate.lib.scripts import read_script
@@ -183,9 +184,21 @@ class DockerMachines:
 
     def keep_off(self, node: str, *, unplugged: bool = False) -> None:
         self._set_outlet(node, fence_gateway.UNPLUGGED if unplugged else fence_gateway.HELD)
+        if unplugged:
+            self.switch_bmc(node, on=False)
 
     def release(self, node: str) -> None:
         self._set_outlet(node, fence_gateway.NORMAL)
+        self.switch_bmc(node, on=True)
+
+    def switch_bmc(self, node: str, *, on: bool) -> None:
+        """Start or stop the simulated BMC of *node*, if it has one. A stopped BMC answers nothing."""
+        with engine.errors(f"cannot switch the BMC of node {node}"), suppress(docker.errors.NotFound):
+            bmc = self._client.containers.get(self._layout.container(bmc_name(node)))
+            if on:
+                bmc.start()
+            else:
+                bmc.stop(timeout=0)
 
     def _set_outlet(self, node: str, state: str) -> None:
         if self.state(GATEWAY).status != RUNNING and state != fence_gateway.UNPLUGGED:

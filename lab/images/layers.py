@@ -39,6 +39,7 @@ PROFILE_LAYERS = {"default": (), "cloud": ("cloud",), "full": ("cloud", "overlay
 _STOCK_LAYERS = LAYERS[: LAYERS.index("system") + 1]
 _MINIMAL_LAYERS = ("base", "system")
 _HYPERVISOR_LAYERS = (*_MINIMAL_LAYERS, "hypervisor")
+_POWER_LAYERS = ("base", "power")
 _COMPUTE_LAYERS = (*_STOCK_LAYERS, "compute", "node")
 _KHEPRI_RELEASE = 13
 _PACKAGES_SCRIPT = "admin/workstation/deploy/scripts/packages.sh"
@@ -52,6 +53,7 @@ TITLES = {
     "clients": "Tempest and Chromium",
     "compute": "Open vSwitch and QEMU",
     "hypervisor": "nova-compute and the Open vSwitch agent",
+    "power": "BMCs and PDUs",
     "khepri": "RabbitMQ from Debian's testing suite",
     "config": "configuration",
     "node": "agents",
@@ -96,7 +98,7 @@ def current_tags(release: int, sources: apt.Sources) -> set[str]:
     variants = itertools.product(PROFILE_LAYERS, {False, release >= _KHEPRI_RELEASE})
     chains = [plan(release, sources, khepri=khepri, profile=profile) for profile, khepri in variants]
     chains.append(_chain((*_STOCK_LAYERS, "clients"), release, sources))
-    chains += [_chain(names, release, sources) for names in (_COMPUTE_LAYERS, _HYPERVISOR_LAYERS)]
+    chains += [_chain(names, release, sources) for names in (_COMPUTE_LAYERS, _HYPERVISOR_LAYERS, _POWER_LAYERS)]
     return {root_tag(release, sources), *(layer.tag for chain in chains for layer in chain)}
 
 
@@ -149,6 +151,13 @@ def ensure_hypervisor(client: docker.DockerClient, release: int = paths.DEFAULT_
     """Like :func:`ensure`, for a server without Quorate that has Debian's nova-compute and Open vSwitch agent."""
     sources = apt.machine_sources(release)
     return _ensure_chain(client, _chain(_HYPERVISOR_LAYERS, release, sources), release, sources, Progress())
+
+
+def ensure_power(client: docker.DockerClient, progress: Progress | None = None) -> str:
+    """Like :func:`ensure`, for a simulated BMC or PDU. It is the same whichever release the nodes have."""
+    release = paths.DEFAULT_RELEASE
+    sources = apt.machine_sources(release)
+    return _ensure_chain(client, _chain(_POWER_LAYERS, release, sources), release, sources, progress or Progress())
 
 
 def ensure_stock(

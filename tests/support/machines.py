@@ -13,9 +13,10 @@ from typing import Any
 
 from quorate.admin.workstation.cluster import File
 from quorate.lab import paths
-from quorate.lab.docker import archive, bringup, containers, engine, fence_gateway, systemd
+from quorate.lab.docker import archive, bringup, containers, engine, fence_gateway, power_containers, systemd
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
+from quorate.lab.power_devices import power_devices
 from quorate.lib.cluster.parallel import call_each
 
 NAME = "quorate-deploy"
@@ -145,6 +146,7 @@ class Machines:
             File("/etc/ssh/ssh_host_ed25519_key", key.read_bytes(), mode=0o600),
             File("/root/.ssh/authorized_keys", key.with_suffix(".pub").read_bytes(), mode=0o600),
         ]
+        files += (device.node_file(lab.secrets.fencing_secret) for device in power_devices(lab.topology, lab.layout))
         archive.put_files(container, [*files, *extra_files], archive.read_accounts(container))
         container.start()
         systemd.wait_booted(lab.client, container)
@@ -152,7 +154,7 @@ class Machines:
 
 
 def create_surroundings(machines: Machines) -> None:
-    """Create the workstation's ssh key, the network and the fence device. An earlier lab of that name is removed."""
+    """Create the workstation's ssh key, the network and the fence devices. An earlier lab of that name is removed."""
     lab = machines.lab
     client = machines.lab.client
     directory = machines.directory
@@ -170,6 +172,7 @@ def create_surroundings(machines: Machines) -> None:
     files = bringup.gateway_files(lab.secrets, Path(fence_gateway.__file__).read_bytes())
     archive.put_files(gateway, files, archive.read_accounts(gateway))
     gateway.start()
+    power_containers.ensure(client, lab.layout, power_devices(lab.topology, lab.layout), lab.secrets.fencing_secret)
 
 
 @contextmanager
