@@ -47,7 +47,7 @@ def test_a_new_site_encrypts_all_but_galeras_replication_and_keeps_doing_so(tmp_
     assert node_files(tmp_path) == first
 
 
-def test_an_existing_site_keeps_its_files_and_is_told_what_it_lacks(tmp_path: Path) -> None:
+def test_an_existing_site_keeps_its_files_and_gets_a_warning(tmp_path: Path) -> None:
     assert "without TLS" not in render(tmp_path, "sst").output
     before = node_files(tmp_path)
     assert "add 'tls: services'" in render(tmp_path).output
