@@ -62,7 +62,7 @@ def _unchecked(path: str, cause: str) -> Finding:
 def _verdict(path: str, reader: str, result: Result) -> Iterator[Finding]:
     """Yield the finding of a program that exits with an error if it rejects *path*."""
     if result.rc == TIMED_OUT:
-        yield _unchecked(path, f"{reader} has not finished within {TIMEOUT:.0f} s")
+        yield _unchecked(path, f"{reader} has not finished in time")
     elif result.rc:
         lines = (result.err + result.out).splitlines()
         first = next((number for number, line in enumerate(lines) if re.search("error|alert", line, re.I)), 0)
