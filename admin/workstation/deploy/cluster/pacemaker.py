@@ -47,7 +47,15 @@ _SHORTEST_STATUS_TIMEOUT = 20
 _SETTLE_TIMEOUT = 60.0
 _LOAD_ATTEMPTS = 5
 _CLEANUP_ROUNDS = 3
-_CHOSEN = (Code.FENCING_DISABLED, Code.QUEUES_UNREPLICATED, Code.STRANDED, Code.NOT_STEERED, Code.NO_CREDENTIALS)
+_CHOSEN = (
+    Code.FENCING_DISABLED,
+    Code.FENCE_DEVICE_FAILS,
+    Code.QUEUES_UNREPLICATED,
+    Code.STRANDED,
+    Code.NOT_STEERED,
+    Code.NO_CREDENTIALS,
+)
+"""The causes that no wait would end. A dead BMC must not prevent the replacement of its node."""
 _Result = TypeVar("_Result")
 
 
