@@ -1,14 +1,18 @@
-"""``quorate status`` and ``quorate-status`` when some nodes allow no login, or cannot be fenced."""
+"""``quorate status`` and ``quorate-status`` when some nodes allow no login, hang, or cannot be fenced."""
 
 from __future__ import annotations
 
 import json
+import random
+import time
 from contextlib import ExitStack
 from pathlib import Path
 
 from quorate.admin.node.status.model import CLUSTER, Verdict
 from quorate.lab.cluster.config import FENCING_SECRET
 from quorate.lab.docker.lab import Lab
+from quorate.lab.docker.restore import LabRestorer
+from quorate.lab.faults.composed.aliases import sickness
 from tests.support.lab.ssh import ssh_workstation
 
 
@@ -72,3 +76,18 @@ def test_a_node_that_cannot_be_fenced_gets_a_command_that_unblocks_the_cluster(l
         await_step("power it on")
     lab.wait_healthy(300)
     assert from_node(lab)[0] == Verdict.OK
+
+
+def test_each_healthy_node_names_a_hung_node_and_never_itself(lab: Lab) -> None:
+    try:
+        with sickness("hung-node", "3").inject(lab, random.Random(0)) as injected:
+            began = time.monotonic()
+            for seconds in (5, 15, 30):
+                time.sleep(max(0.0, began + seconds - time.monotonic()))
+                for node in sorted(set(lab.nodes) - set(injected.nodes)):
+                    asked = time.monotonic()
+                    report = json.loads(lab.exec(node, ["quorate-status", "--json"], check=False).out)
+                    print(f"{node} at {seconds} s, in {time.monotonic() - asked:.1f} s: {report['summary']}")
+                    assert report["causes"][0]["nodes"] == list(injected.nodes)
+    finally:
+        LabRestorer(lab).restore(audited=True)

@@ -352,10 +352,10 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
             cause,
             "crm_attribute --name stonith-enabled --update true",
         )
-    for device, node in sorted(view.failing_devices):
+    for device, host in sorted(view.failing_devices):
         # The row has no node, because the one that monitors the device is not at fault.
-        cause = f"The fence device {device} does not work from {node}. {_last_reason(view, device, node)}".strip()
-        advice = f"read the errors of pacemaker-fenced in pacemaker.log on {for_command(node, 'that node')}"
+        cause = f"The fence device {device} does not work from {host}. {_last_reason(view, device, host)}".strip()
+        advice = f"read the errors of pacemaker-fenced in pacemaker.log on {for_command(host, 'that node')}"
         yield cluster_row(ClusterState.UNFENCED, Verdict.WARNING, Code.FENCE_DEVICE_FAILS, cause, advice)
     explained = {"", *(node.name for node in view.nodes if node.maintenance)}
     unmanaged = [instance for instance in view.instances if not instance.managed and instance.node not in explained]
