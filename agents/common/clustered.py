@@ -8,8 +8,8 @@ from __future__ import annotations
 import os
 
 from quorate.agents.common import mounts
+from quorate.agents.common.filtered import Filtered
 from quorate.agents.common.state import StateStore
-from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR, Parameter
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.system import process as processes
@@ -99,7 +99,7 @@ def parse_peers(text: str) -> dict[str, str]:
     return peers
 
 
-class Clustered(Daemon):
+class Clustered(Filtered):
     """A daemon that forms a cluster with its peers, and publishes its state as a private node attribute."""
 
     has_data = True
@@ -215,6 +215,8 @@ class Clustered(Daemon):
 
     def missing_safeguard(self) -> str:
         """Describe a configured protection that the serving instance lacks, or return "". Raises OcfError."""
+        if self.is_filter_outdated():
+            return "The packet filter is missing or outdated, so outsiders may be able to connect"
         return ""
 
     # --- actions

@@ -12,6 +12,7 @@ from quorate.agents.common.clustered import (
     Diverged,
     disconnection_timeout_parameter,
 )
+from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, packet_filter_parameter
 from quorate.agents.common.parameters import (
     MYSQL_BLOCK_PORT,
     MYSQL_CREDENTIALS,
@@ -27,7 +28,6 @@ from quorate.agents.common.parameters import (
 )
 from quorate.agents.common.sql_monitor import MONITOR_ACTIONS, SqlMonitor, load_pymysql, require_pymysql
 from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing, ReplicationOff
-from quorate.agents.galera.packet_filter import PacketFilter
 from quorate.agents.galera.state import DIVERGED, NO_UUID, RUN, GaleraStore, NodeState
 from quorate.lib.ocf.declare import WATCH_RECORD, Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
@@ -41,6 +41,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.engine import Engine
     from quorate.agents.common.membership import Membership
+    from quorate.agents.common.packet_filter.rules import PortGuard
     from quorate.agents.common.rebuild import Replica
     from quorate.agents.common.sql_waits import Waits
     from quorate.agents.galera.client import Component
@@ -48,7 +49,6 @@ if TYPE_CHECKING:
     from quorate.agents.galera.divergence import Guard
     from quorate.agents.galera.readiness import ReadinessCheck
     from quorate.agents.galera.start import Start
-    from quorate.lib.rc import Rc
     from quorate.lib.system.port_block import PortBlock
 
 # MariaDB holds write locks on these files in its data directory.
@@ -104,26 +104,12 @@ class Galera(Clustered):
         ),
         port_parameter("port", 3306, "Client port", "The TCP port for clients."),
         port_parameter("group_port", 4567, "Group communication port", "Galera's TCP port, the same on all nodes."),
-        Parameter(
-            "packet_filter",
-            "boolean",
-            "false",
-            shortdesc="Admit only the peers to Galera's ports",
-            longdesc="If true, an nftables table lets only the peers' addresses use the group, IST and SST ports, and "
-            "on this node only root and the server's account. The server does not start without it, the monitor "
-            "restores it, and it remains after a stop. A topology turns it on by default.",
-            reloadable=True,
-            fill="true",
-            safest="true",
+        packet_filter_parameter(
+            "Admit only the peers to Galera's ports",
+            "If true, only the peers' addresses may use the group, IST and SST ports, and on this node only root and "
+            "the server's account. The server does not start without the filter.",
         ),
-        Parameter(
-            "packet_filter_sources",
-            default="",
-            shortdesc="Further addresses that the packet filter admits",
-            longdesc="Addresses of the peers' family, separated by spaces: for example that of an arbitrator, or the "
-            "source address of a peer that has several.",
-            reloadable=True,
-        ),
+        PACKET_FILTER_SOURCES,
         Parameter(
             "monitor_user",
             default="root",
@@ -184,6 +170,9 @@ class Galera(Clustered):
     # option that was left in MYSQLD_OPTS must not apply either.
     unit_override = UnitOverride(arguments="$MYSQLD_OPTS --skip-wsrep-new-cluster")
     wrappers = ("mysqld_safe", "mariadbd-safe")
+    # Without its own TLS, Galera lets anyone join. wsrep_allowlist covers neither the SST port nor local accounts.
+    needs_filter = True
+    filter_parameters = ("group_port", "user")
     probes_tcp_port = False
     blocks_port_during_start = False
     drain_timeout = 6.0
@@ -213,13 +202,19 @@ class Galera(Clustered):
 
         return Guard(self.context, self.store(), self.datadir())
 
-    def packet_filter(self) -> PacketFilter:
-        return PacketFilter(self.context, self.params)
+    def guards(self) -> list[PortGuard]:
+        from quorate.agents.common.packet_filter.rules import PortGuard
+        from quorate.agents.galera.layout import replication_ports, server_options
+
+        members = self.admitted_hosts()
+        # Root is a client, because the agent checks whether its peers listen.
+        accounts = self.root_and(self.params.text("user"))
+        options = server_options(self.host, self.params, self.deadline)
+        ports = replication_ports(options, self.params.number("group_port"))
+        return [PortGuard(port, members=members, clients=accounts, servers=accounts) for port in ports]
 
     def validate(self) -> None:
         super().validate()
-        if self.params.flag("packet_filter"):
-            self.packet_filter().members()
         datadir = self.datadir()
         # An interrupted SST can leave the directory empty.
         if not datadir.initialised and not datadir.joining:
@@ -281,7 +276,6 @@ class Galera(Clustered):
             store=self.store(),
             datadir=self.datadir(),
             client=self.client(),
-            packet_filter=self.packet_filter(),
             startup=self.startup,
             command=self.command(),
             on_running=self.on_running,
@@ -289,8 +283,6 @@ class Galera(Clustered):
 
     def launch(self) -> None:
         self._launched = True
-        # A node that cannot load the filter must fail before it takes part in the election.
-        self.packet_filter().apply(self.deadline)
         self.start_procedure().run()
 
     def on_running(self) -> None:
@@ -325,8 +317,6 @@ class Galera(Clustered):
 
     def reloaded(self) -> None:
         super().reloaded()
-        # A failed reload would restart all servers at once. The monitor tries again, and reports the cause.
-        self.processes.best_effort("updating the packet filter", lambda: self.packet_filter().apply(self.deadline), 0.5)
         # After an outage, quorate-recover takes the list of nodes from this report.
         self.processes.best_effort("publishing the peers", self.store().recovery().publish)
 
@@ -437,39 +427,6 @@ class Galera(Clustered):
                 self.log.warning(f"notify: crm_resource --fail did not succeed: {result.last_line()}")
 
     # --- monitor
-
-    def monitor(self, depth: int) -> Rc:
-        # This comes first, because a joining or non-primary server listens too. The probe after a boot also gets here,
-        # which keeps the accounts of a node in standby away from its peers.
-        problem = self._restore_packet_filter()
-        rc = super().monitor(depth)
-        if problem and rc != NOT_RUNNING:
-            raise OcfError(DEGRADED, problem)
-        return rc
-
-    def _restore_packet_filter(self) -> str:
-        """Load the filter if it is missing or outdated, unless the resource is unmanaged. Return the failure, or ""."""
-        packet_filter = self.packet_filter()
-        try:
-            # Pacemaker also probes nodes that do not run Galera.
-            if not packet_filter.needs_loading() or self.node() not in self.peers():
-                return ""
-            if self.may_change("load the packet filter"):
-                packet_filter.apply(self.deadline.share(0.5))
-                self.log.warning(f"{self.context.action}: loaded the packet filter, which was missing or outdated")
-        except (OcfError, OSError) as error:
-            self.log.warning(f"{self.context.action}: cannot load the packet filter: {error}")
-            return str(error)
-        return ""
-
-    def is_healthy(self) -> bool:
-        # Without a health lease, the next monitor runs and restores the filter.
-        return super().is_healthy() and not self.packet_filter().needs_loading()
-
-    def missing_safeguard(self) -> str:
-        if self.packet_filter().needs_loading():
-            return "Galera's packet filter is missing or outdated, so outsiders may be able to join"
-        return ""
 
     def found_stopped(self) -> None:
         self.store().recovery().publish()

@@ -12,7 +12,6 @@ from quorate.agents.common.timeline import Survey
 from quorate.agents.galera import divergence, election, layout, options, transfer
 from quorate.agents.galera.client import DISABLED, Disconnected, GaleraClient, NotPrimary
 from quorate.agents.galera.datadir import Datadir
-from quorate.agents.galera.packet_filter import PacketFilter
 from quorate.agents.galera.position import UnreadableData, read_position
 from quorate.agents.galera.state import (
     BOOT,
@@ -78,7 +77,6 @@ class Start:
         store: GaleraStore,
         datadir: Datadir,
         client: GaleraClient,
-        packet_filter: PacketFilter,
         startup: Startup,
         command: Command,
         on_running: Callable[[], None],
@@ -92,7 +90,6 @@ class Start:
         self._store = store
         self._datadir = datadir
         self._client = client
-        self._packet_filter = packet_filter
         self._startup = startup
         self._command = command
         self._on_running = on_running
@@ -314,9 +311,6 @@ class Start:
         return settings
 
     def _spawn(self, *extra: str) -> None:
-        # The election can take minutes, during which no monitor notices a flush.
-        if self._packet_filter.needs_loading():
-            self._packet_filter.apply(self._deadline)
         command = self._command
         self._startup.spawn(Command([*command.argv, *extra], user=command.user, log=command.log))
 

@@ -1,8 +1,12 @@
 """The ``ndb-mgmd`` agent. A management node distributes the configuration and arbitrates network partitions."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, packet_filter_parameter
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
@@ -18,6 +22,10 @@ from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, OcfError
 from quorate.lib.system.deadline import Deadline
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.common.packet_filter.rules import PortGuard
 
 DEFAULTS = Settings()
 
@@ -63,6 +71,7 @@ def configuration(params: Params, kept_gcp_interval: int | None = None) -> str:
 
 class NdbMgmd(NdbNode):
     name = "ndb-mgmd"
+    packages = ("nftables",)
     shortdesc = "Manages the management node of a MySQL Cluster (NDB), one on every node"
     longdesc = (
         "Runs ndb_mgmd as an anonymous clone, and generates config.ini from the resource's parameters. Each peer gets "
@@ -168,6 +177,13 @@ class NdbMgmd(NdbNode):
             "addition to the peers. Each entry adds two API slots. Unless tls is require, every user of these hosts "
             "can read and write all NDB tables. A change causes a rolling restart of the data nodes.",
         ),
+        packet_filter_parameter(
+            "Admit only the peers to NDB's ports",
+            "If true, only the peers' addresses and api_hosts may use port and data_port, and on this node only root "
+            "and user. The data and SQL nodes must run as that user too. The management node does not start without "
+            "the filter.",
+        ),
+        PACKET_FILTER_SOURCES,
         CERTIFICATES,
         Parameter(
             "tls",
@@ -195,10 +211,20 @@ class NdbMgmd(NdbNode):
     certificate_name = "ndb-mgm-server"
     programs = ("ndb_mgmd",)
     management_parameter = "port"
+    needs_filter = True
+    filter_parameters = ("port", "data_port", "api_hosts", "user")
 
     def validate(self) -> None:
         super().validate()
         configuration(self.params)
+
+    def guards(self) -> list[PortGuard]:
+        from quorate.agents.common.packet_filter.rules import PortGuard
+
+        members = self.admitted_hosts(*self.params.text("api_hosts").split())
+        accounts = self.root_and(self.params.text("user"))
+        ports = (self.params.number("port"), self.params.number("data_port"))
+        return [PortGuard(port, members=members, clients=accounts, servers=accounts) for port in ports]
 
     def config_path(self) -> str:
         return CONFIG_INI.path(datadir=self.params.text("datadir"))

@@ -5,18 +5,22 @@
 
 from __future__ import annotations
 
+from quorate.agents.common.filtered import Filtered, packet_filter_parameter
 from quorate.agents.common.parameters import check_timeout_parameter, supervision_parameters
 from quorate.agents.registry import SERVICE_CLASSES
 from quorate.lib.ocf import sentinel_client
-from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR, Action, Command, Parameter, ServiceFile
 from quorate.lib.probes import haproxy
 from quorate.lib.probes.tcp import HealthCheckError, WrongParameterError
 from quorate.lib.rc import DEGRADED, SUCCESS, OcfError, Rc
+from quorate.lib.system import addresses
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.packet_filter.rules import PortGuard
     from quorate.lib.system.deadline import Deadline
+
+PACKAGE_USER = "haproxy"
 
 WRITER_STATE = ServiceFile(
     "{run}/haproxy.writer",
@@ -26,9 +30,9 @@ WRITER_STATE = ServiceFile(
 )
 
 
-class Haproxy(Daemon):
+class Haproxy(Filtered):
     name = "haproxy"
-    packages = ("haproxy",)
+    packages = ("haproxy", "nftables")
     shortdesc = "Manages HAProxy, and steers its traffic by the readiness of its servers"
     longdesc = (
         "Runs HAProxy on every node. The monitor asks the worker process a question through the admin socket, so a "
@@ -43,7 +47,10 @@ class Haproxy(Daemon):
         *supervision_parameters("haproxy.service"),
         Parameter("binary", default="/usr/sbin/haproxy", shortdesc="Program", longdesc="Used without systemd."),
         Parameter(
-            "config", default="/etc/haproxy/haproxy.cfg", shortdesc="Configuration", longdesc="Used without systemd."
+            "config",
+            default="/etc/haproxy/haproxy.cfg",
+            shortdesc="Configuration",
+            longdesc="Used without systemd, and by the packet filter.",
         ),
         Parameter(
             "socket",
@@ -52,6 +59,11 @@ class Haproxy(Daemon):
             longdesc="The path in the configuration's line 'stats socket PATH level admin'.",
             unique_group="socket",
             reloadable=True,
+        ),
+        packet_filter_parameter(
+            "Keep other accounts off the proxy's ports",
+            "If true, only root, the account haproxy and the user in config may answer at each numeric ADDRESS:PORT "
+            "of that file's bind lines. So no other account can pose as a stopped HAProxy.",
         ),
         check_timeout_parameter("3s"),
     )
@@ -64,6 +76,36 @@ class Haproxy(Daemon):
         Action("meta-data", 5),
     )
     readiness_interval = 1.0
+
+    def may_run_here(self) -> bool:
+        return self.host.files.exists(self.params.text("config"))
+
+    def filter_settings(self) -> list[str]:
+        """Return the keyword and the first argument of the lines that name a listener or the workers' account."""
+        lines = self.host.files.read(self.params.text("config")).decode(errors="replace").splitlines()
+        settings = [line.split()[:2] for line in lines if line.lstrip().startswith(("bind", "user", "uid"))]
+        return [" ".join(words) for words in settings]
+
+    def guards(self) -> list[PortGuard]:
+        from quorate.agents.common.packet_filter.rules import PortGuard
+
+        values: dict[str, list[str]] = {"bind": [], "user": [], "uid": []}
+        for setting in self.filter_settings():
+            keyword, _, value = setting.partition(" ")
+            if keyword in values and value:
+                values[keyword].append(value.strip("\"'"))
+        servers = self.root_and(*values["user"], PACKAGE_USER) + [int(uid) for uid in values["uid"] if uid.isdecimal()]
+        guards = []
+        for listener in ",".join(values["bind"]).split(","):
+            host, _, port = listener.rpartition(":")
+            address = addresses.numeric(host.strip("[]"))
+            if not port.isdecimal() or not 0 < int(port) < 65536:
+                continue
+            if host in ("", "*") or address in (addresses.ANY_IPV4, addresses.ANY_IPV6):
+                guards.append(PortGuard(int(port), servers=servers))
+            elif address:
+                guards.append(PortGuard(int(port), servers=servers, addresses=[address]))
+        return guards
 
     def command(self) -> Command:
         return Command([self.params.text("binary"), "-W", "-db", "-f", self.params.text("config")])

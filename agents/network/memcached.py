@@ -1,9 +1,12 @@
 """The ``memcached`` agent. A cache that hangs delays each request of Keystone and of the token validation."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
+from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, Filtered, packet_filter_parameter
 from quorate.agents.common.parameters import check_timeout_parameter, port_parameter, supervision_parameters
-from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import DEGRADED, OcfError
@@ -12,12 +15,15 @@ from quorate.lib.system.process import user_ids
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.common.packet_filter.rules import PortGuard
     from quorate.lib.system.deadline import Deadline
 
+PACKAGE_USER = "memcache"
 
-class Memcached(Daemon):
+
+class Memcached(Filtered):
     name = "memcached"
-    packages = ("memcached",)
+    packages = ("memcached", "nftables")
     shortdesc = "Manages memcached"
     longdesc = (
         "Runs memcached with the options of its own configuration. The monitor asks a worker thread for the version, "
@@ -33,8 +39,22 @@ class Memcached(Daemon):
             longdesc="Used without systemd. It gets the configuration file as its argument, and runs memcached in the "
             "foreground.",
         ),
-        Parameter("config", default="/etc/memcached.conf", shortdesc="Configuration", longdesc="Used without systemd."),
+        Parameter(
+            "config",
+            default="/etc/memcached.conf",
+            shortdesc="Configuration",
+            longdesc="Used without systemd, and by the packet filter.",
+        ),
         port_parameter("port", 11211, "Port", "The TCP port in memcached's configuration."),
+        packet_filter_parameter(
+            "Admit only the cluster to the cache",
+            "If true, only this node and packet_filter_sources may connect. Only root, the account memcache and the "
+            "user in config may answer on the port.",
+        ),
+        PACKET_FILTER_SOURCES.replace(
+            shortdesc="Addresses that the packet filter admits",
+            longdesc="The addresses of the cache's clients, separated by spaces. A topology adds those of its nodes.",
+        ),
         check_timeout_parameter("3s"),
     )
     actions = (
@@ -45,6 +65,26 @@ class Memcached(Daemon):
         Action("validate-all", 10),
         Action("meta-data", 5),
     )
+    filter_parameters = ("port",)
+
+    def may_run_here(self) -> bool:
+        return self.host.files.exists(self.params.text("config"))
+
+    def filter_settings(self) -> list[str]:
+        """Return the values of the option ``--user``."""
+        users = []
+        text = self.host.files.read(self.params.text("config")).decode(errors="replace")
+        for line in text.splitlines():
+            words = line.partition("#")[0].replace("=", " ").split()
+            if len(words) > 1 and words[0] in ("-u", "--user"):
+                users.append(words[1].strip("\"'"))
+        return users
+
+    def guards(self) -> list[PortGuard]:
+        from quorate.agents.common.packet_filter.rules import PortGuard
+
+        servers = self.root_and(*self.filter_settings(), PACKAGE_USER)
+        return [PortGuard(self.params.number("port"), members=self.admitted_hosts(), servers=servers)]
 
     def command(self) -> Command:
         return Command([self.params.text("binary"), self.params.text("config")])

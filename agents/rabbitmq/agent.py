@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Clustered, Diverged
+from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, packet_filter_parameter
 from quorate.agents.common.state import StateStore
 from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.server.endpoints import local_endpoint
@@ -18,6 +19,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.engine import Engine
     from quorate.agents.common.membership import Membership
+    from quorate.agents.common.packet_filter.rules import PortGuard
     from quorate.agents.common.rebuild import Replica
     from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
     from quorate.agents.rabbitmq.server.broker import Broker
@@ -28,10 +30,13 @@ if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.process import Process
 
+# The CLI tools listen on one of these while they run: https://www.rabbitmq.com/docs/networking#ports
+CLI_PORTS = range(35672, 35683)
+
 
 class RabbitMQ(Clustered):
     name = "rabbitmq"
-    packages = ("rabbitmq-server",)
+    packages = ("rabbitmq-server", "nftables")
     proxy_port = 572
     process_names = ("beam.smp",)
     shortdesc = "Manages a RabbitMQ cluster with replicated queues, active on every node"
@@ -44,7 +49,15 @@ class RabbitMQ(Clustered):
         "also checks for partitions and alarms, and publishes a test message if credentials_file is set. At depth 20 "
         "it also checks members and queues, and restores the mirroring policy."
     )
-    parameters = PARAMETERS
+    parameters = (
+        *PARAMETERS,
+        packet_filter_parameter(
+            "Admit only the peers to Erlang's ports",
+            "If true, only the peers' addresses may use epmd and the distribution ports of the broker and of the CLI "
+            "tools. On this node, only root and the broker's account may use the broker's distribution port.",
+        ),
+        PACKET_FILTER_SOURCES,
+    )
     actions = (
         Action("start", 240),
         Action("stop", 120),
@@ -62,6 +75,7 @@ class RabbitMQ(Clustered):
     # recovery and must not ban the node.
     meta = (("failure-timeout", "300s"), ("migration-threshold", "60"))
     helpers = ("epmd",)
+    filter_parameters = ("distribution_port", "user")
     # The CLI tools need epmd during a stop, but Debian's unit is ordered only after epmd.socket.
     unit_override = UnitOverride(
         after="epmd.service",
@@ -113,6 +127,18 @@ class RabbitMQ(Clustered):
             from quorate.agents.rabbitmq.checks.amqp_check import read_login
 
             read_login(self.host, path)
+
+    def guards(self) -> list[PortGuard]:
+        from quorate.agents.common.packet_filter.rules import PortGuard
+        from quorate.agents.rabbitmq.stop import EPMD_PORT
+
+        members = self.admitted_hosts()
+        accounts = self.root_and(self.params.text("user"))
+        return [
+            PortGuard(self.params.number("distribution_port"), members=members, clients=accounts, servers=accounts),
+            # Other Erlang programs share epmd, and any of them may have started it.
+            *(PortGuard(port, members=members) for port in (EPMD_PORT, *CLI_PORTS)),
+        ]
 
     # --- start and reload
 
@@ -286,6 +312,8 @@ class RabbitMQ(Clustered):
     def missing_safeguard(self) -> str:
         from quorate.agents.rabbitmq.server import erlang
 
+        if problem := super().missing_safeguard():
+            return problem
         return erlang.injection_problem(self.broker.control()) if self.params.flag("inject_code") else ""
 
     def unreplicated_queues(self) -> str:

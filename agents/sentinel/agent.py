@@ -1,13 +1,16 @@
 """The ``sentinel`` agent. It runs the daemon of this package, which detects failures between monitors."""
 
+# The depth-0 monitor loads this module, so functions import what it does not need.
+# ruff: noqa: PLC0415
+
 from __future__ import annotations
 
 from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, Filtered, packet_filter_parameter
 from quorate.agents.common.parameters import (
     check_timeout_parameter,
     supervision_parameters,
 )
-from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
 from quorate.lib.ocf.log import NAMES
 from quorate.lib.ocf.watch_records import SOCKET, is_valid_name
@@ -15,6 +18,10 @@ from quorate.lib.probes.tcp import Connection, HealthCheckError
 from quorate.lib.rc import ERR_CONFIGURED, OcfError
 from quorate.lib.system.addresses import numeric
 from quorate.lib.system.deadline import Deadline
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from quorate.agents.common.packet_filter.rules import PortGuard
 
 
 def parse_watch(text: str) -> dict[str, str]:
@@ -39,7 +46,7 @@ def parse_ports(text: str) -> list[int]:
     return [port for port in map(int, entries) if port]
 
 
-class Sentinel(Daemon):
+class Sentinel(Filtered):
     name = "sentinel"
     packages = ("nftables",)
     shortdesc = "Detects service failures between monitors and reports them to Pacemaker"
@@ -73,6 +80,11 @@ class Sentinel(Daemon):
             minimum=0,
             maximum=65535,
         ),
+        packet_filter_parameter(
+            "Admit only the peers to readiness_port",
+            "If true, only the peers' addresses may send to readiness_port, and on this node only root may use it.",
+        ),
+        PACKET_FILTER_SOURCES,
         Parameter(
             "sick_nodes",
             "select",
@@ -155,11 +167,23 @@ class Sentinel(Daemon):
     meta = (("failure-timeout", "60s"), ("migration-threshold", "10"))
     watched = False
     unit_override = UnitOverride()
+    filter_parameters = ("readiness_port",)
+
+    def peers(self) -> dict[str, str]:
+        return parse_peers(self.params.text("peers"))
+
+    def guards(self) -> list[PortGuard]:
+        from quorate.agents.common.packet_filter.rules import PortGuard
+
+        port = self.params.number("readiness_port")
+        if not port or not self.peers():
+            return []
+        return [PortGuard(port, "udp", members=self.admitted_hosts(), clients=[0], servers=[0])]
 
     def validate(self) -> None:
         super().validate()
         parse_watch(self.params.text("watch"))
-        parse_peers(self.params.text("peers"))
+        self.peers()
         parse_ports(self.params.text("isolated_ports"))
         if not numeric(address := self.params.text("metrics_address")):
             raise OcfError(ERR_CONFIGURED, f"Parameter metrics_address must be an IP address, not '{address}'")
@@ -167,7 +191,7 @@ class Sentinel(Daemon):
     def command(self) -> Command:
         params = self.params
         argv = [params.text("binary"), "daemon", "--instance", self.context.instance]
-        peers = parse_peers(params.text("peers"))
+        peers = self.peers()
         ports = parse_ports(params.text("isolated_ports"))
         for node, address in peers.items():
             argv += ["--peer", f"{node}={address}"]
@@ -192,7 +216,7 @@ class Sentinel(Daemon):
 
     def reload(self) -> None:
         """Give the daemon the peers. If it cannot use them while it runs, restart it, which stops no service."""
-        pairs = (f"{node}={address}" for node, address in parse_peers(self.params.text("peers")).items())
+        pairs = (f"{node}={address}" for node, address in self.peers().items())
         try:
             reply = self._ask(" ".join(("peers", *pairs)), self.check_deadline()).decode("ascii", "replace").strip()
         except HealthCheckError as error:

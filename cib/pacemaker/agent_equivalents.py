@@ -99,7 +99,8 @@ def translate(resource: Primitive) -> Translation | None:
     if resource.provider != QUORATE_PROVIDER:
         defaults = {parameter.name: parameter.default for parameter in registry.load(result.service).parameters}
         result.parameters = {name: value for name, value in result.parameters.items() if value != defaults.get(name)}
-    if result.service == "galera" and "packet_filter" not in result.parameters:
+    declared = {parameter.name for parameter in registry.load(result.service).parameters}
+    if "packet_filter" in declared and "packet_filter" not in result.parameters:
         # A topology turns it on by default, which would cut off a member that the CIB does not show, such as garbd.
         result.parameters["packet_filter"] = "false"
     return result

@@ -26,11 +26,13 @@ from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.carrier import carrier_location
 from quorate.cib.topology.model import FencingDevice, Remote, Resource, Service, Topology
+from quorate.cib.topology.packet_filter import with_filter_sources
 from quorate.cib.topology.placement import Nodes, locations, node_attributes, restricted_node_count
 
 
 def build(topology: Topology) -> Cib:
     """Return the CIB model for *topology*. The result is deterministic."""
+    topology = with_filter_sources(topology)
     nodes: Nodes = (*topology.nodes, *topology.remotes)
     return Cib(
         nodes=tuple(_nodes(topology)),

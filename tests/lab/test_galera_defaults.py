@@ -1,7 +1,7 @@
 """Galera's defaults keep the members' data identical and outsiders out, without Galera's own TLS.
 
 ``test_incidents.py`` has the total power loss, ``test_galera_tls.py`` the traced IST, and ``test_galera_filter.py`` the
-single rules of the packet filter.
+packet filter.
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from contextlib import contextmanager
 
 import pytest
 
-from quorate.admin.node.status.command import collect as collect_status
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.recovery import wait_until
@@ -47,10 +46,6 @@ def password(lab: Lab) -> Iterator[str]:
 
 def sql(lab: Lab, node: str, statement: str) -> str:
     return lab.exec(node, ["mariadb", "-NBe", f"SET wsrep_sync_wait = 15; {statement}"]).out.strip()
-
-
-def loaded_rules(lab: Lab, node: str) -> str:
-    return lab.exec(node, ["nft", "list", "table", "inet", "quorate-galera"], check=False).out
 
 
 @contextmanager
@@ -168,22 +163,3 @@ def test_neither_an_outside_host_nor_a_service_account_can_join(lab: Lab) -> Non
         ) as outsider:
             outsider.sh(f": </dev/tcp/{lab.address('n1')}/5000")
             assert not reaches_cluster(lab, outsider, "mysql")
-
-
-def test_the_filter_is_restored_after_a_flush(lab: Lab) -> None:
-    rules = loaded_rules(lab, "n2")
-    assert lab.address("n1") in rules
-    dockers_rules = lab.exec("n2", ["iptables-save"]).out
-    try:
-        with same_membership(lab):
-            for flush in ("iptables -F", "nft flush chain inet quorate-galera output", "nft flush ruleset"):
-                lab.exec("n2", flush.split())
-                wait_until(f"the filter is back after '{flush}'", lambda: loaded_rules(lab, "n2") == rules, 30)
-    finally:
-        lab.exec("n2", ["iptables-restore"], stdin=dockers_rules)
-
-
-def test_a_flush_in_maintenance_mode_is_reported(maintenance: Lab) -> None:
-    maintenance.exec("n2", ["nft", "delete", "table", "inet", "quorate-galera"])
-    assert [row.node for row in collect_status(maintenance.remote).rows if "packet filter" in row.cause] == ["n2"]
-    assert not loaded_rules(maintenance, "n2")

@@ -1,73 +1,121 @@
-"""The rules of Galera's packet filter in a real kernel, for both address families, without a database."""
+"""The packet filter of Galera and of the other services, on a running cluster and under systemd.
+
+``tests/unit/agents/common/test_packet_filter.py`` has the single rules, for both address families.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 import pytest
 
+from quorate.admin.node.status.command import collect as collect_status
+from quorate.agents.common.packet_filter.record import TABLE
+from quorate.lab.docker.lab import Lab
 from quorate.lib.rc import SUCCESS
-from quorate.lib.system.addresses import bracketed, is_ipv6
-from tests.support.lab.pair import enable_ipv6, replace_pacemaker
+from tests.support.lab.pair import replace_pacemaker
 from tests.support.lab.recovery import wait_until
-from tests.support.lab.sandbox import Sandbox
+from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-PORTS = (4444, 4567, 4568)
-REMOTE = "nsenter --net=/run/netns/remote"
-NOVA = "runuser -u nova --"
-MYSQL = "runuser -u mysql --"
-
-
-class Network:
-    """The node n1 at *own*, and a network namespace with the addresses of a *peer* and of an *outsider*."""
-
-    def __init__(self, node: Sandbox, prefix: str) -> None:
-        self.node = node
-        self.own, self.peer, self.outsider = (f"{prefix}{number}" for number in (1, 2, 3))
-        suffix = "/64 nodad" if is_ipv6(prefix) else "/24"
-        enable_ipv6(node)
-        replace_pacemaker(node, ("n1",))
-        node.sh("ip netns add remote; ip link add near type veth peer name far netns remote")
-        node.sh(f"ip link set near up; ip address add {self.own}{suffix} dev near; {REMOTE} ip link set far up")
-        for address in (self.peer, self.outsider):
-            node.sh(f"{REMOTE} ip address add {address}{suffix} dev far")
-        self.reload()
-
-    def reload(self, more_peers: str = "", packet_filter: str = "true") -> None:
-        peers = f"n1={self.own} n2={self.peer} {more_peers}"
-        assert self.node.agent("galera", "reload-agent", peers=peers, packet_filter=packet_filter).rc == SUCCESS
-
-    def listen(self, runner: str) -> None:
-        for port in PORTS:
-            self.node.sh(f"setsid {runner} socat TCP6-LISTEN:{port},ipv6only=0,fork PIPE </dev/null &>/dev/null &")
-        wait_until("all ports listen", lambda: all(f":{port}" in self.node.sh(f"{runner} ss -ltn") for port in PORTS))
-
-    def open_ports(self, runner: str, target: str, source: str = "") -> tuple[int, ...]:
-        options = f",bind={bracketed(source)}" if source else ""
-        command = f"{runner} socat -u /dev/null TCP:{bracketed(target)}:$0,connect-timeout=3{options}"
-        return tuple(port for port in PORTS if self.node.run("sh", "-c", command, str(port)).rc == 0)
+PORTS = {"galera": (4567,), "rabbitmq": (4369, 25672), "ndb-mgmd": (1186, 2202)}
+CACHE_PORT = 11211
+SENTINEL_PORT = 5404
+# The sentinel does not answer a datagram, but the filter does.
+IS_UDP_REFUSED = """
+import socket, sys
+sock = socket.socket(type=socket.SOCK_DGRAM)
+sock.settimeout(2)
+sock.connect((sys.argv[1], int(sys.argv[2])))
+sock.send(b"report")
+try:
+    sock.recv(1)
+except OSError as error:
+    print(isinstance(error, ConnectionRefusedError))
+"""
+# Listens as a stranger, and prints whether a client's connection is established.
+POSE = """
+import os, socket, sys
+address = ("127.0.0.1", int(sys.argv[1]))
+os.seteuid(65534)
+server = socket.create_server(address)
+os.seteuid(0)
+client = socket.socket()
+client.settimeout(2)
+print(client.connect_ex(address) == 0)
+"""
 
 
-@pytest.fixture(params=["192.0.2.", "fd00::"], ids=["ipv4", "ipv6"])
-def network(systemd_sandbox: Sandbox, request: pytest.FixtureRequest) -> Network:
-    return Network(systemd_sandbox, request.param)
+def open_ports(machine: Sandbox, address: str, ports: list[int]) -> list[int]:
+    return [
+        port for port in ports if machine.run("timeout", "5", "bash", "-c", f": </dev/tcp/{address}/{port}").rc == 0
+    ]
 
 
-def test_only_the_current_peers_and_the_servers_account_connect(network: Network) -> None:
-    network.listen(MYSQL)
-    network.listen(REMOTE)
-    for target in (network.own, network.peer, "127.0.0.1", "::1"):
-        assert [network.open_ports(runner, target) for runner in ("", MYSQL, NOVA)] == [PORTS, PORTS, ()]
-    assert network.open_ports(NOVA, network.outsider) == PORTS
-    assert network.open_ports(REMOTE, network.own, network.peer) == PORTS
-
-    network.reload(f"n3={network.outsider}")
-    assert network.open_ports(REMOTE, network.own, network.outsider) == PORTS
-    network.reload()
-    assert network.open_ports(REMOTE, network.own, network.outsider) == ()
+def is_loaded(node: Sandbox) -> bool:
+    return "flags owner" in node.run("nft", "list", "table", "inet", TABLE).output
 
 
-def test_another_account_cannot_pose_as_a_stopped_server(network: Network) -> None:
-    assert network.node.agent("galera", "stop", packet_filter="true").rc == SUCCESS
-    network.listen(NOVA)
-    assert network.open_ports(REMOTE, network.own, network.peer) == ()
-    network.reload(packet_filter="false")
-    assert network.open_ports(REMOTE, network.own, network.peer) == PORTS
+@contextmanager
+def flushed(lab: Lab, node: str) -> Iterator[None]:
+    """Reload Debian's firewall on *node*, which flushes all rules. Docker's rules for DNS are restored afterwards."""
+    dockers_rules = lab.exec(node, ["iptables-save"]).out
+    try:
+        lab.exec(node, ["nft", "--file", "/etc/nftables.conf"])
+        yield
+    finally:
+        lab.exec(node, ["nft", "delete", "table", "inet", "filter"], check=False)
+        lab.exec(node, ["iptables-restore"], stdin=dockers_rules)
+
+
+def test_an_outsider_is_refused_just_after_a_flush_in_maintenance(maintenance: Lab) -> None:
+    lab = maintenance
+    ports = [CACHE_PORT, *(port for service in lab.topology.services for port in PORTS.get(service.name, ()))]
+    peer = Sandbox(lab.container("n1"))
+    address = lab.address("n2")
+    (network,) = peer.container.attrs["NetworkSettings"]["Networks"]
+    with (
+        open_sandbox(lab.client, peer.container.attrs["Image"], name="outsider", network=network) as outsider,
+        flushed(lab, "n2"),
+    ):
+        assert open_ports(outsider, address, [*ports, 5000]) == [5000]
+        assert open_ports(peer, address, ports) == ports
+        for machine, is_refused in ((outsider, True), (peer, False)):
+            assert machine.run("python3", "-c", IS_UDP_REFUSED, address, str(SENTINEL_PORT)).output == f"{is_refused}\n"
+
+
+@pytest.mark.parametrize(("resource", "port"), [("haproxy", 3307), ("haproxy", 5001), ("memcached", CACHE_PORT)])
+def test_a_local_account_cannot_serve_the_port_of_a_stopped_service(lab: Lab, resource: str, port: int) -> None:
+    node = Sandbox(lab.container("n3"))
+    node.sh(f"crm_resource --ban --resource {resource}-clone --node n3")
+    try:
+        wait_until(f"{resource} has stopped", lambda: node.run("pgrep", "-x", resource).rc)
+        assert node.run("python3", "-c", POSE, str(port)) == (0, "False\n")
+        assert node.run("python3", "-c", POSE, "20000") == (0, "True\n")
+    finally:
+        node.sh(f"crm_resource --clear --resource {resource}-clone")
+    wait_until(f"{resource} has started", lambda: not node.run("pgrep", "-x", resource).rc)
+
+
+def test_a_filter_that_was_stopped_in_maintenance_is_reported(maintenance: Lab) -> None:
+    node = Sandbox(maintenance.container("n2"))
+    if node.run("systemctl", "stop", "quorate-filter").rc:
+        pytest.skip("needs a lab with systemd")
+    try:
+        rows = collect_status(maintenance.remote).rows
+        assert {row.node for row in rows if "packet filter" in row.cause} == {"n2"}
+    finally:
+        node.sh("systemctl start quorate-filter")
+
+
+def test_systemd_keeps_the_filter(systemd_sandbox: Sandbox) -> None:
+    node = systemd_sandbox
+    replace_pacemaker(node, ("n1",))
+    assert node.agent("galera", "reload-agent", packet_filter="true").rc == SUCCESS
+    node.sh("systemctl restart nftables; systemctl stop nftables")
+    assert node.sh("nft list tables") == f"table inet {TABLE}"
+    holder = node.sh("systemctl show -P MainPID quorate-filter")
+    node.sh(f"kill -KILL {holder}; while [ -e /proc/{holder} ]; do sleep 0.1; done")
+    wait_until("systemd has restarted the filter", lambda: is_loaded(node))
+    assert node.agent("galera", "reload-agent", packet_filter="false").rc == SUCCESS
+    assert node.sh("nft list tables") == ""

@@ -10,7 +10,8 @@ from typing import Any
 
 from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import TIMEOUT, Node, Service
-from quorate.agents.galera.packet_filter import PacketFilter
+from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.packet_filter.record import Record
 from quorate.agents.sentinel.act.isolation import LIST_BLOCKS, RULE_LIFETIME, blocks_in_force
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.system import addresses, systemd
@@ -87,13 +88,17 @@ def _ports(service: Service, parameters: tuple[str, ...]) -> list[int]:
     return [port for port in (int(service.get(name) or 0) for name in parameters) if port]
 
 
+def _probed_ports(service: Service) -> list[int]:
+    return _ports(service, _PROBED.get(service.name, ())) + ([EPMD_PORT] if service.name == "rabbitmq" else [])
+
+
 def _inspect_ports(node: Node) -> Iterator[Finding]:
     services = [service for service in node.services() if service.is_ours or service.name in _PROBED]
     yield from _conflicts(node, services)
     listening = []
     targets = []
     for service in services:
-        ports = _ports(service, _PROBED.get(service.name, ())) + ([EPMD_PORT] if service.name == "rabbitmq" else [])
+        ports = _probed_ports(service)
         listening += [port for port in ports if node.host.listeners(port)]
         peers = service.peers or {name: (*node_addresses, name)[0] for name, node_addresses in node.addresses.items()}
         targets += [
@@ -136,12 +141,16 @@ def _inspect_ports(node: Node) -> Iterator[Finding]:
             yield Finding(peer, message, "allow these ports between the nodes in the firewall")
 
 
-def _filtered_ports(node: Node) -> dict[str, int]:
-    """Return Galera's port for each node of the topology that the packet filter rejects until it has been added."""
-    filtered = {}
-    for service in node.services("galera"):
-        if members := PacketFilter(service.agent.context, service.agent.params).loaded_peers():
-            filtered.update({name: int(service.get("group_port")) for name in service.peers if name not in members})
+def _filtered_ports(node: Node) -> dict[str, list[int]]:
+    """Return the ports that the packet filter refuses to each node of the topology until that node has been added."""
+    filtered: dict[str, list[int]] = {}
+    for service in node.services():
+        try:
+            members = parse_peers(Record.read(node.host.files, service.resource.id).peers)
+        except OSError:
+            continue
+        for name in service.peers.keys() - members.keys() if members else ():
+            filtered.setdefault(name, []).extend(_probed_ports(service))
     return filtered
 
 
@@ -192,7 +201,7 @@ def _compare_ports(facts: Mapping[str, Any]) -> Iterator[Finding]:
             message = f"{peer} is up, but none of its service ports can be reached"
             yield Finding(peer, message, "correct the firewall, or the route to its cluster address", node=node)
         for peer, address, port in node_facts["refused"]:
-            if port in listening.get(peer, ()) and port != filtered[peer].get(node_facts["name"]):
+            if port in listening.get(peer, ()) and port not in filtered[peer].get(node_facts["name"], ()):
                 message = f"{peer} listens on port {port}, but refuses connections to {address}"
                 fix = f"unless the service was just starting, correct the firewall or the listen address on {peer}"
                 yield Finding(peer, message, fix, node=node)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import Node, Service
 from quorate.admin.node.doctor.resources import QUORATE
+from quorate.agents.common.filtered import Filtered
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.lib.system import libraries
@@ -92,7 +93,7 @@ def _service_files(node: Node, service: Service) -> Iterator[Finding]:
     if (path := service.get("credentials_file")) and not node.host.files.exists(path):
         fix = "install the rendered configuration, or correct the parameter credentials_file"
         yield Finding(path, f"{path} does not exist, but the monitor of {service.resource.id} needs it", fix)
-    if service.name == "galera" and service.agent.params.flag("packet_filter") and not node.which("nft"):
+    if isinstance(service.agent, Filtered) and service.agent.has_packet_filter() and not node.which("nft"):
         yield missing("nft", f"the packet filter of {service.resource.id}", "nftables")
 
 

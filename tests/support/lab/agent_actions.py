@@ -58,10 +58,12 @@ def parameters(lab: Lab, name: str) -> dict[str, str]:
     params = {
         key: value for item in lab.topology.services if is_ndb and item.name == name for key, value in item.parameters
     }
+    for item in lab.topology.services:
+        if item.name == name:
+            params |= {key: value for key, value in item.parameters if key in ("ca_file", "port", "tls_port")}
     if any(parameter.fill == "peers" for parameter in BY_NAME[name].parameters):
         params["peers"] = " ".join(f"{node}={lab.address(node)}" for node in lab.nodes)
-    if name == "galera":
-        params["packet_filter"] = "true"
+        params |= {parameter.name: "true" for parameter in BY_NAME[name].parameters if parameter.fill == "true"}
     return params
 
 

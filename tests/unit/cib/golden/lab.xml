@@ -72,6 +72,7 @@
           <instance_attributes id="rabbitmq-instance_attributes">
             <nvpair id="rabbitmq-instance_attributes-peers" name="peers" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
             <nvpair id="rabbitmq-instance_attributes-credentials_file" name="credentials_file" value="/etc/quorate/rabbitmq.login"/>
+            <nvpair id="rabbitmq-instance_attributes-packet_filter" name="packet_filter" value="true"/>
             <nvpair id="rabbitmq-instance_attributes-tls_port" name="tls_port" value="5671"/>
           </instance_attributes>
           <operations>
@@ -165,6 +166,7 @@
         <primitive id="sentinel" class="ocf" provider="quorate" type="sentinel">
           <instance_attributes id="sentinel-instance_attributes">
             <nvpair id="sentinel-instance_attributes-peers" name="peers" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
+            <nvpair id="sentinel-instance_attributes-packet_filter" name="packet_filter" value="true"/>
           </instance_attributes>
           <operations>
             <op id="sentinel-start-0s" name="start" interval="0s" timeout="20s"/>
@@ -179,6 +181,9 @@
           <nvpair id="haproxy-clone-meta_attributes-interleave" name="interleave" value="true"/>
         </meta_attributes>
         <primitive id="haproxy" class="ocf" provider="quorate" type="haproxy">
+          <instance_attributes id="haproxy-instance_attributes">
+            <nvpair id="haproxy-instance_attributes-packet_filter" name="packet_filter" value="true"/>
+          </instance_attributes>
           <operations>
             <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
             <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
@@ -192,6 +197,10 @@
           <nvpair id="memcached-clone-meta_attributes-interleave" name="interleave" value="true"/>
         </meta_attributes>
         <primitive id="memcached" class="ocf" provider="quorate" type="memcached">
+          <instance_attributes id="memcached-instance_attributes">
+            <nvpair id="memcached-instance_attributes-packet_filter" name="packet_filter" value="true"/>
+            <nvpair id="memcached-instance_attributes-packet_filter_sources" name="packet_filter_sources" value="172.30.77.11 172.30.77.12 172.30.77.13"/>
+          </instance_attributes>
           <operations>
             <op id="memcached-start-0s" name="start" interval="0s" timeout="30s"/>
             <op id="memcached-stop-0s" name="stop" interval="0s" timeout="30s"/>

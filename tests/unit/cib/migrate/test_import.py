@@ -54,7 +54,7 @@ def test_galera() -> None:
     ("definition", "service", "parameters"),
     [
         ("systemd:mysqld", "galera", {"unit": "mysqld.service", "packet_filter": "false"}),
-        ("systemd:rabbitmq-server.service", "rabbitmq", {"mirror": "none"}),
+        ("systemd:rabbitmq-server.service", "rabbitmq", {"mirror": "none", "packet_filter": "false"}),
         ("systemd:openstack-keystone", "keystone", {"unit": "openstack-keystone.service"}),
         ("ocf:openstack:nova-api params os_password=hunter2", "nova-api", {"binary": "/usr/bin/nova-api"}),
         ("ocf:openstack:keystone params config=/etc/k.conf", "keystone", {"config": "/etc/k.conf"}),
@@ -73,7 +73,13 @@ def test_galera() -> None:
         (
             """rabbitmq-cluster params set_policy='ha ^q {"ha-mode":"exactly","ha-params":3}'""",
             "rabbitmq",
-            {"mirror": "exactly", "mirror_pattern": "^q", "mirror_sync": "manual", "mirror_count": "3"},
+            {
+                "mirror": "exactly",
+                "mirror_pattern": "^q",
+                "mirror_sync": "manual",
+                "mirror_count": "3",
+                "packet_filter": "false",
+            },
         ),
     ],
 )
