@@ -32,7 +32,7 @@ answer() {
     case $1 in
         package=*) installed_version "$subject" ;;
         program=*) command -v "$subject" ;;
-        interface=*) [ -e "/sys/class/net/$subject" ] && echo yes || ip -brief link show dev "$subject" ;;
+        interface=*) if [ -e "/sys/class/net/$subject" ]; then echo yes; else ip -brief link show dev "$subject"; fi ;;
         file=*) [ -f "$subject" ] && echo "$(digest "$subject") $(stat -c '%U %G %a' "$subject")" ;;
         options=*)
             roots_content "$subject" | grep -aE '^(\[|amqp_durable_queues |rabbit_\w*(queue|fanout) |expiration|allow_expired_window)'
