@@ -181,7 +181,7 @@ def _silent_sentinels(
 ) -> Iterator[Row]:
     """Yield a row for each sentinel that is not heard. One that hears no majority is itself the one that is cut off."""
     members = [node.name for node in view.nodes if not node.remote and ("sentinel", node.name) in ready]
-    advice = "check that {node} responds; if it does, open the sentinel's readiness_port there (UDP, by default 5404)"
+    advice = "check that {node} responds, has Corosync's key, and allows the readiness_port (UDP, by default 5404)"
     listeners: dict[str, list[str]] = {}
     for observation in observations:
         if observation.node not in members or not observation.readiness:
