@@ -38,6 +38,8 @@ nav:
       - guides/backup.md
       - guides/growth.md
       - guides/add-service.md
+      - guides/fencing.md
+      - guides/firewall.md
       - guides/tls.md
       - guides/dns.md
       - guides/compute.md
