@@ -4,7 +4,7 @@
 TEST_ALL_PARTS := offline core outcomes galera-data rabbitmq-data broken-agents ndb migration servers \
   reference-default reference-original reference-recommended
 SOAK_PARTS := agents incidents matrices security tools harness random compute ndb-matrices heartbeat khepri \
-  address sick declared deployment repairs changes machines membership drill cloud first-server \
+  address sick power declared deployment repairs changes machines membership drill cloud first-server \
   current-openstack debian13-cloud host corpus backup ndb-backup random-single upgrade
 
 # A part that fails does not keep the others from running. Each has its own make, so that lab-down runs again.
@@ -55,6 +55,11 @@ $(addprefix part-,reference-default reference-original reference-recommended upg
 
 part-address part-sick part-random-single: engine lab-down
 	$(UP) --topology lab/topologies/vip.yaml
+	$(ON_LAB) --part $(PART) --capture no
+	$(DOWN)
+
+part-power: engine lab-down
+	$(UP) --topology lab/topologies/ipmi.yaml
 	$(ON_LAB) --part $(PART) --capture no
 	$(DOWN)
 

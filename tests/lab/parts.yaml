@@ -264,6 +264,9 @@ random:
 random-single:
   - test_random_faults.py::test_drawn_faults_and_harmless_events_are_survived
 
+power:
+  - test_power_devices.py
+
 upgrade:
   - test_previous_release.py
 

@@ -119,7 +119,7 @@ def test_the_metrics() -> None:
     shared = Reading(Kind.CERTIFICATE, 1900000000.0, "/etc/a.pem")
     readings = [shared, shared, Reading(Kind.BACKUP, 5), Unmeasured(Kind.DISK, "b", "gone")]
     text = Metrics(status=sample_status(), report_counts={"b": 1, "gone": 4}, readings=readings).render()
-    samples = [line for line in text.splitlines() if not line.startswith("#")]
+    samples = [line for line in text.splitlines() if not line.startswith(("#", "quorate_cause"))]
     assert samples == [
         'quorate_sentinel_watched{resource="a",state="suspect"} 1.0',
         'quorate_sentinel_watched{resource="b",state="failed"} 1.0',
