@@ -50,7 +50,7 @@ def check(site: Site) -> None:
     if "galera" in site.services:
         site.warnings.update(_galera_warnings(site.topology.tls, site.services["galera"]))
     if "ndb-mgmd" in site.services and site.services["ndb-mgmd"].parameters["tls"] != "require":
-        site.warnings.add("tls: every user of a node can use NDB's tables without a login; set 'tls: services'")
+        site.warnings.add("tls: NDB does not authenticate its nodes or encrypt its rows; set 'tls: services'")
     for service in site.services.values():
         if site.tls_everywhere and service.is_http and not service.uses_tls:
             site.warnings.add(
