@@ -34,20 +34,25 @@ _SERVICES = {"sentinel", *(service.name for service in BASE_SERVICES)}
 
 @dataclass(frozen=True, kw_only=True)
 class Reference:
-    """The file *example* in examples/, on Debian *release*. *queues* is ``mirrored`` or ``quorum``."""
+    """The file *example* in examples/, on Debian *release*. *queues* is ``mirrored`` or ``quorum``.
+
+    With *keeps_fencing*, the lab simulates the example's devices. Otherwise the lab's own fence agent replaces them.
+    """
 
     name: str
     example: str
     release: int
     queues: str
+    keeps_fencing: bool = False
 
     def topology(self) -> dict[str, Any]:
-        """Return the example with the containers' addresses and fencing, and with the lab's services and sizes."""
+        """Return the example with the containers' addresses, and with the lab's services and sizes."""
         text = (paths.PROJECT / "examples" / self.example).read_text()
         for documented, actual in _NETWORKS.items():
             text = text.replace(documented, actual)
-        topology: dict[str, Any] = yaml.safe_load(profiles.merged(text, [SHARED_HOST])) | yaml.safe_load(FENCING)
-        topology.pop("levels", None)
+        topology: dict[str, Any] = yaml.safe_load(profiles.merged(text, [SHARED_HOST]))
+        if not self.keeps_fencing:
+            topology |= yaml.safe_load(FENCING)
         topology["services"] = {name: entry for name, entry in topology["services"].items() if name in _SERVICES}
 
         frontend = topology["frontend"]
@@ -70,7 +75,7 @@ class Reference:
 REFERENCES = (
     Reference(name="default", example="galera-dns-aliases.yaml", release=12, queues="mirrored"),
     Reference(name="original", example="ndb-dns-aliases.yaml", release=12, queues="mirrored"),
-    Reference(name="recommended", example="vip-haproxy.yaml", release=13, queues="quorum"),
+    Reference(name="recommended", example="vip-haproxy.yaml", release=13, queues="quorum", keeps_fencing=True),
 )
 
 

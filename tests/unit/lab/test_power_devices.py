@@ -21,6 +21,7 @@ from quorate.lab.layout import layout_of
 from quorate.lab.power_devices import PowerDevice, power_devices
 from quorate.lib.errors import Problem
 from tests.support.lab.fake_engine import FakeEngine
+from tests.support.reference_clusters import REFERENCES
 
 TOPOLOGY = (paths.LAB / "topologies/ipmi.yaml").read_text()
 PROGRAMS = paths.IMAGE / "power/files/usr/lib/quorate-lab"
@@ -49,6 +50,12 @@ def test_each_device_is_on_its_own_network_and_on_the_gateways() -> None:
     assert devices[1].networks == {"alpha-net": "172.30.77.201", "alpha-net-eth2": "172.28.77.112"}
     assert devices[3].plugs == {"1": "n1", "2": "n2", "3": "n3"}
     assert devices_of(paths.DEFAULT_TOPOLOGY.read_text()) == ()
+
+
+def test_the_devices_of_the_recommended_reference_cluster_are_simulated() -> None:
+    (recommended,) = (reference for reference in REFERENCES if reference.name == "recommended")
+    devices = devices_of(yaml.safe_dump(recommended.topology()))
+    assert [device.address for device in devices] == [f"172.28.93.{host}" for host in (111, 112, 113, 120)]
 
 
 @pytest.mark.parametrize(
