@@ -24,6 +24,8 @@ from tests.support.remote import FakeRemote
 
 def test_modules_import_without_the_docker_package() -> None:
     names = [path.relative_to(paths.LAB).with_suffix("").parts for path in paths.LAB.rglob("*.py")]
+    # The files in scripts/ are programs for the nodes.
+    names = [parts for parts in names if "scripts" not in parts]
     modules = [".".join(("quorate.lab", *parts)) for parts in names if parts[0] not in ("docker", "images")]
     assert "quorate.lab.chaos.runner" in modules
     code = "import sys; sys.modules['docker'] = None; [__import__(name) for name in sys.argv[1:]]"
