@@ -87,7 +87,7 @@ def find_causes(rows: Sequence[Row], unavailable: Collection[str]) -> list[Cause
     # Each family becomes one cause. Its first group of rows is the cause itself.
     families: dict[object, list[list[Row]]] = {}
     for key, group in alike.items():
-        families.setdefault(_family_name(group) or key, []).append(group)
+        families.setdefault(_family_name(group, roots) or key, []).append(group)
     if shared:
         families[Code.SHARED_FAILURE] = [shared]
 
@@ -104,11 +104,12 @@ def find_causes(rows: Sequence[Row], unavailable: Collection[str]) -> list[Cause
     return [cause for _, cause in sorted(ranked, key=lambda pair: pair[0])]
 
 
-def _family_name(group: Sequence[Row]) -> str | Code | None:
+def _family_name(group: Sequence[Row], roots: Sequence[Row]) -> str | Code | None:
     """Return the node or the state of the cluster below which *group* is folded, or None if it stands alone."""
     first = group[0]
     is_one_node = bool(first.node) and all(row.node == first.node for row in group)
-    if first.code is Code.NO_QUORUM or (first.code is Code.MAINTENANCE and not is_one_node):
+    is_cluster_wide = not is_one_node or any(row.code is first.code and not row.node for row in roots)
+    if first.code is Code.NO_QUORUM or (first.code is Code.MAINTENANCE and is_cluster_wide):
         return first.code
     return f"node {first.node}" if is_one_node and first.code is not Code.DIVERGED else None
 

@@ -447,6 +447,8 @@ def _without_check(row: Row, instance: Instance, observation: Observation | None
         return row.failing(Verdict.UNKNOWN, Code.CHECK_LATE, late.problem, step)
     if _CHECKED_AGENTS[instance.agent].readiness_interval:
         cause = readiness.reason if readiness else "Not checked: no sentinel reports whether it is ready"
+        if not instance.managed:
+            return row.failing(Verdict.UNKNOWN, Code.MAINTENANCE, cause, _END_MAINTENANCE)
         return row.failing(Verdict.UNKNOWN, Code.NOT_VERIFIED, cause, "run quorate-status on {node}")
     return row
 

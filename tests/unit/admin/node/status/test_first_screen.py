@@ -252,10 +252,12 @@ def test_a_node_of_version_0_4_is_understood() -> None:
     assert causes(report) == [(Code.NODE_SICK, ["n3"]), (Code.BACKUP_OLD, [])]
 
 
-def test_maintenance_is_one_cause_although_it_prevents_several_checks() -> None:
+@pytest.mark.parametrize("asked", [NODES, NODES[:1]])
+def test_maintenance_is_one_cause_although_it_prevents_several_checks(asked: tuple[str, ...]) -> None:
     view = pacemaker().replace(' role="', ' managed="false" role="')
     checks = {name: Check(True, True, f"{name} is not verified", unverified=True) for name in ("galera", "rabbitmq")}
-    report = judge(*(seen(node, checks, crm_mon=view) for node in NODES))
+    verdicts = dict.fromkeys(SERVICES, Readiness("ready")) | dict.fromkeys(checks, Readiness("unknown", "Unmanaged"))
+    report = judge(*(seen(node, checks, crm_mon=view, readiness=dict.fromkeys(NODES, verdicts)) for node in asked))
     assert report.headline == "WARNING: Maintenance is on. SQL, RPC unknown; APIs working. Cause: maintenance"
 
 
