@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import resource
 import statistics
 import subprocess
 import sys
@@ -49,11 +50,19 @@ _TIMEOUT = 300
 
 
 @dataclass(frozen=True)
+class Cost:
+    """Median seconds, including the start of Python. *cpu* has all child processes, and depends less on other load."""
+
+    elapsed: float
+    cpu: float
+
+
+@dataclass(frozen=True)
 class Timing:
-    """The median wall-clock *seconds* of *command* for each of :data:`SIZES`, including the start of Python."""
+    """The *costs* of *command* for each of :data:`SIZES`."""
 
     command: str
-    seconds: tuple[float, ...]
+    costs: tuple[Cost, ...]
 
 
 def measure(progress: Progress) -> list[Timing]:
@@ -73,9 +82,11 @@ def measure(progress: Progress) -> list[Timing]:
 def table(timings: Sequence[Timing]) -> Table:
     rows = []
     for timing in timings:
-        usual, large = timing.seconds
-        rows.append((f"`{timing.command}`", f"{usual:.2f} s", f"{large:.2f} s", f"{large / usual:.1f}"))
-    return Table("Offline commands", ("Command", *(f"{nodes} nodes" for nodes in SIZES), "Ratio"), rows)
+        usual, large = timing.costs
+        seconds = (f"{value:.2f} s" for value in (usual.elapsed, large.elapsed, usual.cpu, large.cpu))
+        rows.append((f"`{timing.command}`", *seconds, f"{large.cpu / usual.cpu:.1f}"))
+    headings = (f"{kind}, {nodes} nodes" for kind in ("Elapsed", "CPU") for nodes in SIZES)
+    return Table("Offline commands", ("Command", *headings, "CPU ratio"), rows)
 
 
 def _write_inputs(directory: Path, nodes: int) -> None:
@@ -103,18 +114,26 @@ def _write_inputs(directory: Path, nodes: int) -> None:
     (directory / "empty.xml").write_bytes(etree.tostring(cib))
 
 
-def _median(command: str, directory: Path) -> float:
+def _median(command: str, directory: Path) -> Cost:
     runs: list[float] = []
+    cpu_times = []
     while len(runs) < _MAX_RUNS and sum(runs) < _REPEAT_FOR:
         # crmsh works on this file instead of a cluster.
         initial = "empty.xml" if " load " in command else "cib.xml"
         (directory / "crmsh.xml").write_bytes((directory / initial).read_bytes())
+        cpu_before = _childrens_cpu()
         began = time.perf_counter()
         _run(command, directory)
         runs.append(time.perf_counter() - began)
+        cpu_times.append(_childrens_cpu() - cpu_before)
         if b"<primitive " not in (directory / "crmsh.xml").read_bytes():
             raise Failed(f"`{command}` has loaded no resource")
-    return statistics.median(runs)
+    return Cost(statistics.median(runs), statistics.median(cpu_times))
+
+
+def _childrens_cpu() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 def _run(command: str, directory: Path) -> None:
