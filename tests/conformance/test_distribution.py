@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -45,12 +46,36 @@ def test_the_package_passes_lintian_and_documents_every_parameter(tmp_path: Path
         assert {parameter.name for parameter in agent.parameters} <= set(page.split())
 
 
-@pytest.mark.slow
-def test_a_wheel_built_from_the_sdist_works_without_the_checkout(tmp_path: Path) -> None:
-    clone = tmp_path / "clone"
-    venv = tmp_path / "venv"
+@pytest.fixture
+def clone(tmp_path: Path) -> Path:
     ignored = shutil.ignore_patterns(".git", ".venv", ".state", ".*_cache", "*.egg-info", "chaos-*")
-    shutil.copytree(ROOT, clone, symlinks=True, ignore=ignored)
+    return shutil.copytree(ROOT, tmp_path / "clone", symlinks=True, ignore=ignored)
+
+
+@pytest.mark.slow
+def test_a_wheel_has_no_module_of_an_earlier_build(clone: Path, tmp_path: Path) -> None:
+    earlier = clone / "build/lib/quorate/lib/deleted.py"
+    earlier.parent.mkdir(parents=True, exist_ok=True)
+    earlier.touch()
+    run(sys.executable, "-m", "build", "--wheel", "--outdir", tmp_path, clone)
+    with zipfile.ZipFile(*tmp_path.glob("*.whl")) as wheel:
+        assert "quorate/lib/rc.py" in wheel.namelist()
+        assert "quorate/lib/deleted.py" not in wheel.namelist()
+
+
+@pytest.mark.slow
+def test_a_checkout_without_symbolic_links_builds_no_wheel(clone: Path, tmp_path: Path) -> None:
+    link = clone / ".src/quorate/lib"
+    target = link.readlink()
+    link.unlink()
+    link.write_text(str(target))
+    with pytest.raises(AssertionError, match=r"core\.symlinks=true"):
+        run(sys.executable, "-m", "build", "--wheel", "--outdir", tmp_path, clone)
+
+
+@pytest.mark.slow
+def test_a_wheel_built_from_the_sdist_works_without_the_checkout(clone: Path, tmp_path: Path) -> None:
+    venv = tmp_path / "venv"
     run(sys.executable, "-m", "build", "--outdir", tmp_path, clone)
     shutil.rmtree(clone)
     run(sys.executable, "-m", "venv", venv)
