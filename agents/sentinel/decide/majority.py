@@ -219,9 +219,12 @@ def _withdrawals(situation: Situation, judgement: Judgement) -> dict[str, Penalt
         elif suspicion.service == WHOLE_NODE and now - last.confirmed_at >= WINDOW:
             # A node that is sick now matters more than one that may relapse.
             penalties[WHOLE_NODE] = _next_penalty(finding, None, now)
+    # A node whose members are cut off has few services left to show that it is still sick, so one is enough.
+    still_late = {each.node for each in judgement.suspicions if each.request is Request.PLAIN}
     for service, penalty in penalties.items():
         has_left = penalty.finding.node in situation.absent or penalty.finding.node not in situation.nodes
-        if penalty.ended_at is None and (now >= penalty.until or has_left):
+        is_over = now >= penalty.until and not (service == WHOLE_NODE and penalty.finding.node in still_late)
+        if penalty.ended_at is None and (is_over or has_left):
             penalties[service] = replace(penalty, ended_at=now)
     return penalties
 

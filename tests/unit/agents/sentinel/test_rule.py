@@ -139,6 +139,20 @@ def test_node_whose_proxy_hangs_is_withdrawn_with_all_its_services(site: Site) -
     assert site.first(Step.WITHDRAW, "n3", WHOLE_NODE) <= 3
 
 
+def test_node_stays_withdrawn_while_any_of_its_services_is_late(site: Site) -> None:
+    def is_withdrawn() -> bool:
+        return site.sentinels["n1"].judgement.withdrawals[WHOLE_NODE].ended_at is None
+
+    site.faults = [unanswered(site, "n3", "memcached"), unanswered(site, "n3", "galera")]
+    site.run(2)
+    site.faults.pop()
+    site.run(20)
+    assert is_withdrawn()
+    site.faults.clear()
+    site.run(2)
+    assert not is_withdrawn()
+
+
 def test_isolated_node_withdraws_itself_and_no_other(site: Site) -> None:
     site.deaf = {pair for node in site.nodes for pair in ((node, "n3"), ("n3", node))}
     site.faults = [lambda observer, target: math.inf if (observer == "n3") != (target.node == "n3") else None]
