@@ -66,6 +66,7 @@ nav:
       - results/failover.md
       - results/comparison.md
       - results/scale.md
+      - results/commands.md
       - results/tests.md
   - Explanation:
       - architecture.md
