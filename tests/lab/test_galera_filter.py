@@ -33,7 +33,7 @@ try:
 except OSError as error:
     print(isinstance(error, ConnectionRefusedError))
 """
-# Listens as a stranger, and prints whether a client's connection is established.
+# Listens as an ordinary user, and prints whether a client's connection is established.
 POSE = """
 import os, socket, sys
 address = ("127.0.0.1", int(sys.argv[1]))

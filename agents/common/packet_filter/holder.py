@@ -1,7 +1,7 @@
 """Load the nftables script in the file that the argument names, and keep its netlink socket open.
 
 A table with the flag ``owner`` belongs to the socket that has created it (nft(8), since Linux 5.12). ``flush ruleset``
-skips it, nobody else can change it, and it ends with that socket. The program ``nft`` would close its socket at once.
+skips it, only that socket can change it, and it ends with the socket. The program ``nft`` would close its own at once.
 
 This file runs as a program, and imports nothing from Quorate.
 """

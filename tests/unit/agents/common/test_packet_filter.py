@@ -29,7 +29,7 @@ from tests.support.calling import RecordingLog
 pytestmark = pytest.mark.root
 
 SERVICE = "daemon"
-STRANGER = "nobody"
+ORDINARY_USER = "nobody"
 TIMEOUT = 0.3
 """Seconds after which a packet between the namespaces counts as dropped."""
 MEMBER_PORTS = (4444, 4567, 4568, 1186, 2202, 25672)
@@ -138,14 +138,14 @@ def test_only_the_services_account_uses_a_members_address(site: Site) -> None:
         site.listen(node, SERVICE, *PORTS)
     for address in (site.loopback, site.n1, site.n2):
         assert site.reached("n1", "root", address) == site.reached("n1", SERVICE, address) == PORTS
-        assert site.reached("n1", STRANGER, address) == PORTS[len(MEMBER_PORTS) :]
-    assert site.reached("n1", STRANGER, site.n3) == PORTS
+        assert site.reached("n1", ORDINARY_USER, address) == PORTS[len(MEMBER_PORTS) :]
+    assert site.reached("n1", ORDINARY_USER, site.n3) == PORTS
 
 
 @pytest.mark.parametrize("uses_cookies", [False, True])
 def test_another_account_cannot_pose_as_a_stopped_service(site: Site, uses_cookies: bool) -> None:
     site.load_all()
-    site.listen("n1", STRANGER, *MEMBER_PORTS, 11211, 5001, 8773)
+    site.listen("n1", ORDINARY_USER, *MEMBER_PORTS, 11211, 5001, 8773)
     if uses_cookies:
         # An account gets cookies for its own port by filling the backlog.
         site.network.sh("n1", "echo 2 >/proc/sys/net/ipv4/tcp_syncookies")
@@ -185,7 +185,11 @@ def test_only_root_on_a_peer_sends_reports(site: Site) -> None:
     for node, address in (("n1", site.n1), ("n2", site.n2)):
         receivers[node] = site.open(node, "root", address, socket.SOCK_DGRAM)
         receivers[node].bind((address, 5404))
-    for node, user, address in (("n3", "root", site.n1), ("n1", STRANGER, site.n1), ("n1", STRANGER, site.n2)):
+    for node, user, address in (
+        ("n3", "root", site.n1),
+        ("n1", ORDINARY_USER, site.n1),
+        ("n1", ORDINARY_USER, site.n2),
+    ):
         with suppress(PermissionError):
             site.open(node, user, address, socket.SOCK_DGRAM).sendto(b"forged", (address, 5404))
     receivers["n1"].sendto(b"real", (site.n2, 5404))
@@ -196,7 +200,7 @@ def test_only_root_on_a_peer_sends_reports(site: Site) -> None:
 def test_an_outgoing_connection_may_use_a_port_of_the_cli_tools(site: Site) -> None:
     site.reload("rabbitmq")
     site.listen("n3", "root", 80)
-    client = site.open("n1", STRANGER, site.n1)
+    client = site.open("n1", ORDINARY_USER, site.n1)
     client.bind((site.n1, 35672))
     assert client.connect_ex((site.n3, 80)) == 0
 
